@@ -9,6 +9,7 @@
 //! | 0 | [`metadata`] | what the whole cluster agrees on, as a value |
 //! | 0 | [`chart`] | lines in panels, as SVG |
 //! | 0 | [`calendar`] | dates |
+//! | 0 | [`message_pack`] | the reader of MessagePack |
 //! | 1 | [`messages`] | what actors say to each other, one file per conversation |
 //! | 2 | [`storage`] | the `Storage` trait, the embedded engine, the disk that simulation crashes |
 //! | 2 | [`wire`] | frames, operations, handshake: bytes to messages and back |
@@ -33,6 +34,7 @@ pub mod consensus;
 pub mod dynamo;
 pub mod http;
 pub mod item;
+pub mod message_pack;
 pub mod messages;
 pub mod metadata;
 pub mod metrics;

@@ -44,6 +44,7 @@ use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
+use crate::system::tasks;
 
 /// How often is looked for ranges that are due.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -236,7 +237,7 @@ impl ComparisonState {
     fn compare_with_all(self: &Rc<Self>) {
         for peer in self.peers.borrow().keys() {
             if self.compared.borrow_mut().insert(peer.clone()) {
-                actix::spawn(Rc::clone(self).compare_with(peer.clone()));
+                tasks::spawn(Rc::clone(self).compare_with(peer.clone()));
             }
         }
     }
@@ -366,7 +367,7 @@ impl Actor for AntiEntropy {
             return;
         }
         self.0.compare_with_all();
-        actix::spawn(Rc::clone(&self.0).audit_for_ever());
+        tasks::spawn(Rc::clone(&self.0).audit_for_ever());
         let seen = RefCell::new(VecDeque::from([self.0.metrics.served()]));
         ctx.run_interval(KEEP_INTERVAL, move |actor, _| actor.0.keep(&seen));
     }

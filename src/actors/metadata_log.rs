@@ -33,6 +33,7 @@ use crate::consensus::{
     Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, next_change,
 };
 use crate::dynamo::node_id::NodeId;
+use crate::message_pack;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{FoundedCluster, View, ViewChanged};
@@ -255,7 +256,7 @@ impl MetadataLog {
     }
 
     fn apply(&mut self, bytes: &[u8]) {
-        let Ok(Proposal { number, command }) = rmp_serde::from_slice(bytes) else {
+        let Ok(Proposal { number, command }) = message_pack::decode(bytes) else {
             error!("an entry of the log of metadata is not understood by this version: it is passed over");
             return;
         };

@@ -12,6 +12,7 @@ use super::entry::ContentDigest;
 use super::layers::{Layer, is_worn_out};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
 use crate::item::TableSchema;
+use crate::message_pack;
 
 /// What this version writes, and the latest that it reads.
 const FORMAT: u32 = 1;
@@ -190,7 +191,7 @@ impl TableBackup {
     /// [`PieceError`] where that is not what was written.
     pub fn read_parts(&self, found: &[u8]) -> Result<Vec<Vec<Layer>>, PieceError> {
         let parts = self.parts.unpack(found)?;
-        rmp_serde::from_slice(&parts).map_err(|error| self.parts.piece.unreadable(&error))
+        message_pack::decode(&parts).map_err(|error| self.parts.piece.unreadable(&error))
     }
 
     /// Whether a further backup writes this partition anew. `layers` are those that it has.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::compressed::Compressed;
 use super::entry::{Entry, KeyDigest, StateDigest};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
+use crate::message_pack::Decoder;
 
 /// A section is closed once its entries have as many bytes, so that a reader needs little memory.
 const SECTION_BYTES: usize = 4 * 1024 * 1024;
@@ -109,9 +110,9 @@ impl Section {
     pub fn read_entries(&self, found: &[u8]) -> Result<Vec<Entry>, PieceError> {
         let Some(compressed) = &self.entries else { return Ok(Vec::new()) };
         let unpacked = compressed.unpack(found)?;
-        let (mut rest, mut entries) = (&unpacked[..], Vec::new());
-        while !rest.is_empty() {
-            entries.push(rmp_serde::from_read(&mut rest).map_err(|error| compressed.piece.unreadable(&error))?);
+        let (mut rest, mut entries) = (Decoder::new(&unpacked), Vec::new());
+        while !rest.is_done() {
+            entries.push(rest.read().map_err(|error| compressed.piece.unreadable(&error))?);
         }
         Ok(entries)
     }

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{CallError, ConnectError};
-use crate::wire::frame::{Frame, FrameKind};
+use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
-use crate::wire::operation::BridgeRequest;
+use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::{Outbox, read_batches};
 use crate::wire::transport::ByteStream;
 
@@ -172,15 +173,18 @@ impl Client {
         message: &M,
         waited: Duration,
     ) -> impl Future<Output = Result<M::Reply, CallError<M::Error>>> + use<M> {
-        let sent = self.send(message);
-        let shared = Arc::clone(&self.shared);
+        let sent = self.send(M::OPERATION, message, waited);
         async move {
-            let (id, answer) = sent?;
-            let frame = timeout(waited, answer).await.map_err(|_| {
-                lock(&shared.waiting).remove(&id);
-                CallError::TimedOut { timeout_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX) }
-            })?;
-            let frame = frame.map_err(|_| CallError::ConnectionLost)?;
+            let answer = sent.map_err(|reason| CallError::NotSent { reason })?;
+            let frame = match answer.await {
+                Ok(Some(frame)) => frame,
+                Ok(None) => return Err(CallError::ConnectionLost),
+                Err(_) => {
+                    return Err(CallError::TimedOut {
+                        timeout_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
+                    });
+                }
+            };
             match frame.decode::<M::Result>() {
                 Ok(answer) => answer.map_err(CallError::Refused),
                 Err(error) => Err(CallError::BadAnswer { reason: error.to_string() }),
@@ -188,17 +192,31 @@ impl Client {
         }
     }
 
-    fn send<M: BridgeRequest>(&self, message: &M) -> Result<(u64, oneshot::Receiver<Frame>), CallError<M::Error>> {
+    /// The part of a request that is compiled once for all messages. The answer is `None` when the
+    /// connection is lost.
+    fn send(
+        &self,
+        operation: Operation,
+        message: &dyn Payload,
+        waited: Duration,
+    ) -> Result<impl Future<Output = Result<Option<Frame>, Elapsed>> + use<>, String> {
         let (id, answer) = self.shared.expect_answer();
-        let pushed = self.shared.outbox.push(FrameKind::Request, M::OPERATION.number(), id, message);
+        let pushed = self.shared.outbox.push_payload(FrameKind::Request, operation.number(), id, message);
         if let Err(error) = pushed {
             lock(&self.shared.waiting).remove(&id);
-            return Err(CallError::NotSent { reason: error.to_string() });
+            return Err(error.to_string());
         }
         if self.is_closed() {
             lock(&self.shared.waiting).remove(&id);
         }
-        Ok((id, answer))
+        let shared = Arc::clone(&self.shared);
+        Ok(async move {
+            let answer = timeout(waited, answer).await;
+            if answer.is_err() {
+                lock(&shared.waiting).remove(&id);
+            }
+            answer.map(Result::ok)
+        })
     }
 }
 

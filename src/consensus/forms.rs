@@ -5,6 +5,8 @@ use bytes::Bytes;
 use raft::eraftpb;
 use serde::{Deserialize, Serialize};
 
+use crate::message_pack;
+
 /// What a message says. Kinds that a member only says to itself do not exist here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
@@ -169,7 +171,7 @@ impl Entry {
         let content = match entry.get_entry_type() {
             eraftpb::EntryType::EntryNormal if entry.data.is_empty() => Content::Nothing,
             eraftpb::EntryType::EntryNormal => Content::Command(entry.data.clone()),
-            _ => rmp_serde::from_slice(&entry.context).map_or(Content::Nothing, Content::Membership),
+            _ => message_pack::decode(&entry.context).map_or(Content::Nothing, Content::Membership),
         };
         Self { index: entry.index, term: entry.term, content }
     }

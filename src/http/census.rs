@@ -15,6 +15,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::item::{TableId, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanReply};
+use crate::system::tasks;
 
 /// What was counted lately is told again.
 const KEPT: Duration = Duration::from_secs(10);
@@ -60,7 +61,7 @@ impl Census {
         if is_old {
             entries.insert(table.id, Entry { counts: counts.clone(), begun: Instant::now() });
             let (census, table, scan) = (self.clone(), table.clone(), scan.clone());
-            actix::spawn(async move {
+            tasks::spawn(async move {
                 // Where it cannot be read now, what was known stays.
                 if let Some(counts) = count_items(&table, partitions, &scan, trace).await {
                     census.entries().entry(table.id).and_modify(|known| known.counts = counts);

@@ -25,6 +25,7 @@ use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::{Change, Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::Conflict;
+use crate::message_pack;
 
 /// The partition has moved on: the asker must learn of the newer ring and ask again. Nothing was
 /// applied or read.
@@ -311,6 +312,6 @@ impl StoredRecord {
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not a record.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        rmp_serde::from_slice(bytes).ok()
+        message_pack::decode(bytes).ok()
     }
 }

@@ -15,6 +15,7 @@ use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring};
 use crate::item::{SettingChange, TableId, TableName, TableSchema};
+use crate::message_pack;
 
 /// So many proposals are remembered: more than there are in the time in which a proposer repeats
 /// its question.
@@ -539,7 +540,7 @@ impl Metadata {
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not metadata.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        rmp_serde::from_slice(bytes).ok()
+        message_pack::decode(bytes).ok()
     }
 }
 

@@ -33,6 +33,7 @@ use super::watch::{self, Watch};
 use super::workload::Player;
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::system::tasks;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);
@@ -129,23 +130,22 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     };
     let clients: Vec<_> = (0..plan.clients)
         .map(|at| Session::new(stage.clone(), format!("c{at}"), part_of(&mut rng)))
-        .map(|session| tokio::task::spawn_local(Player::new(session, plan).play(plan.clone())))
+        .map(|session| tasks::spawn(Player::new(session, plan).play(plan.clone())))
         .collect();
     let operator = Operator::new(stage.clone(), plan, part_of(&mut rng));
-    let operator = tokio::task::spawn_local(operator.work());
+    let operator = tasks::spawn(operator.work());
     let tellers = Tellers::new(stage.clone(), plan, part_of(&mut rng));
-    let tellers = tokio::task::spawn_local(tellers.work());
-    let scribes = tokio::task::spawn_local(write_pages(stage.clone(), plan.clone(), part_of(&mut rng)));
+    let tellers = tasks::spawn(tellers.work());
+    let scribes = tasks::spawn(write_pages(stage.clone(), plan.clone(), part_of(&mut rng)));
     let (folder, chronicle) = (backups.path().to_owned(), Chronicle::default());
     let historians =
         Historians::new(stage.clone(), plan, folder.clone(), chronicle.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
     // They would slow down the search for mistakes that do not concern them.
-    let historians =
-        plan.defect.is_none_or(Defect::concerns_backups).then(|| tokio::task::spawn_local(historians.work()));
+    let historians = plan.defect.is_none_or(Defect::concerns_backups).then(|| tasks::spawn(historians.work()));
     let archivists = Archivists::new(stage.clone(), plan, folder, chronicle, part_of(&mut rng));
-    let archivists = tokio::task::spawn_local(archivists.work());
+    let archivists = tasks::spawn(archivists.work());
     let movers = Movers::new(stage.clone(), plan, part_of(&mut rng));
-    let movers = tokio::task::spawn_local(movers.work());
+    let movers = tasks::spawn(movers.work());
     let mut watch = Watch::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut watch, network, trace, part_of(&mut rng)).strike_until(end).await;

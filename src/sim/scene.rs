@@ -24,6 +24,7 @@ use super::workload::Player;
 use crate::client::CallError;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
+use crate::system::tasks;
 use crate::wire::operation::BridgeRequest;
 
 /// After a cut, nodes have this long to notice; after a healing, to find each other and to hand
@@ -229,7 +230,7 @@ impl Scene {
         for at in 0..self.plan.clients {
             let session = Session::new(self.stage.clone(), format!("c{at}"), part_of(&mut self.rng));
             let player = Player::new(session, &self.plan);
-            self.clients.push(tokio::task::spawn_local(player.play(self.plan.clone())));
+            self.clients.push(tasks::spawn(player.play(self.plan.clone())));
         }
     }
 

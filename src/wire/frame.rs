@@ -9,13 +9,52 @@
 //!
 //! The length is checked before anything is allocated for it.
 
+use std::io;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use crate::message_pack::Decoder;
+
 const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
+
+/// A payload whose arrays and maps are nested this deep is refused.
+const DEPTH_MAX: usize = 64;
+
+/// What a frame carries. As a trait object it lets the code around it be compiled once for all
+/// messages.
+pub(crate) trait Payload {
+    fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error>;
+}
+
+impl<T: Serialize> Payload for T {
+    fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
+        rmp_serde::encode::write(&mut Appender(buffer), self)
+    }
+}
+
+/// Unlike the writer of `bytes`, it has no loop and no error in `write_all`, which is called for
+/// every marker and number.
+struct Appender<'a>(&'a mut BytesMut);
+
+impl io::Write for Appender<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// Whether a frame asks or answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,9 +186,7 @@ impl Frame {
 
 /// A payload as a value of `operation`.
 pub fn decode<T: DeserializeOwned>(operation: u16, payload: &[u8]) -> Result<T, PayloadError> {
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(payload);
-    decoder.set_max_depth(64);
-    T::deserialize(&mut decoder).map_err(|error| PayloadError::NotUnderstood { operation, reason: error.to_string() })
+    Decoder::with_depth(payload, DEPTH_MAX).read().map_err(|error| not_understood(operation, error))
 }
 
 /// The same, and a second value behind it; `None`: there is none, or it is one that this version
@@ -158,11 +195,14 @@ pub fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     operation: u16,
     payload: &[u8],
 ) -> Result<(T, Option<U>), PayloadError> {
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(payload);
-    decoder.set_max_depth(64);
-    let first = T::deserialize(&mut decoder)
-        .map_err(|error| PayloadError::NotUnderstood { operation, reason: error.to_string() })?;
-    Ok((first, U::deserialize(&mut decoder).ok()))
+    let mut decoder = Decoder::with_depth(payload, DEPTH_MAX);
+    let first = decoder.read().map_err(|error| not_understood(operation, error))?;
+    Ok((first, decoder.read().ok()))
+}
+
+#[cold]
+fn not_understood(operation: u16, error: impl ToString) -> PayloadError {
+    PayloadError::NotUnderstood { operation, reason: error.to_string() }
 }
 
 /// Appends a frame to `buffer`. On error the buffer is as before.
@@ -174,16 +214,27 @@ pub fn encode<T: Serialize>(
     payload: &T,
     max: usize,
 ) -> Result<(), PayloadError> {
+    encode_payload(buffer, kind, operation, id, payload, max)
+}
+
+pub(super) fn encode_payload(
+    buffer: &mut BytesMut,
+    kind: FrameKind,
+    operation: u16,
+    id: u64,
+    payload: &dyn Payload,
+    max: usize,
+) -> Result<(), PayloadError> {
     let start = buffer.len();
     buffer.put_u32_le(0);
     buffer.put_u8(kind as u8);
     buffer.put_u16_le(operation);
     buffer.put_u64_le(id);
-    let written = rmp_serde::encode::write(&mut buffer.writer(), payload);
+    let written = payload.append_to(buffer);
     let length = buffer.len() - start - LENGTH_BYTES;
     if let Err(error) = written {
         buffer.truncate(start);
-        return Err(PayloadError::NotUnderstood { operation, reason: error.to_string() });
+        return Err(not_understood(operation, error));
     }
     if length > max {
         buffer.truncate(start);

@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 
-use super::frame::{Frame, FrameError, FrameKind, PayloadError, encode};
+use super::frame::{Frame, FrameError, FrameKind, Payload, PayloadError, encode_payload};
 
 /// A reader waits while more than this is queued for the same connection: who does not read its
 /// answers gets no more, in bytes.
@@ -62,11 +62,21 @@ impl Outbox {
         id: u64,
         payload: &T,
     ) -> Result<(), PayloadError> {
+        self.push_payload(kind, operation, id, payload)
+    }
+
+    pub(crate) fn push_payload(
+        &self,
+        kind: FrameKind,
+        operation: u16,
+        id: u64,
+        payload: &dyn Payload,
+    ) -> Result<(), PayloadError> {
         let mut buffer = self.buffer();
         if self.is_closed() {
             return Ok(());
         }
-        encode(&mut buffer, kind, operation, id, payload, self.shared.frame_max_bytes)?;
+        encode_payload(&mut buffer, kind, operation, id, payload, self.shared.frame_max_bytes)?;
         if kind == FrameKind::Reply {
             self.shared.replies.fetch_add(1, Ordering::Relaxed);
         }

@@ -1,5 +1,7 @@
 //! Where work is done that waits for disks or takes long, so that it holds up no actor.
 
+use std::any::Any;
+
 /// A place for such work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aside {
@@ -13,7 +15,11 @@ impl Aside {
     /// What `work` returns; `None`: it has panicked.
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {
-            Self::Threads => tokio::task::spawn_blocking(work).await.ok(),
+            Self::Threads => {
+                // With one type for all work, tokio's task is compiled once.
+                let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(|| Box::new(work()));
+                tokio::task::spawn_blocking(work).await.ok()?.downcast().ok().map(|result| *result)
+            }
             Self::AtOnce => Some(work()),
         }
     }

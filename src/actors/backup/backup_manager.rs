@@ -33,6 +33,7 @@ use crate::messages::backup::{
 use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
+use crate::system::tasks;
 
 /// So many tasks are remembered.
 const TASKS_MAX: usize = 32;
@@ -56,7 +57,7 @@ impl BackupManager {
     ) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (backups, answers) = (Rc::clone(&self.0), answers.clone());
-            actix::spawn(async move { answers.give(at, answer(&backups, asked).await) });
+            tasks::spawn(async move { answers.give(at, answer(&backups, asked).await) });
         }
     }
 }
@@ -72,7 +73,7 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
     let progress = Rc::new(Progress::default());
     tasks.insert(number, (task.clone(), Rc::clone(&progress)));
     let backups = Rc::clone(backups);
-    actix::spawn(async move { progress.end(carry_out(&backups, task, &progress).await) });
+    tasks::spawn(async move { progress.end(carry_out(&backups, task, &progress).await) });
 }
 
 impl Actor for BackupManager {
@@ -86,7 +87,7 @@ impl Actor for BackupManager {
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
             ctx.run_interval(SCHEDULE_LOOK_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
-                actix::spawn(async move { scheduled.look(&backups).await });
+                tasks::spawn(async move { scheduled.look(&backups).await });
             });
         }
     }
@@ -122,7 +123,7 @@ impl Handler<Together<StandStill>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<StandStill>, _: &mut Self::Context) {
         for (at, StandStill { number }) in requests.into_iter().enumerate() {
             let (held, answers) = (Rc::clone(&self.0.held), answers.clone());
-            actix::spawn(async move { answers.give(at, held.stand_still(number).await) });
+            tasks::spawn(async move { answers.give(at, held.stand_still(number).await) });
         }
     }
 }
@@ -151,7 +152,7 @@ impl Handler<Together<ReadHeld>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<ReadHeld>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (held, answers) = (Rc::clone(&self.0.held), answers.clone());
-            actix::spawn(async move { answers.give(at, held.read(asked).await) });
+            tasks::spawn(async move { answers.give(at, held.read(asked).await) });
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
+use crate::system::tasks;
 
 /// A node goes on by itself after this time: the node that takes the backup may be gone.
 const STILL_MAX: Duration = Duration::from_secs(1);
@@ -69,7 +70,7 @@ impl HeldInstants {
         self.still_for.set(Some(number));
         self.gate.close();
         let watch = Rc::clone(&self);
-        actix::spawn(async move {
+        tasks::spawn(async move {
             sleep(STILL_MAX).await;
             if watch.go_on(number) {
                 warn!("nothing was heard of a backup: writes go on");

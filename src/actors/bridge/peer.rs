@@ -26,9 +26,10 @@ use crate::messages::detection::LinkMeasured;
 use crate::messages::together::Together;
 use crate::messages::{LinkError, Overloaded};
 use crate::metrics::Metrics;
-use crate::wire::frame::{Frame, FrameKind};
+use crate::system::tasks;
+use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::Secret;
-use crate::wire::operation::BridgeRequest;
+use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
 use crate::wire::transport::Connector;
 
@@ -108,10 +109,11 @@ impl Peer {
     }
 
     /// Encodes one request; its answer is given when the reply comes, or will not come any more.
-    fn send<M: BridgeRequest>(
+    fn send(
         &mut self,
         at: usize,
-        message: &M,
+        operation: Operation,
+        message: &dyn Payload,
         overdue_at: Instant,
         answer: &Answer,
     ) -> Result<(), LinkError> {
@@ -121,7 +123,7 @@ impl Peer {
             return Err(Overloaded { limit: "limits.peer_inflight".to_owned(), max: max as u64 }.into());
         }
         self.next_id += 1;
-        outbox.push(FrameKind::Request, M::OPERATION.number(), self.next_id, message).map_err(|error| {
+        outbox.push_payload(FrameKind::Request, operation.number(), self.next_id, message).map_err(|error| {
             warn!(peer = %self.parts.peer.member.id, %error, "a message could not be sent");
             LinkError::Unreachable
         })?;
@@ -207,7 +209,7 @@ impl Actor for Peer {
             pinged: ctx.address().recipient(),
             time: Arc::clone(&parts.time),
         };
-        self.link = Some(actix::spawn(link.keep_alive(Rc::clone(&parts.connector))));
+        self.link = Some(tasks::spawn(link.keep_alive(Rc::clone(&parts.connector))));
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
@@ -230,7 +232,7 @@ where
             answers.give(at, reply.unwrap_or_else(|error| Err(error.into())));
         });
         for (at, message) in requests.iter().enumerate() {
-            if let Err(error) = self.send(at, message, overdue_at, &answer) {
+            if let Err(error) = self.send(at, M::OPERATION, message, overdue_at, &answer) {
                 self.parts.metrics.link_error(&self.parts.peer.member.id, &error);
                 answer(at, Err(error));
             }

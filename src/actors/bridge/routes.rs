@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
-use serde::Serialize;
 use tracing::warn;
 
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::together::{Answers, Together};
-use crate::wire::frame::{Frame, FrameKind, PayloadError};
+use crate::system::tasks;
+use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
@@ -115,7 +115,7 @@ impl<M: BridgeRequest> Route for Each<M> {
     fn pass_on(&self, frames: &[&Frame], _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for frame in frames {
             let message: M = frame.decode()?;
-            actix::spawn(answer(self.0.send(message), outbox.clone(), frame.id));
+            tasks::spawn(answer(self.0.send(message), outbox.clone(), frame.id));
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ impl<M: BridgeRequest> Route for Each<M> {
 
 async fn answer<M: BridgeRequest>(asked: RecipientRequest<M>, outbox: Outbox, id: u64) {
     match asked.await {
-        Ok(answer) => push_reply::<M>(&outbox, id, &answer),
+        Ok(answer) => push_reply(&outbox, M::OPERATION, id, &answer),
         Err(_) => outbox.close(),
     }
 }
@@ -137,23 +137,27 @@ struct Several<M: BridgeRequest> {
 
 impl<M: BridgeRequest> Route for Several<M> {
     fn pass_on(&self, frames: &[&Frame], role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        let mut by_receiver: BTreeMap<usize, (Vec<u64>, Vec<M>)> = BTreeMap::new();
+        let mut by_receiver: Vec<(Vec<u64>, Vec<M>)> = Vec::new();
+        by_receiver.resize_with(self.receivers.len(), Default::default);
         for frame in frames {
             let message: M = frame.decode()?;
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
             let receiver = (self.partition)(&message).0 as usize % self.receivers.len();
-            let (ids, requests) = by_receiver.entry(receiver).or_default();
+            let (ids, requests) = &mut by_receiver[receiver];
             ids.push(frame.id);
             requests.push(message);
         }
-        for (receiver, (ids, requests)) in by_receiver {
+        for (receiver, (ids, requests)) in self.receivers.iter().zip(by_receiver) {
+            if requests.is_empty() {
+                continue;
+            }
             let replies = outbox.clone();
-            let answers = Answers::new(move |at: usize, answer| push_reply::<M>(&replies, ids[at], &answer));
+            let answers = Answers::new(move |at: usize, answer| push_reply(&replies, M::OPERATION, ids[at], &answer));
             // A receiver that has stopped answers nothing, and the other side must not wait for
             // ever.
-            if self.receivers[receiver].try_send(Together { requests, answers }).is_err() {
+            if receiver.try_send(Together { requests, answers }).is_err() {
                 outbox.close();
             }
         }
@@ -171,11 +175,8 @@ fn check_name(role: &Role, claimed: &NodeId) -> Result<(), Misbehaviour> {
     }
 }
 
-fn push_reply<M: BridgeRequest>(outbox: &Outbox, id: u64, answer: &M::Result)
-where
-    M::Result: Serialize,
-{
-    if let Err(error) = outbox.push(FrameKind::Reply, M::OPERATION.number(), id, answer) {
+fn push_reply(outbox: &Outbox, operation: Operation, id: u64, answer: &dyn Payload) {
+    if let Err(error) = outbox.push_payload(FrameKind::Reply, operation.number(), id, answer) {
         warn!(%error, "an answer could not be sent: the connection is closed");
         outbox.close();
     }

@@ -27,6 +27,7 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::client::{GetError, GetReply};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use crate::messages::together::Answers;
+use crate::system::tasks;
 
 /// Where the answers to reads go.
 pub(in crate::actors) type GetAnswers = Answers<Result<GetReply, GetError>>;
@@ -158,7 +159,7 @@ async fn answer_from_here(cx: Rc<Coordination>, group: ReadGroup, answers: GetAn
     for (one, held) in group.reads.into_iter().zip(held) {
         match held {
             Ok(siblings) => answer(&cx, &one, siblings, &answers),
-            Err(_) => drop(actix::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
+            Err(_) => drop(tasks::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
         }
     }
 }
@@ -254,7 +255,7 @@ impl Tallies {
 fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers: &GetAnswers) {
     for (one, tally) in group.reads.into_iter().zip(tallies.0) {
         if tally.verdict() != Verdict::Reached {
-            actix::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
+            tasks::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
             continue;
         }
         let is_sound = tally.failures().next().is_none();
@@ -263,7 +264,7 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
             Err(tally) => {
                 answer(cx, &one, tally.merged(), answers);
                 let (cx, order) = (Rc::clone(cx), group.order.clone());
-                actix::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
+                tasks::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
             }
         }
     }
@@ -286,7 +287,7 @@ fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, answers: &Ge
         return answers.give(place, Ok(GetReply { versions, context }));
     }
     let (cx, key, answers) = (Rc::clone(cx), key.clone(), answers.clone());
-    actix::spawn(async move {
+    tasks::spawn(async move {
         let settled = settle(&cx, trace, &key, versions).await;
         answers.give(place, settled.map(|versions| GetReply { versions: versions.into(), context }));
     });

@@ -39,6 +39,7 @@ use crate::messages::repair::MarkDirty;
 use crate::messages::replica::WriteReplica;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
+use crate::system::tasks;
 
 /// How often it looks for hints, and at how the requests fare. A hand-over that failed is tried
 /// again after this time.
@@ -174,7 +175,7 @@ impl HintedHandoff {
 
     fn survey(&self, ctx: &Context<Self>) {
         let (shards, here) = (Rc::clone(&self.shards), ctx.address());
-        actix::spawn(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
+        tasks::spawn(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
     }
 
     fn take_in(&mut self, survey: HintSurvey) {
@@ -209,7 +210,7 @@ impl HintedHandoff {
             return;
         }
         let shards = Rc::clone(&self.shards);
-        actix::spawn(async move {
+        tasks::spawn(async move {
             let mark =
                 |range: &DirtyRange| repair.send(MarkDirty { partition: range.partition, peer: range.peer.clone() });
             let marked = join_all(ranges.iter().map(mark)).await;
@@ -242,7 +243,7 @@ impl HintedHandoff {
                 settled: Rc::clone(&target.settled),
             };
             let here = ctx.address();
-            actix::spawn(async move {
+            tasks::spawn(async move {
                 let complete = handover.run().await;
                 here.do_send(HandoverEnded { target: handover.target, complete });
             });

@@ -38,6 +38,7 @@ use crate::messages::index::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
+use crate::system::tasks;
 
 /// Records that are looked at together: they keep a shard from everything else for about a
 /// millisecond.
@@ -261,7 +262,7 @@ impl Indexer {
                 checks.retain(|_, known| !known.state.borrow().is_done);
             }
             checks.insert(asked.number, Rc::clone(&check));
-            actix::spawn(Rc::clone(self).check(asked, Rc::clone(&check)));
+            tasks::spawn(Rc::clone(self).check(asked, Rc::clone(&check)));
             check
         });
         let ended = check.ended.notified();
@@ -357,7 +358,7 @@ impl Actor for GsiIndexer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         for shard in 0..self.0.shards.len() {
-            actix::spawn(Rc::clone(&self.0).build_for_ever(shard));
+            tasks::spawn(Rc::clone(&self.0).build_for_ever(shard));
         }
     }
 }
@@ -397,7 +398,7 @@ impl Handler<Together<CheckOwnIndex>> for GsiIndexer {
     fn handle(&mut self, Together { requests, answers }: Together<CheckOwnIndex>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (indexer, answers) = (Rc::clone(&self.0), answers.clone());
-            actix::spawn(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
+            tasks::spawn(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
         }
     }
 }

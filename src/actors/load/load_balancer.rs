@@ -30,6 +30,7 @@ use crate::messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
+use crate::system::tasks;
 
 /// How often it looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -317,7 +318,7 @@ impl Actor for LoadBalancer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         if self.0.parts.placement != PlacementMode::Off {
-            actix::spawn(Rc::clone(&self.0).look_for_ever());
+            tasks::spawn(Rc::clone(&self.0).look_for_ever());
         }
     }
 }

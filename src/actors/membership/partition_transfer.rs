@@ -33,6 +33,7 @@ use crate::messages::ring::{
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
+use crate::system::tasks;
 
 /// How often is looked for partitions that may take a step. What has come together until then is
 /// said at once.
@@ -436,7 +437,7 @@ impl Handler<Together<TendMove>> for PartitionTransfer {
     fn handle(&mut self, Together { requests, answers }: Together<TendMove>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (told, answers) = (self.tend(asked), answers.clone());
-            actix::spawn(async move { answers.give(at, Ok(told.await)) });
+            tasks::spawn(async move { answers.give(at, Ok(told.await)) });
         }
     }
 }

@@ -32,6 +32,7 @@ use crate::messages::LinkError;
 use crate::messages::metadata::{FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
+use crate::system::tasks;
 
 /// What the leader says takes so long at most to arrive, where it is heard.
 const LEADER_FIRST: Duration = Duration::from_millis(200);
@@ -80,7 +81,7 @@ impl MetadataLog {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
         }
-        actix::spawn(ask_the_furthest(self.reached_peers(), self.told.epoch(), ctx.address()));
+        tasks::spawn(ask_the_furthest(self.reached_peers(), self.told.epoch(), ctx.address()));
     }
 
     pub(super) fn reached_peers(&self) -> Vec<(NodeId, LogRecipients)> {

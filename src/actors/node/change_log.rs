@@ -13,6 +13,7 @@ use crate::backup::decided;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
+use crate::message_pack;
 use crate::messages::archive::ConfirmLogging;
 use crate::messages::together::Answers;
 use crate::metadata::Metadata;
@@ -41,7 +42,7 @@ impl ShardLog {
     pub(super) fn load(storage: &dyn Storage, life: u64) -> Self {
         // What cannot be read comes again with the metadata.
         let stored = storage.get(Space::Meta, LOGGED_KEY).ok().flatten();
-        let logged = stored.and_then(|bytes| rmp_serde::from_slice(&bytes).ok()).unwrap_or_default();
+        let logged = stored.and_then(|bytes| message_pack::decode(&bytes).ok()).unwrap_or_default();
         Self { logged, life, count: 0 }
     }
 }

@@ -28,6 +28,7 @@ use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, Sequenc
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::Together;
 use crate::metrics::{Metrics, Outcome};
+use crate::system::tasks;
 
 /// So many changes of one key share a read and a write.
 const TURN_MAX: usize = 128;
@@ -145,7 +146,7 @@ impl WriteSequencer {
             Ok(Place::At(_)) if forwarded => return answer.give(Err(ModifyError::NotFirst)),
             Ok(Place::At(first)) => {
                 let paths = self.paths(self.overdue_at(&modify));
-                actix::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
+                tasks::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
                 return;
             }
             Err(refused) => return answer.give(Err(refused)),
@@ -216,7 +217,7 @@ impl WriteSequencer {
             wall: Arc::clone(&self.wall),
         };
         let over = ctx.address();
-        actix::spawn(async move {
+        tasks::spawn(async move {
             let waiting = modify_in_turn(cx, turn).await;
             over.do_send(TurnOver { key, waiting });
         });

@@ -24,6 +24,7 @@ use crate::messages::Overloaded;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use crate::metrics::Metrics;
+use crate::system::tasks;
 
 /// What a [`TransactionCoordinator`] is told.
 pub struct TransactionParts {
@@ -114,7 +115,7 @@ impl Handler<TransactWrite> for TransactionCoordinator {
             let permit = admitted?;
             let (answer, answered) = oneshot::channel();
             // The story goes on after the answer.
-            actix::spawn(async move {
+            tasks::spawn(async move {
                 transact_write(cx, id, request, overdue_at, answer).await;
                 drop(permit);
             });

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// Begins the keys of all entries.
@@ -54,7 +55,7 @@ pub fn of_gap(archive: u64, at_ms: u64) -> [Bytes; 2] {
 /// What an entry says; `None`: changes are missing.
 #[must_use]
 pub fn change(key: &[u8], value: &[u8]) -> Option<LoggedChange> {
-    let (record, siblings) = rmp_serde::from_slice(value).ok()?;
+    let (record, siblings) = message_pack::decode(value).ok()?;
     Some(LoggedChange { at_ms: time_ms(key), key: record, siblings })
 }
 

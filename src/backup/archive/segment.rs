@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::timeline::Timeline;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
+use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// Begins a segment, and names its format.
@@ -68,6 +69,6 @@ impl Segment {
         if read.map_err(|error| error.to_string())? as u64 > MAX_SEGMENT_BYTES {
             return Err(format!("it unpacks to more than {MAX_SEGMENT_BYTES} bytes, and no segment does"));
         }
-        Ok((rmp_serde::from_slice(&unpacked).map_err(|error| error.to_string())?, *hash))
+        Ok((message_pack::decode(&unpacked).map_err(|error| error.to_string())?, *hash))
     }
 }

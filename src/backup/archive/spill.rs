@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// However large an archive claims to be.
@@ -71,7 +72,7 @@ impl Spill {
         for (offset, bytes) in &self.bins[bin].written {
             let mut part = vec![0; *bytes];
             self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut part, *offset)?;
-            let changes: Vec<LoggedChange> = rmp_serde::from_slice(&part).map_err(io::Error::other)?;
+            let changes: Vec<LoggedChange> = message_pack::decode(&part).map_err(io::Error::other)?;
             changes.iter().for_each(&mut see);
         }
         self.bins[bin].held.iter().for_each(see);

@@ -96,7 +96,7 @@ async fn ask_of(endpoint: KvEndpoint, request: TestRequest) -> Answer {
     Answer { status, headers, body: read_body(response).await }
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn writers_that_did_not_see_each_other_leave_siblings_and_a_context_resolves_them() {
     let stage = Stage::set();
     let first = stage.put("/kv/kv/cart%3A1", None, r#"{"items": ["milk"]}"#).await;
@@ -119,7 +119,7 @@ async fn writers_that_did_not_see_each_other_leave_siblings_and_a_context_resolv
     assert_eq!(stage.get("/kv/kv/cart:1").await.json()["siblings"], json!([{"key": "cart:1", "items": []}]));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn what_is_deleted_is_not_found_and_has_a_context() {
     let stage = Stage::set();
     let never = stage.get("/kv/kv/a").await;
@@ -139,7 +139,7 @@ async fn what_is_deleted_is_not_found_and_has_a_context() {
     assert!(stage.state.lock().unwrap().delete.as_ref().unwrap().context.is_none());
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn keys_are_spelt_by_their_type() {
     let stage = Stage::set();
     let put = stage.put("/kv/blobs/_-8", None, r#"{"a": 1}"#).await;
@@ -157,7 +157,7 @@ async fn keys_are_spelt_by_their_type() {
     assert_eq!(stage.get("/kv/kv/line%0abreak%2f%f0%9f%a6%80").await.json()["siblings"][0]["key"], "line\nbreak/🦀");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn what_is_asked_for_reaches_the_message() {
     let stage = Stage::set();
     stage.put("/kv/kv/a?w=3&ttl_ms=1500&timeout_ms=70&n=3", None, "{}").await;
@@ -173,7 +173,7 @@ async fn what_is_asked_for_reaches_the_message() {
     assert_eq!((query.r, query.limit, query.range.descends), (Some(2), 7, false));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_range_is_read_page_by_page_in_both_directions() {
     let stage = Stage::set();
     for at in 0..10 {
@@ -217,7 +217,7 @@ async fn a_range_is_read_page_by_page_in_both_directions() {
     }
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn what_is_wrong_is_refused_with_its_code() {
     let stage = Stage::set();
     let large = format!(r#"{{"a": "{}"}}"#, "x".repeat(410_000));
@@ -255,7 +255,7 @@ async fn what_is_wrong_is_refused_with_its_code() {
     assert_eq!(stage.put("/kv/kv/a?n=3", None, r#"{"key": "a"}"#).await.status, 200);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn failures_of_the_actors_are_told() {
     let stage = Stage::set();
     let not_reached = |outcome| PutError::QuorumNotReached { needed: 2, got: 1, failures: Vec::new(), outcome };
@@ -295,7 +295,7 @@ mod waiting {
         with_context(TestRequest::get().uri(path), context)
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn who_waits_in_vain_hears_that_there_is_nothing_new_and_costs_little() {
         let stage = Stage::set();
         let context = stage.put("/kv/kv/a", None, "{}").await.context();
@@ -310,7 +310,7 @@ mod waiting {
         assert_eq!((once.status, stage.state.lock().unwrap().gets), (StatusCode::NOT_MODIFIED, 36));
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_write_wakes_and_so_does_a_delete() {
         let stage = Stage::set();
         tokio::time::pause();
@@ -336,7 +336,7 @@ mod waiting {
         assert_eq!(answer.status, StatusCode::NOT_MODIFIED);
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_failure_that_passes_is_waited_out() {
         let stage = Stage::set();
         tokio::time::pause();
@@ -362,7 +362,7 @@ mod waiting {
         assert_eq!(answer.code(), (404, "no_such_table".to_owned()));
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn only_so_many_wait_and_who_goes_makes_room() {
         let stage = Stage::set();
         tokio::time::pause();
@@ -395,7 +395,7 @@ mod door {
         request.insert_header(("origin", origin))
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn pages_are_let_in_only_where_their_origin_is() {
         let stage = Stage::set();
         let these = || stage.endpoint().origins(Origins::These(vec!["http://localhost:*".to_owned()]));
@@ -423,7 +423,7 @@ mod door {
         assert_eq!(ask_of(these(), preflight()).await.code(), (405, "method_not_allowed".to_owned()));
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn where_there_are_keys_nobody_comes_in_without() {
         let stage = Stage::set();
         let signed = || stage.endpoint().keys(vec![AccessKey::new("ID", "SECRET")]);

@@ -10,6 +10,7 @@ use crate::dynamo::versions::siblings::Version;
 use crate::http::store::Store;
 use crate::item::expression::{Access, Condition};
 use crate::item::{Item, Key, TableSchema};
+use crate::message_pack;
 use crate::messages::TraceId;
 use crate::messages::cluster::View;
 use crate::messages::index::QueryIndexError;
@@ -97,7 +98,7 @@ impl Resumed {
     }
 
     fn read(bytes: &[u8], view: &View) -> Option<Self> {
-        let resumed: Self = rmp_serde::from_slice(bytes).ok()?;
+        let resumed: Self = message_pack::decode(bytes).ok()?;
         let is_there = match &resumed.place {
             SearchPlace::Scanned(cursor) => cursor.partition.0 < view.ring().partitions(),
             SearchPlace::Begin | SearchPlace::After(_) => true,

@@ -21,6 +21,7 @@ use crate::sim::disk::DiskHabits;
 use crate::sim::network::Network;
 use crate::sim::swarm::{Plan, TOMBSTONES_KEPT_S};
 use crate::sim::trace::Trace;
+use crate::system::tasks;
 
 /// Before the first request, and between puts and gets, the nodes have this long to find each other
 /// and to finish what is under way.
@@ -67,7 +68,7 @@ async fn story(seed: u64, case: &Case) -> Result<Trial, SimError> {
         sleep(SETTLING).await;
         load.begin(phase);
         let began = Instant::now();
-        let working = clients.into_iter().map(|client| tokio::task::spawn_local(client.work())).collect::<Vec<_>>();
+        let working = clients.into_iter().map(|client| tasks::spawn(client.work())).collect::<Vec<_>>();
         let mut working = std::pin::pin!(join_all(working));
         clients = loop {
             let Some(due) = faults.next_due() else { break working.await };

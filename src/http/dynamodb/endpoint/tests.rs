@@ -90,7 +90,7 @@ const PUT_REPLY: &str = r#"{"Operation":"PutItem","Host":"localhost:8080","Item"
 const SERIALIZATION: &str = r#"{"__type":"com.amazon.coral.service#SerializationException"}"#;
 const UNKNOWN_OPERATION: &str = r#"{"__type":"com.amazon.coral.service#UnknownOperationException"}"#;
 
-#[actix_web::test]
+#[actix::test]
 async fn a_put_arrives_with_its_item() {
     let answer = ask(post("PutItem", PUT)).await;
     assert_eq!((answer.status, answer.text()), (StatusCode::OK, PUT_REPLY));
@@ -100,7 +100,7 @@ async fn a_put_arrives_with_its_item() {
     assert_ne!(answer.header("x-amzn-requestid"), other.header("x-amzn-requestid"));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn errors_have_their_status_and_type() {
     let answer = ask(post("PutItem", "{}")).await;
     assert_eq!(answer.status, 400);
@@ -118,7 +118,7 @@ async fn errors_have_their_status_and_type() {
 }
 
 /// The texts and checksums are those that the service was seen to answer with.
-#[actix_web::test]
+#[actix::test]
 async fn what_is_no_request_is_not_found() {
     let requests = [
         TestRequest::with_uri("/").method(actix_web::http::Method::PUT),
@@ -139,7 +139,7 @@ async fn what_is_no_request_is_not_found() {
     assert_eq!(healthy.header("x-amz-crc32"), Some("3128867991"));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn who_only_looks_hears_how_the_node_is() {
     let health = Health::starting();
     let look = |request| ask_of(Endpoint::new(Echo).health(health.clone()), request);
@@ -155,7 +155,7 @@ async fn who_only_looks_hears_how_the_node_is() {
     assert!(page.text().contains("It serves."), "{}", page.text());
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn bodies_are_looked_at_before_targets() {
     let json = |body: &'static str| {
         TestRequest::post().uri("/").insert_header(("content-type", "application/json")).set_payload(body)
@@ -177,7 +177,7 @@ async fn bodies_are_looked_at_before_targets() {
     }
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn pages_are_let_in_only_where_their_origin_is() {
     let preflight = || {
         TestRequest::with_uri("/")
@@ -212,7 +212,7 @@ fn zipped(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn packed_bodies_are_unpacked() {
     let packed = |body: Vec<u8>| post("PutItem", body).insert_header(("content-encoding", "GZIP"));
     let answer = ask(packed(zipped(PUT.as_bytes()))).await;
@@ -226,7 +226,7 @@ async fn packed_bodies_are_unpacked() {
     assert_eq!(other.status, 400);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_bomb_does_not_go_off() {
     let bomb = zipped(&vec![b' '; 17 << 20]);
     assert!(bomb.len() < 100_000);
@@ -237,7 +237,7 @@ async fn a_bomb_does_not_go_off() {
     assert_eq!(answer.status, 200);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn large_replies_are_packed_for_who_asks() {
     let large = format!(r#"{{"TableName": "abc", "Item": {{"a": {{"S": "{}"}}}}}}"#, "x".repeat(5000));
     let asked = |codings: &'static str| post("PutItem", large.clone()).insert_header(("accept-encoding", codings));
@@ -280,7 +280,7 @@ mod signed {
     /// Computed with another signer.
     const SIGNATURE: &str = "9e1437a1d99a991bc9a7e6e631064e3da956ebfbec5b24aebd5b150c74a4a066";
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_signed_request_is_carried_out() {
         let answer = ask_of(endpoint(), request(SIGNATURE, PUT)).await;
         assert_eq!(
@@ -292,7 +292,7 @@ mod signed {
         );
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn all_else_is_refused_before_it_is_read() {
         let answer = ask_of(endpoint(), request(SIGNATURE, "not json")).await;
         assert!(answer.text().contains("#InvalidSignatureException"), "{}", answer.text());
@@ -304,7 +304,7 @@ mod signed {
         assert_eq!(healthy.status, 200);
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn without_keys_any_signature_or_none_will_do() {
         let answer = ask(request("0", PUT)).await;
         assert_eq!(answer.status, 200);
