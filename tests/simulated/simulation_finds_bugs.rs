@@ -3,9 +3,8 @@
 //! are seen first, is played out by a script.
 
 use std::ops::ControlFlow;
-use std::thread::available_parallelism;
 
-use slipring::sim::{Defect, Ending, Plan, Report, Scene, Seen, play, run_plan, sweep};
+use slipring::sim::{Defect, Ending, Plan, Report, Scene, Seen, play, run, run_plan, sweep};
 
 /// A mistake has to show within so many seeds.
 const FOUND_WITHIN: u64 = 200;
@@ -14,19 +13,9 @@ const KEY: &str = "basket";
 
 /// The first run in which a violation says this. A mistake may break several rules.
 fn first_violation(defect: Defect, said: &str) -> Option<Report> {
-    let threads = available_parallelism().map_or(1, usize::from);
-    let mut found = None;
-    let swept = sweep(0..FOUND_WITHIN, threads, Some(defect), |_, report| {
-        match report.violations.iter().any(|violation| violation.what.contains(said)) {
-            false => ControlFlow::Continue(()),
-            true => {
-                found = Some(report);
-                ControlFlow::Break(())
-            }
-        }
-    });
-    swept.expect("every run can be made");
-    found
+    // One by one, because other threads would run seeds beyond the one that is looked for.
+    let mut reports = (0..FOUND_WITHIN).map(|seed| run(seed, Some(defect)).expect("a run"));
+    reports.find(|report| report.violations.iter().any(|violation| violation.what.contains(said)))
 }
 
 fn is_found(defect: Defect) {
@@ -119,6 +108,17 @@ fn a_replica_that_refuses_what_comes_from_the_future() {
 #[test]
 fn a_disk_that_was_full_once_and_refuses_writes_for_good() {
     is_found_by(Defect::FullForGood, "did not serve");
+}
+
+#[test]
+fn a_sweep_builds_the_mistake_in_and_ends_when_it_is_told_to() {
+    let (defect, mut seen) = (Some(Defect::EpochNotDurable), Vec::new());
+    let swept = sweep(0..3, 2, defect, |seed, report| {
+        seen.push((seed, report.plan.defect));
+        ControlFlow::Break(())
+    });
+    swept.expect("every run can be made");
+    assert_eq!(seen, [(0, defect)]);
 }
 
 #[test]

@@ -88,10 +88,16 @@ fn nested(maps: usize) -> Value {
 
 #[test]
 fn values_that_cannot_be_are_refused_in_the_words_of_their_operation() {
+    // Without optimization, `json!` needs more than a test's stack for a thousand levels.
+    std::thread::Builder::new().stack_size(32 << 20).spawn(each_operation_refuses_them).unwrap().join().unwrap();
+}
+
+fn each_operation_refuses_them() {
+    let too_deep = [nested(100), nested(1000)];
     for (value, older, current) in values_that_cannot_be() {
         let current = current.as_deref().unwrap_or(&older);
         // A body too deep to be parsed is refused before its operation's words are known.
-        let is_parsed = nested(1000) != value && nested(100) != value;
+        let is_parsed = !too_deep.contains(&value);
         let is_bare = |text: &str| text.starts_with("One or more parameter values were invalid");
         let envelope = if is_parsed && !is_bare(current) { "1 validation error detected: " } else { "" };
         let put = json!({"TableName": "abc", "Item": {"a": value}});
