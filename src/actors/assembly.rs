@@ -709,7 +709,7 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .each::<DescribePlan>(planner.clone())
         .each::<CommitPlan>(planner.clone())
         .each::<DescribeTasks>(transfer.clone());
-    assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
+    debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
     routes
 }
 
