@@ -1,11 +1,11 @@
 //! LAYER 0. Reads the MessagePack that `rmp_serde` writes.
 //!
 //! The reader of `rmp_serde` is compiled for every pair of a type and a marker, also where the pair
-//! can only be an error. For our hundreds of types that is a third more code than without. This
+//! can only be an error. For our hundreds of types that makes the build much slower. This
 //! reader goes by the type: a struct is an array or a map, and a name is a string. It leaves rare
-//! scalars to `rmp_serde`. Unlike that, it does not take binary data for an array of numbers.
+//! scalars to `rmp_serde`. It refuses binary data in the place of an array.
 //!
-//! Functions that every struct or field calls are not inlined, for the same reason.
+//! Functions that every struct or field calls are not inlined, because that slows the build too.
 
 use std::fmt::Display;
 use std::io::ErrorKind;

@@ -38,10 +38,10 @@ const LAYERS: &[(&str, u8)] = &[
 ];
 
 /// Modules that a simulation runs in virtual time, with chance from a seed.
-const CORE: &[&str] = &["actors", "messages", "wire", "dynamo", "item", "consensus", "metadata", "sim"];
+const CORE: &[&str] = &["message_pack", "actors", "messages", "wire", "dynamo", "item", "consensus", "metadata", "sim"];
 
 /// Modules that are nothing but values.
-const PURE: &[&str] = &["dynamo", "item", "consensus", "metadata"];
+const PURE: &[&str] = &["message_pack", "dynamo", "item", "consensus", "metadata"];
 
 /// The only file that names all actors.
 const ASSEMBLY: &str = "src/actors/assembly.rs";
