@@ -7,7 +7,11 @@ use crate::http::dynamodb::operation::Operation;
 use crate::item::{AttributeValue, MAX_DEPTH, item_from_dynamodb_json};
 
 fn read(operation: Operation, body: &Value) -> Result<Request, String> {
-    Request::read(operation, body.to_string().as_bytes())
+    let body = body.to_string();
+    // The parser gets an ordinary stack, also in a test that has a larger one.
+    std::thread::spawn(move || Request::read(operation, body.as_bytes()))
+        .join()
+        .unwrap()
         .map_err(|error| error.message().unwrap_or_else(|| error.name().into()).into_owned())
 }
 
