@@ -81,8 +81,8 @@ use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIn
 use crate::messages::lives::ReadLives;
 use crate::messages::load::{DescribeLoad, Enlist, ReadLoad};
 use crate::messages::metadata::{
-    ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, FollowMetadata, MetadataChanged, Propose, ReadEpoch,
-    RecoverMetadata, StepLog,
+    AwaitViewOf, ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, FollowMetadata, MetadataChanged, Propose,
+    ReadEpoch, RecoverMetadata, StepLog,
 };
 use crate::messages::modify::{Modify, SequenceModify};
 use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
@@ -197,6 +197,7 @@ pub fn start_control(
     links.do_send(FollowLinks::new(log.clone().recipient(), LogRecipients::of));
     ring.do_send(Subscribe(log.clone().recipient()));
     log.do_send(FollowMetadata(ring.clone().recipient()));
+    log.do_send(AwaitViewOf(ring.clone().recipient()));
     shards.iter().for_each(|shard| log.do_send(FollowMetadata(shard.clone().recipient())));
     let belonging = start_belonging(blueprint, view, &log, connector, rng.random());
     log.do_send(FollowMetadata(belonging.clone().recipient()));
@@ -499,6 +500,7 @@ pub fn start_worker(
     let coordinator = coordinator.start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));
+    control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));
     let sequencer = &sequencers[worker];
     sequencer.do_send(Attach {
         read: coordinator.clone().recipient(),

@@ -8,11 +8,12 @@
 
 mod catch_up;
 pub(super) mod change_metadata;
+mod in_force;
 pub mod log_on_disk;
 pub mod log_recipients;
 mod recover;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use tracing::{error, info, warn};
 
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
+use crate::actors::metadata_log::in_force::InForce;
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::consensus::{
@@ -38,8 +40,8 @@ use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{FoundedCluster, View, ViewChanged};
 use crate::messages::metadata::{
-    ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged, MetadataStatus, Propose,
-    ProposeError, StepLog,
+    AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
+    MetadataStatus, Propose, ProposeError, StepLog,
 };
 use crate::messages::ring::ChangeRing;
 use crate::messages::storage::StorageFailed;
@@ -132,7 +134,7 @@ pub struct MetadataLog {
     is_refused: bool,
     /// What the futures of operators' requests look at.
     leader: Rc<RefCell<Leader>>,
-    epoch: Rc<Cell<u64>>,
+    in_force: InForce,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
     metrics: Metrics,
@@ -177,7 +179,7 @@ impl MetadataLog {
         if is_new {
             info!(id, voters = group.electorate().voters.len(), "the log of metadata begins");
         }
-        let epoch = Rc::new(Cell::new(known.epoch().max(metadata.epoch())));
+        let in_force = InForce::at(known.epoch().max(metadata.epoch()));
         let mut log = Self {
             view,
             peers: Rc::new(parts.peers),
@@ -195,7 +197,7 @@ impl MetadataLog {
             led: Instant::now(),
             is_refused: false,
             leader: Rc::default(),
-            epoch,
+            in_force,
             storage_failed: parts.storage_failed,
             rng,
             metrics: parts.metrics,
@@ -388,7 +390,7 @@ impl MetadataLog {
     fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
         let proposer = Proposer {
             leader: Rc::clone(&self.leader),
-            applied: Rc::clone(&self.epoch),
+            applied: Rc::clone(self.in_force.epoch()),
             here: ctx.address().recipient(),
             peers: Rc::clone(&self.peers),
         };
@@ -450,6 +452,14 @@ impl Handler<FollowMetadata> for MetadataLog {
     fn handle(&mut self, FollowMetadata(follower): FollowMetadata, _: &mut Self::Context) {
         follower.do_send(MetadataChanged(Arc::clone(&self.told)));
         self.followers.push(follower);
+    }
+}
+
+impl Handler<AwaitViewOf> for MetadataLog {
+    type Result = ();
+
+    fn handle(&mut self, AwaitViewOf(holder): AwaitViewOf, _: &mut Self::Context) {
+        self.in_force.wait_for(holder);
     }
 }
 

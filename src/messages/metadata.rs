@@ -1,7 +1,7 @@
 //! How members agree on metadata: the log's own messages, proposals, and what an operator asks.
 //!
 //! ```text
-//!  ChangeTables   operator to any node: done once this node has applied it
+//!  ChangeTables   operator to any node: done once the nodes that it reaches go by it
 //!  Propose        any node to the leader
 //!  StepLog        member to member: the protocol's messages
 //!  ReadEpoch      any node to any other: how far are you?
@@ -19,6 +19,7 @@ use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
+use super::cluster::ReadView;
 use crate::consensus::{self, VoterState};
 use crate::dynamo::node_id::NodeId;
 use crate::metadata::{Command, CommandError, Metadata, TableChange};
@@ -249,3 +250,9 @@ pub struct MetadataChanged(pub Arc<Metadata>);
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct FollowMetadata(pub Recipient<MetadataChanged>);
+
+/// From now on, a change is in force on this node only once this recipient's view has it. The
+/// recipients are asked in the order in which they were named.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct AwaitViewOf(pub Recipient<ReadView>);

@@ -48,7 +48,7 @@ use crate::messages::client::{
     Delete, FailureReason, Get, GetError, GetReply, ListTables, Put, PutError, PutReply, Query, QueryReply,
     ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{ReadView, View, ViewChanged};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
@@ -577,6 +577,14 @@ impl Handler<ViewChanged> for ReplicationCoordinator {
         self.views.replace(Arc::clone(&view));
         self.told.send_replace(Arc::clone(&view));
         self.view = view;
+    }
+}
+
+impl Handler<ReadView> for ReplicationCoordinator {
+    type Result = Arc<View>;
+
+    fn handle(&mut self, _: ReadView, _: &mut Self::Context) -> Self::Result {
+        Arc::clone(&self.view)
     }
 }
 

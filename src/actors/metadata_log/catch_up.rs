@@ -63,10 +63,10 @@ impl MetadataLog {
         }
         self.told = Arc::clone(newer);
         self.told_index = index;
-        self.epoch.set(self.told.epoch());
         for follower in &self.followers {
             follower.do_send(MetadataChanged(Arc::clone(&self.told)));
         }
+        self.in_force.announced(self.told.epoch());
     }
 
     /// Who knows of no leader asks the others how far they are.
@@ -143,12 +143,12 @@ impl Handler<HeardOfRing> for MetadataLog {
     }
 }
 
-/// What all actors of this node have been told of.
+/// What every request to this node sees.
 impl Handler<Together<ReadEpoch>> for MetadataLog {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadEpoch>, _: &mut Self::Context) {
-        (0..requests.len()).for_each(|at| answers.give(at, Ok(self.told.epoch())));
+        (0..requests.len()).for_each(|at| answers.give(at, Ok(self.in_force.epoch().get())));
     }
 }
 

@@ -17,14 +17,14 @@ use crate::messages::LinkError;
 use crate::messages::metadata::{CHANGE_PATIENCE, ChangeError, Propose, ProposeError, ReadEpoch};
 use crate::messages::together::Together;
 
-/// The pause before the leader is looked for again, or whether something has been applied.
+/// The pause before the leader is looked for again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a change waits until all other nodes go by it: it takes a message to them and what they
 /// do with it.
 const SPREADING_MAX: Duration = Duration::from_millis(500);
 
-/// The pause before they are asked again.
+/// The pause before a node is asked again whether it goes by the change.
 const SPREADING_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Who leads, as far as this node knows.
@@ -42,7 +42,7 @@ pub(in crate::actors) enum Leader {
 /// What a proposal needs.
 pub(in crate::actors) struct Proposer {
     pub(in crate::actors) leader: Rc<RefCell<Leader>>,
-    /// The epoch that this node has applied and told its actors of.
+    /// The epoch that every request to this node sees.
     pub(in crate::actors) applied: Rc<Cell<u64>>,
     pub(in crate::actors) here: Recipient<Together<Propose>>,
     pub(in crate::actors) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
@@ -87,7 +87,7 @@ pub(in crate::actors) async fn change_metadata(proposer: Proposer, proposal: Pro
 /// It is agreed on. Clients that ask this node next shall see it, if it can be heard of.
 async fn applied_here(proposer: &Proposer, epoch: u64, deadline: Instant) {
     while proposer.applied.get() < epoch && Instant::now() < deadline {
-        sleep(LOOK_INTERVAL).await;
+        sleep(SPREADING_INTERVAL).await;
     }
 }
 

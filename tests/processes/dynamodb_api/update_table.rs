@@ -1,5 +1,4 @@
-//! What `UpdateTable` answers is the table as it has become. On one node: it answers so soon that
-//! it could still know the table as it was.
+//! A change of a table shows in its own answer, and in the next request to any node.
 
 use crate::cluster::Cluster;
 use crate::dynamodb::{Connection, create_table};
@@ -7,6 +6,7 @@ use serde_json::json;
 
 const CHANGES: usize = 20;
 
+/// On one node, which answers so soon that it could still know the table as it was.
 #[test]
 fn the_answer_shows_the_change() {
     let cluster = Cluster::start(1);
@@ -17,5 +17,26 @@ fn the_answer_shows_the_change() {
         let answer = connection.ask("UpdateTable", &update).expect("an answer");
         assert!(answer.is_done(), "{}", answer.error());
         assert_eq!(answer.json()["TableDescription"]["DeletionProtectionEnabled"], protected);
+    }
+}
+
+#[test]
+fn the_next_request_sees_the_change_on_every_worker() {
+    for nodes in [1, 3] {
+        let cluster = Cluster::start_with(nodes, &[("node.workers", "4")]);
+        create_table(&cluster.nodes[0].http, "orders");
+        let open = |at: usize| Connection::open(&cluster.nodes[at % nodes].http).expect("the node takes connections");
+        let mut connections: Vec<Connection> = (0..12).map(open).collect();
+        for (enabled, status) in [(true, "ENABLED"), (false, "DISABLED")].repeat(100) {
+            let expiry = json!({"Enabled": enabled, "AttributeName": "until"});
+            let update = json!({"TableName": "orders", "TimeToLiveSpecification": expiry});
+            let answer = connections[0].ask("UpdateTimeToLive", &update).expect("an answer");
+            assert!(answer.is_done(), "{}", answer.error());
+            connections.rotate_left(1);
+            for connection in &mut connections {
+                let answer = connection.ask("DescribeTimeToLive", &json!({"TableName": "orders"})).expect("an answer");
+                assert_eq!(answer.json()["TimeToLiveDescription"]["TimeToLiveStatus"], status, "{nodes} nodes");
+            }
+        }
     }
 }

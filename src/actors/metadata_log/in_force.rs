@@ -1,0 +1,89 @@
+//! Which epoch of the metadata every request to this node sees.
+//!
+//! A change goes from the log to the ring manager, and from there to the workers' threads. A client
+//! may be faster than that, so its change is not answered before it has arrived. A mailbox keeps
+//! its order: an actor that answers a later question has handled the change.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use actix::Recipient;
+
+use crate::messages::cluster::ReadView;
+use crate::system::tasks;
+
+/// Follows changes on their way to the workers.
+pub(super) struct InForce {
+    epoch: Rc<Cell<u64>>,
+    /// The actors that hold a view, in the order in which a change reaches them.
+    holders: Vec<Recipient<ReadView>>,
+}
+
+impl InForce {
+    pub(super) fn at(epoch: u64) -> Self {
+        Self { epoch: Rc::new(Cell::new(epoch)), holders: Vec::new() }
+    }
+
+    pub(super) fn epoch(&self) -> &Rc<Cell<u64>> {
+        &self.epoch
+    }
+
+    pub(super) fn wait_for(&mut self, holder: Recipient<ReadView>) {
+        self.holders.push(holder);
+    }
+
+    /// The metadata of this epoch has been sent to the log's followers.
+    pub(super) fn announced(&self, epoch: u64) {
+        if self.holders.is_empty() {
+            return self.epoch.set(epoch);
+        }
+        let (holders, in_force) = (self.holders.clone(), Rc::clone(&self.epoch));
+        tasks::spawn(async move {
+            for holder in holders {
+                // An actor that has stopped serves no request.
+                let _ = holder.send(ReadView).await;
+            }
+            in_force.set(in_force.get().max(epoch));
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use actix::{Actor, AsyncContext as _, Context, Handler};
+
+    use super::{InForce, ReadView};
+    use crate::messages::cluster::View;
+
+    struct Stalled;
+
+    impl Actor for Stalled {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<ReadView> for Stalled {
+        type Result = Arc<View>;
+
+        fn handle(&mut self, _: ReadView, _: &mut Self::Context) -> Self::Result {
+            unreachable!("it is never started")
+        }
+    }
+
+    #[actix::test]
+    async fn a_change_waits_for_each_holder_of_a_view_unless_that_has_stopped() {
+        tokio::time::pause();
+        let (mut in_force, holders) = (InForce::at(1), [Context::<Stalled>::new(), Context::new()]);
+        holders.iter().for_each(|holder| in_force.wait_for(holder.address().recipient()));
+        in_force.announced(2);
+        for holder in holders {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(in_force.epoch().get(), 1);
+            drop(holder);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(in_force.epoch().get(), 2);
+    }
+}
