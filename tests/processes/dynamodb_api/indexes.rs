@@ -75,7 +75,8 @@ fn ids(items: &[Value]) -> Vec<String> {
 
 #[test]
 fn an_index_finds_what_a_scan_finds() {
-    let cluster = Cluster::start(3);
+    // Writes wait for all replicas, because a query by index reads any one of them.
+    let cluster = Cluster::start_with(3, &[("replication.w", "3")]);
     let mut connections: Vec<Connection> =
         cluster.nodes.iter().map(|node| Connection::open(&node.http).expect("the node takes connections")).collect();
     create_table(&cluster.nodes[0].http, "people");
