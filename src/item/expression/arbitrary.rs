@@ -1,7 +1,8 @@
 //! Generators of expressions for property tests, and of items that they find something in.
 //!
 //! Operands on the left look at other attributes than those on the right: an expression that
-//! compares something with itself is refused.
+//! compares something with itself is refused. Generators are boxed, because nested ones overflow
+//! the stack of a build without optimization.
 
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
@@ -25,12 +26,12 @@ fn step() -> impl Strategy<Value = PathStep> {
 
 fn path_from(names: &'static [&'static str]) -> impl Strategy<Value = DocumentPath> {
     let steps = prop_oneof![3 => vec(step(), 0..1), 3 => vec(step(), 0..4), 1 => vec(step(), 28..32)];
-    (prop::sample::select(names), steps).prop_map(|(name, steps)| DocumentPath::new(name, steps).unwrap())
+    (prop::sample::select(names), steps).prop_map(|(name, steps)| DocumentPath::new(name, steps).unwrap()).boxed()
 }
 
 /// Any path.
 pub(super) fn path() -> impl Strategy<Value = DocumentPath> {
-    prop_oneof![path_from(&LEFT), path_from(&RIGHT)]
+    prop_oneof![path_from(&LEFT), path_from(&RIGHT)].boxed()
 }
 
 /// A value of the types that are ordered, of few values so that they meet.
@@ -42,6 +43,7 @@ fn scalar() -> impl Strategy<Value = AttributeValue> {
         arbitrary::text().prop_map(AttributeValue::S),
         arbitrary::bytes().prop_map(AttributeValue::B),
     ]
+    .boxed()
 }
 
 /// A value of any type, often one that is met in items.
@@ -52,6 +54,7 @@ pub(super) fn value() -> impl Strategy<Value = AttributeValue> {
         1 => btree_set(0_i64..4, 1..3).prop_map(|set| AttributeValue::Ns(set.into_iter().map(Into::into).collect())),
         1 => btree_set("[a-c]", 1..3).prop_map(AttributeValue::Ss),
     ]
+    .boxed()
 }
 
 /// An item with the attributes that paths begin with, nested as paths go on.
@@ -75,7 +78,7 @@ fn sized() -> impl Strategy<Value = Source> {
 }
 
 fn left() -> impl Strategy<Value = Operand> {
-    prop_oneof![3 => path_from(&LEFT).prop_map(Operand::from), 1 => sized().prop_map(Operand::SizeOf)]
+    prop_oneof![3 => path_from(&LEFT).prop_map(Operand::from), 1 => sized().prop_map(Operand::SizeOf)].boxed()
 }
 
 fn right(values: impl Strategy<Value = AttributeValue>) -> impl Strategy<Value = Operand> {

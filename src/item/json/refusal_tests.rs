@@ -99,12 +99,17 @@ fn dynamodb_refusals_name_the_path() {
     ]);
 }
 
+/// Unlike `json!`, it does not walk the value, which may be too deep for the stack.
+fn member(name: &str, value: Value) -> Value {
+    Value::from_iter([(name, value)])
+}
+
 #[test]
 fn both_dialects_read_32_levels_and_no_more() {
     let nested = |wraps: usize, wrap: fn(Value) -> Value, leaf: Value| (0..wraps).fold(leaf, |value, _| wrap(value));
-    let plain = |wraps| json!({"a": nested(wraps, |value| json!([value]), json!(1))});
-    let tagged = |wraps| json!({"a": nested(wraps, |value| json!({"$map": {"$map": value}}), json!(1))});
-    let dynamodb = |wraps| json!({"a": nested(wraps, |value| json!({"L": [value]}), json!({"N": "1"}))});
+    let plain = |wraps| member("a", nested(wraps, |value| vec![value].into(), json!(1)));
+    let tagged = |wraps| member("a", nested(wraps, |value| member("$map", member("$map", value)), json!(1)));
+    let dynamodb = |wraps| member("a", nested(wraps, |value| member("L", vec![value].into()), json!({"N": "1"})));
     let too_deep = |step: &str| Err(JsonError::TooDeep { path: format!("$.a{}", step.repeat(32)) });
 
     assert_eq!(item_from_json(&plain(31)).unwrap().validate(), Ok(()));
