@@ -7,7 +7,7 @@
 
 mod source;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 
@@ -188,14 +188,14 @@ fn the_table_in_lib_rs_is_the_one_that_is_checked() {
 
 fn violations(sources: &[Source]) -> Vec<Violation> {
     let mut violations = Vec::new();
-    let actors = actor_types(sources);
+    let (actors, listed) = (actor_types(sources), listed_files(sources));
     for source in sources {
         let mut check = |rule: Rule, check: &dyn Fn(&Source, &mut Report<'_>)| {
             check(source, &mut Report { rule, source, violations: &mut violations });
         };
         check(Rule::Names, &names);
         check(Rule::NothingIsSilenced, &nothing_is_silenced);
-        check(Rule::EveryFileIsListed, &|source, report| every_file_is_listed(source, sources, report));
+        check(Rule::EveryFileIsListed, &|source, report| every_file_is_listed(source, &listed, report));
         if source.is_test {
             continue;
         }
@@ -431,12 +431,16 @@ fn split_words(name: &str) -> Vec<String> {
     words
 }
 
-fn every_file_is_listed(source: &Source, sources: &[Source], report: &mut Report<'_>) {
-    let manifest =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml")).expect("Cargo.toml");
-    let is_root = source.path == "src/lib.rs" || manifest.contains(&format!("path = \"{}\"", source.path));
-    let is_listed = sources.iter().flat_map(listed_modules).any(|listed| listed.candidates.contains(&source.path));
-    if !is_root && !is_listed {
+/// The roots of the crates, and the files that some `mod` can mean.
+fn listed_files(sources: &[Source]) -> BTreeSet<String> {
+    let manifest = include_str!("../../Cargo.toml");
+    let programs = manifest.lines().filter_map(|line| line.strip_prefix("path = \"")?.strip_suffix('"'));
+    let modules = sources.iter().flat_map(listed_modules).flat_map(|listed| listed.candidates);
+    programs.chain(["src/lib.rs"]).map(str::to_owned).chain(modules).collect()
+}
+
+fn every_file_is_listed(source: &Source, listed: &BTreeSet<String>, report: &mut Report<'_>) {
+    if !listed.contains(&source.path) {
         report.at_line(1, "no module lists this file".to_owned(), "add `mod …;` where it belongs, or delete it");
     }
 }

@@ -62,11 +62,13 @@ fn a_seed_repeats_itself_also_on_another_thread() {
         let report = run(seed, None).expect("a run");
         (report.trace_hash, report.events, report.lines)
     };
-    for seed in [7, 20, 33] {
+    let traces = [7, 20, 33].map(|seed| {
         let other = thread::spawn(move || hashes(seed));
-        assert!(hashes(seed) == other.join().expect("a run"), "seed {seed} did not repeat itself");
-    }
-    assert_ne!(hashes(7).0, hashes(8).0);
+        let here = hashes(seed);
+        assert!(here == other.join().expect("a run"), "seed {seed} did not repeat itself");
+        here.0
+    });
+    assert!(traces[0] != traces[1] && traces[1] != traces[2], "{traces:?}");
 }
 
 #[test]

@@ -11,10 +11,26 @@ const FOUND_WITHIN: u64 = 200;
 
 const KEY: &str = "basket";
 
+/// Where the search for a mistake begins. It only saves time: all seeds are tried until one shows
+/// the mistake, and the test prints that one.
+fn likely_seed(defect: Defect) -> u64 {
+    match defect {
+        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::TreeOutsideTheBatch => 1,
+        Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
+        Defect::ClockNotPersisted => 3,
+        Defect::ReadRepairWithoutMerge => 4,
+        Defect::EpochNotDurable => 7,
+        Defect::IndexOutsideTheBatch => 9,
+        Defect::AcknowledgedBeforeSync | Defect::OutrankedIsAcknowledged => 10,
+        _ => 0,
+    }
+}
+
 /// The first run in which a violation says this. A mistake may break several rules.
 fn first_violation(defect: Defect, said: &str) -> Option<Report> {
     // One by one, because other threads would run seeds beyond the one that is looked for.
-    let mut reports = (0..FOUND_WITHIN).map(|seed| run(seed, Some(defect)).expect("a run"));
+    let seeds = (0..FOUND_WITHIN).map(|step| (likely_seed(defect) + step) % FOUND_WITHIN);
+    let mut reports = seeds.map(|seed| run(seed, Some(defect)).expect("a run"));
     reports.find(|report| report.violations.iter().any(|violation| violation.what.contains(said)))
 }
 
