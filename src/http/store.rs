@@ -103,6 +103,12 @@ impl Store {
         self.view()
     }
 
+    /// The same for the end of a table's restore.
+    pub(super) async fn view_with_restored(&self, table: &str) -> Arc<View> {
+        self.wait_for(HEARSAY, |view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await;
+        self.view()
+    }
+
     /// Waits until this worker knows a table of this name, and no longer than that.
     pub(super) async fn hear_of(&self, table: &str, patience: Duration) {
         self.wait_for(patience, |view| view.table(table).is_some()).await;

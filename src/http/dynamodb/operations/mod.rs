@@ -102,7 +102,10 @@ impl Store {
 
     /// The same for requests on items, for which there is no table before it has all of them.
     async fn table(&self, name: &str) -> Result<Table, ApiError> {
-        let table = self.any_table(name).await?;
+        let mut table = self.any_table(name).await?;
+        if table.settings.later.is_restoring {
+            table = Table::find(self.view_with_restored(name).await, name)?;
+        }
         if table.settings.later.is_restoring { Err(ApiError::table_not_found()) } else { Ok(table) }
     }
 }
