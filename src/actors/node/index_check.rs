@@ -1,16 +1,17 @@
 //! Compares the indexes of a `Node` shard with its records, in both directions, and puts right what
 //! is wrong. What is on its way to the disk is left out: it brings its entries.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
 use super::indexes::Cursor;
-use super::node_parts::StorageKey;
+use super::node_parts::{Acknowledgement, StorageKey};
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::messages::together::Answers;
 use crate::storage::{ScanRange, Space};
 
 impl Node {
@@ -75,7 +76,7 @@ impl Node {
 }
 
 impl Handler<CheckEntries> for Node {
-    type Result = Result<CheckedSlice, ReadReplicaError>;
+    type Result = ResponseFuture<Result<CheckedSlice, ReadReplicaError>>;
 
     fn handle(&mut self, check: CheckEntries, _: &mut Self::Context) -> Self::Result {
         let owner = IndexOwner { table: check.table.0, index: check.index.0 };
@@ -83,7 +84,18 @@ impl Handler<CheckEntries> for Node {
             CheckedPart::Records => self.check_records(owner, &check),
             CheckedPart::Entries => self.check_entries(owner, &check),
         };
+        let (answers, written) = Answers::to_one();
+        if checked.as_ref().is_ok_and(|slice| slice.findings.mended > 0) {
+            self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers, at: 0 });
+        }
         self.send_off();
-        checked
+        Box::pin(async move {
+            let mut slice = checked?;
+            // An entry counts as repaired only once it is on the disk.
+            if slice.findings.mended > 0 && !matches!(written.await, Ok(Ok(()))) {
+                slice.findings.mended = 0;
+            }
+            Ok(slice)
+        })
     }
 }
