@@ -44,6 +44,24 @@ class Indexes(Case):
         # It is in no index.
         cls.client.put_item(TableName=cls.table, Item={"id": S("p0"), "sk": N(99), "city": S("Oslo")})
 
+    def setUp(self):
+        super().setUp()
+        self.wait_for_index(self.table, "all", "city", "age")
+
+    def wait_for_index(self, table, name, *keys):
+        """Waits until three nodes in a row show every write, because each reads only one replica."""
+        items = self.client.scan(TableName=table, ConsistentRead=True)["Items"]
+        expected = [item for item in items if all(key in item for key in keys)]
+
+        def is_whole():
+            found = self.client.scan(TableName=table, IndexName=name)["Items"]
+            return len(found) == len(expected) and all(item in found for item in expected)
+
+        deadline = time.monotonic() + 10
+        while not all(is_whole() for _ in range(3)):
+            self.assertLess(time.monotonic(), deadline, f"the index {name} differs from its table")
+            time.sleep(0.05)
+
     def found(self, operation="query", **parameters):
         items = []
         while True:
@@ -136,6 +154,7 @@ class Indexes(Case):
         )
         while self.client.describe_table(TableName=name)["Table"]["GlobalSecondaryIndexes"][0]["IndexStatus"] != "ACTIVE":
             time.sleep(0.05)
+        self.wait_for_index(name, "by-n")
         page = self.client.query(
             TableName=name, IndexName="by-n", KeyConditionExpression="n = :n", ExpressionAttributeValues={":n": N(2)}
         )
@@ -153,6 +172,7 @@ class Indexes(Case):
         for at in range(48):
             parts = {"a": N(at % 2), "b": N(at // 2 % 2), "c": N(at // 4 % 3), "d": N(at // 12)}
             self.client.put_item(TableName=name, Item={"id": S(str(at)), **parts})
+        self.wait_for_index(name, "several")
 
         def query(condition, *values, **others):
             numbers = {f":{at}": N(value) for at, value in enumerate(values)}

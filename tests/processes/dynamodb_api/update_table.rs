@@ -1,10 +1,15 @@
 //! A change of a table shows in its own answer, and in the next request to any node.
 
+use std::time::{Duration, Instant};
+
 use crate::cluster::Cluster;
 use crate::dynamodb::{Connection, create_table};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const CHANGES: usize = 20;
+
+/// A change waits no longer for a node whose disk stalls.
+const SPREADING_MAX: Duration = Duration::from_millis(500);
 
 /// On one node, which answers so soon that it could still know the table as it was.
 #[test]
@@ -30,13 +35,22 @@ fn the_next_request_sees_the_change_on_every_worker() {
         for (enabled, status) in [(true, "ENABLED"), (false, "DISABLED")].repeat(100) {
             let expiry = json!({"Enabled": enabled, "AttributeName": "until"});
             let update = json!({"TableName": "orders", "TimeToLiveSpecification": expiry});
+            let begun = Instant::now();
             let answer = connections[0].ask("UpdateTimeToLive", &update).expect("an answer");
             assert!(answer.is_done(), "{}", answer.error());
+            let gave_up = begun.elapsed() >= SPREADING_MAX;
             connections.rotate_left(1);
             for connection in &mut connections {
-                let answer = connection.ask("DescribeTimeToLive", &json!({"TableName": "orders"})).expect("an answer");
-                assert_eq!(answer.json()["TimeToLiveDescription"]["TimeToLiveStatus"], status, "{nodes} nodes");
+                if gave_up {
+                    cluster.nodes[0].wait_until("spreads the change", || expiry_status(connection) == status);
+                }
+                assert_eq!(expiry_status(connection), status, "{nodes} nodes");
             }
         }
     }
+}
+
+fn expiry_status(connection: &mut Connection) -> Value {
+    let answer = connection.ask("DescribeTimeToLive", &json!({"TableName": "orders"})).expect("an answer");
+    answer.json()["TimeToLiveDescription"]["TimeToLiveStatus"].take()
 }
