@@ -160,9 +160,9 @@ impl KeyValue {
 }
 
 fn escape(bytes: &[u8], out: &mut Vec<u8>) {
-    for byte in bytes {
-        out.push(*byte);
-        if *byte == ESCAPE {
+    for run in bytes.split_inclusive(|byte| *byte == ESCAPE) {
+        out.extend_from_slice(run);
+        if run.last() == Some(&ESCAPE) {
             out.push(ESCAPED_ZERO);
         }
     }

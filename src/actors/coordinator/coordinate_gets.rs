@@ -156,9 +156,10 @@ pub(in crate::actors) async fn coordinate_gets(cx: Rc<Coordination>, group: Read
 /// One answer is enough, and it costs no message.
 async fn answer_from_here(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
     let held = group.read_replica(&cx, 0).await;
+    let now_ms = (cx.wall)();
     for (one, held) in group.reads.into_iter().zip(held) {
         match held {
-            Ok(siblings) => answer(&cx, &one, siblings, &answers),
+            Ok(siblings) => answer(&cx, &one, siblings, now_ms, &answers),
             Err(_) => drop(tasks::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
         }
     }
@@ -253,6 +254,7 @@ impl Tallies {
 }
 
 fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers: &GetAnswers) {
+    let now_ms = (cx.wall)();
     for (one, tally) in group.reads.into_iter().zip(tallies.0) {
         if tally.verdict() != Verdict::Reached {
             tasks::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
@@ -260,9 +262,9 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
         }
         let is_sound = tally.failures().next().is_none();
         match if is_sound { tally.unanimous() } else { Err(tally) } {
-            Ok(siblings) => answer(cx, &one, siblings, answers),
+            Ok(siblings) => answer(cx, &one, siblings, now_ms, answers),
             Err(tally) => {
-                answer(cx, &one, tally.merged(), answers);
+                answer(cx, &one, tally.merged(), now_ms, answers);
                 let (cx, order) = (Rc::clone(cx), group.order.clone());
                 tasks::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
             }
@@ -273,16 +275,16 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
 /// Too few answers: this read asks for itself, one replica after the other.
 async fn go_alone(cx: Rc<Coordination>, one: PlacedRead, answers: GetAnswers) {
     match coordinate_get(Rc::clone(&cx), one.read.clone()).await {
-        Ok(found) => answer(&cx, &one, found, &answers),
+        Ok(found) => answer(&cx, &one, found, (cx.wall)(), &answers),
         Err(failed) => answers.give(one.place, Err(failed)),
     }
 }
 
 /// Answers a read, at once unless a transaction has prepared the item.
-fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, answers: &GetAnswers) {
+fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64, answers: &GetAnswers) {
     let (place, trace, key) = (one.place, one.read.trace, &one.read.key);
     let found = resolved(found, one.read.conflict);
-    let GetReply { versions, context } = reply(found, key.as_bytes(), (cx.wall)());
+    let GetReply { versions, context } = reply(found, key.as_bytes(), now_ms);
     if !holds_intent(&versions) {
         return answers.give(place, Ok(GetReply { versions, context }));
     }

@@ -126,34 +126,34 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         self.event = 1.0 / self.decay.left_after(now_ms - self.unit_ms);
     }
 
-    fn swap(&mut self, a: usize, b: usize) {
-        self.heap.swap(a, b);
-        self.counters[self.heap[a].1].in_heap = a;
-        self.counters[self.heap[b].1].in_heap = b;
+    fn put(&mut self, at: usize, (count, place): (f64, usize)) {
+        self.heap[at] = (count, place);
+        self.counters[place].in_heap = at;
     }
 
     /// A count has grown: it goes below those that are smaller now.
     fn sink(&mut self, mut at: usize) {
-        loop {
-            let left = 2 * at + 1;
-            let children = self.heap.get(left..(left + 2).min(self.heap.len())).unwrap_or_default();
-            let Some(least) = (0..children.len()).min_by(|a, b| children[*a].0.total_cmp(&children[*b].0)) else {
-                return;
-            };
-            if self.heap[at].0 <= children[least].0 {
-                return;
+        let sinking = self.heap[at];
+        while let Some(left) = self.heap.get(2 * at + 1) {
+            let is_right = self.heap.get(2 * at + 2).is_some_and(|right| right.0 < left.0);
+            let least = 2 * at + 1 + usize::from(is_right);
+            if sinking.0 <= self.heap[least].0 {
+                break;
             }
-            self.swap(at, left + least);
-            at = left + least;
+            self.put(at, self.heap[least]);
+            at = least;
         }
+        self.put(at, sinking);
     }
 
     /// A count is new: it goes above those that are greater.
     fn rise(&mut self, mut at: usize) {
-        while at > 0 && self.heap[at].0 < self.heap[(at - 1) / 2].0 {
-            self.swap(at, (at - 1) / 2);
+        let rising = self.heap[at];
+        while at > 0 && rising.0 < self.heap[(at - 1) / 2].0 {
+            self.put(at, self.heap[(at - 1) / 2]);
             at = (at - 1) / 2;
         }
+        self.put(at, rising);
     }
 }
 
