@@ -113,7 +113,8 @@ impl Blueprint {
         let local = self.local.member.member.id.clone();
         let quorum = Quorum::new(number(replication.n), number(replication.r), number(replication.w))?;
         let begins_with = self.founded.metadata(quorum)?;
-        let metadata = stored_metadata(self.storage.as_ref())?.filter(|stored| stored.epoch() > begins_with.epoch());
+        let metadata =
+            stored_metadata(self.storage.as_ref())?.filter(|stored| stored.revision() > begins_with.revision());
         let metadata = metadata.unwrap_or(begins_with);
         if !metadata.members().contains_key(&local) {
             return Err(ViewError::Left { cluster: self.founded.identity.name.clone() });

@@ -146,7 +146,7 @@ fn damaged() -> ReadError {
 }
 
 fn newest<'a>(one: &'a Metadata, other: &'a Metadata) -> &'a Metadata {
-    if other.epoch() > one.epoch() { other } else { one }
+    if other.revision() > one.revision() { other } else { one }
 }
 
 /// What became of messages to one node.
@@ -179,7 +179,7 @@ impl MetadataLog {
         if is_new {
             info!(id, voters = group.electorate().voters.len(), "the log of metadata begins");
         }
-        let in_force = InForce::at(known.epoch().max(metadata.epoch()));
+        let in_force = InForce::at(known.revision().max(metadata.revision()));
         let mut log = Self {
             view,
             peers: Rc::new(parts.peers),
@@ -265,7 +265,7 @@ impl MetadataLog {
         let mut metadata = Metadata::clone(&self.metadata);
         let outcome = metadata.apply(number, &command);
         let refused = outcome.as_ref().err().map(ToString::to_string);
-        info!(?command, epoch = metadata.epoch(), refused, "agreed on");
+        info!(?command, epoch = metadata.revision(), refused, "agreed on");
         if metadata != *self.metadata {
             self.metadata = Arc::new(metadata);
         }
@@ -297,7 +297,7 @@ impl MetadataLog {
         // A node that has just joined already has newer metadata than the first entries of the log
         // that it replays.
         self.tell_of(&Arc::clone(&self.metadata), self.group.applied());
-        self.metrics.metadata.stands(self.told.epoch(), leads, self.group.entries(), changed && leads);
+        self.metrics.metadata.stands(self.told.revision(), leads, self.group.entries(), changed && leads);
     }
 
     fn tick(&mut self, ctx: &Context<Self>) {
@@ -390,7 +390,7 @@ impl MetadataLog {
     fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
         let proposer = Proposer {
             leader: Rc::clone(&self.leader),
-            applied: Rc::clone(self.in_force.epoch()),
+            applied: Rc::clone(self.in_force.revision()),
             here: ctx.address().recipient(),
             peers: Rc::clone(&self.peers),
         };
@@ -417,7 +417,7 @@ impl MetadataLog {
         };
         let electorate = self.group.electorate();
         MetadataStatus {
-            epoch: self.goes_by().epoch(),
+            epoch: self.goes_by().revision(),
             digest: self.goes_by().digest(),
             log_behind: self.log_behind(),
             leader: match &*self.leader.borrow() {

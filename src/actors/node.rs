@@ -4,7 +4,7 @@
 //! Coordinators here and on other nodes speak to it, through messages that do not say which. It
 //! mints dots, merges, and answers a write when the committing thread has reported it. It decides
 //! nothing about quorums. If it dies the process dies; what was acknowledged is on disk, and the
-//! next start mints under a new epoch.
+//! next start mints under a new generation.
 
 mod change_log;
 mod garbage;

@@ -28,7 +28,7 @@ use crate::metadata::{Command, CommandError, Metadata, TableChange};
 /// and the first may end without a leader.
 pub const CHANGE_PATIENCE: Duration = Duration::from_secs(15);
 
-/// Which epoch of the metadata does the receiver go by?
+/// Which revision of the metadata does the receiver go by?
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, LinkError>")]
 pub struct ReadEpoch;
@@ -37,7 +37,7 @@ pub struct ReadEpoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<FetchedMetadata>, LinkError>")]
 pub struct FetchMetadata {
-    /// The epoch of the metadata that the sender goes by.
+    /// The revision of the metadata that the sender goes by.
     pub known: u64,
 }
 
@@ -78,7 +78,7 @@ pub struct EnrolLog {
     pub log_id: u64,
 }
 
-/// Have this agreed on. Only the leader can. The answer is the epoch in which it holds. Asking
+/// Have this agreed on. Only the leader can. The answer is the revision in which it holds. Asking
 /// again with the same number does it once.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ProposeError>")]
@@ -106,7 +106,7 @@ pub enum ProposeError {
     Link(#[from] LinkError),
 }
 
-/// Change the tables. The answer is the epoch in which it holds; this node has applied it.
+/// Change the tables. The answer is the revision in which it holds; this node has applied it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ChangeError>")]
 pub struct ChangeTables {
@@ -149,7 +149,7 @@ pub struct Recovery {
     /// Those who decided so far, and how they stand. A voter that is no member any more has no
     /// name.
     pub voters: Vec<(Option<NodeId>, VoterState)>,
-    /// The epoch of the metadata that are kept: the newest that a node knows that is reached.
+    /// The revision of the metadata that are kept: the newest that a node knows that is reached.
     pub epoch: u64,
     /// Whether it is done.
     pub is_done: bool,
@@ -218,9 +218,9 @@ pub struct DescribeMetadata;
 /// The answer to [`DescribeMetadata`], as the node that answers knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataStatus {
-    /// Counts the changes.
+    /// The revision of the metadata. The field keeps its name of 0.1.0.
     pub epoch: u64,
-    /// Stands for what the metadata say: nodes with the same epoch have the same.
+    /// Stands for what the metadata say: nodes with the same revision have the same.
     pub digest: u64,
     /// So many changes the log of the node that answers is behind what it goes by: it has taken
     /// over from a peer what the leader did not tell it.

@@ -73,7 +73,7 @@ pub enum RingChange {
     Abort,
     /// What waits is done: partitions begin to move.
     Commit {
-        /// The epoch of the metadata in which this was planned.
+        /// The revision of the metadata in which this was planned.
         planned_at: u64,
         /// The owners in the next ring, as places among its members by name.
         owners: Vec<u16>,

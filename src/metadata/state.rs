@@ -22,13 +22,14 @@ use crate::message_pack;
 const RECENT_MAX: usize = 256;
 
 /// The number of the metadata with which a cluster is founded.
-const FIRST_EPOCH: u64 = 1;
+const FIRST_REVISION: u64 = 1;
 
 /// What all nodes know alike, as of some entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     /// Counts the changes.
-    epoch: u64,
+    #[serde(rename = "epoch")]
+    revision: u64,
     /// N, R and W of tables that do not say otherwise: what a table's own are checked with.
     defaults: [u8; 3],
     members: BTreeMap<NodeId, Enrolled>,
@@ -36,7 +37,7 @@ pub struct Metadata {
     topology: Arc<Topology>,
     /// Changes of the members that wait to be committed.
     staged: Vec<StagedChange>,
-    /// The epoch in which something was staged last.
+    /// The revision in which something was staged last.
     staged_at: u64,
     /// By name.
     tables: Vec<TableSchema>,
@@ -83,7 +84,7 @@ impl Metadata {
         let number = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         let defaults = [number(quorum.n()), number(quorum.r()), number(quorum.w())];
         Self {
-            epoch: FIRST_EPOCH,
+            revision: FIRST_REVISION,
             defaults,
             members,
             topology: Arc::new(Topology::settled(ring)),
@@ -98,13 +99,20 @@ impl Metadata {
     /// Whether nothing has been decided since the cluster was founded.
     #[must_use]
     pub fn is_as_founded(&self) -> bool {
-        self.epoch == FIRST_EPOCH && self.recent.is_empty()
+        self.revision == FIRST_REVISION && self.recent.is_empty()
     }
 
     /// Counts the changes so far, from 1.
     #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The name of [`revision`](Self::revision) in 0.1.0.
+    #[doc(hidden)]
+    #[must_use]
     pub fn epoch(&self) -> u64 {
-        self.epoch
+        self.revision()
     }
 
     /// All tables, by name.
@@ -166,7 +174,7 @@ impl Metadata {
     }
 
     /// Carries out a proposal, unless one of this number has been carried out lately. The answer is
-    /// the epoch in which it holds. On an error nothing that counts has changed.
+    /// the revision in which it holds. On an error nothing that counts has changed.
     ///
     /// # Errors
     ///
@@ -175,7 +183,7 @@ impl Metadata {
         if let Some((_, outcome)) = self.recent.iter().find(|(known, _)| *known == number) {
             return outcome.clone();
         }
-        let outcome = self.change(command).map(|()| self.epoch);
+        let outcome = self.change(command).map(|()| self.revision);
         self.recent.push_back((number, outcome.clone()));
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
@@ -211,17 +219,17 @@ impl Metadata {
                 self.release(*ring_epoch, partitions)
             }
         };
-        self.epoch += u64::from(changed);
+        self.revision += u64::from(changed);
         Ok(())
     }
 
     /// What the log begins anew with where most of its voters are lost: all that is known, and
-    /// `node` under its new number. The epochs leap, because some nodes may go by changes that only
-    /// those voters knew.
+    /// `node` under its new number. The revision and the ring's epoch leap, because some nodes may
+    /// go by changes that only those voters knew.
     #[must_use]
     pub fn anew(&self, node: &NodeId, log_id: u64, leap: u64) -> Self {
         let mut anew = self.clone();
-        anew.epoch += leap;
+        anew.revision += leap;
         let mut topology = Topology::clone(&self.topology);
         topology.leap(leap);
         anew.topology = Arc::new(topology);
@@ -276,7 +284,7 @@ impl Metadata {
             return Err(CommandError::TooFewMembers { members: left, n: ring.n() });
         }
         self.staged = staged;
-        self.staged_at = self.epoch + 1;
+        self.staged_at = self.revision + 1;
         Ok(true)
     }
 

@@ -80,7 +80,7 @@ proptest! {
             prop_assert_eq!(&outcome, &other.apply(number, command));
             let same = one.digest() == before.digest();
             prop_assert!(outcome.is_ok() || same, "what is refused changes nothing");
-            prop_assert_eq!(one.epoch() > before.epoch(), !same, "a change counts, nothing else does");
+            prop_assert_eq!(one.revision() > before.revision(), !same, "a change counts, nothing else does");
             let once = one.clone();
             prop_assert_eq!(&outcome, &one.apply(number, command), "asked again, it is answered again");
             prop_assert_eq!(&one, &once, "and not done again");
@@ -419,7 +419,7 @@ fn metadata_that_begin_anew_keep_everything_and_leave_no_room_for_what_is_lost()
     let after = before.anew(&node("b"), 77, 1_000);
     assert_eq!((after.tables(), after.addresses()), (before.tables(), before.addresses()));
     assert_eq!(after.log_ids(), BTreeMap::from([(node("a"), 1), (node("b"), 77), (node("c"), 3)]));
-    assert_eq!(after.epoch(), before.epoch() + 1_000);
+    assert_eq!(after.revision(), before.revision() + 1_000);
     let (topology, epoch) = (after.topology(), before.topology().epoch() + 1_000);
     assert_eq!(topology.ring(), before.topology().ring());
     for partition in topology.ring().partition_ids() {

@@ -8,7 +8,7 @@ use super::registry::Registry;
 /// The log of metadata, as this node knows it.
 #[derive(Clone, Default)]
 pub struct MetadataMetrics {
-    epoch: Gauge,
+    revision: Gauge,
     leads: Gauge,
     entries: Gauge,
     elections_won: Counter,
@@ -26,7 +26,7 @@ impl MetadataMetrics {
         registry.register(
             "metadata_epoch",
             "Changes of the metadata that this node has applied",
-            metrics.epoch.clone(),
+            metrics.revision.clone(),
         );
         registry.register("metadata_leader", "1 on the node that decides their order", metrics.leads.clone());
         let entries = "Entries of the log of metadata behind its last snapshot";
@@ -43,8 +43,8 @@ impl MetadataMetrics {
     }
 
     /// How the log stands, and whether this node has just been elected.
-    pub fn stands(&self, epoch: u64, leads: bool, entries: usize, elected: bool) {
-        self.epoch.set(epoch.cast_signed());
+    pub fn stands(&self, revision: u64, leads: bool, entries: usize, elected: bool) {
+        self.revision.set(revision.cast_signed());
         self.leads.set(i64::from(leads));
         self.entries.set(i64::try_from(entries).unwrap_or(i64::MAX));
         self.elections_won.inc_by(u64::from(elected));

@@ -13,7 +13,7 @@ use super::frames::Forger;
 pub enum Defect {
     /// A write is acknowledged before it is synced.
     AcknowledgedBeforeSync,
-    /// The epoch is not durable: every life of a data directory mints under the same id.
+    /// The generation is not durable: every life of a data directory mints under the same id.
     EpochNotDurable,
     /// Hints leave the disk when they are read to be handed over, before their owner has
     /// acknowledged them.

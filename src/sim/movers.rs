@@ -48,9 +48,9 @@ const VOTE_GOES: Duration = Duration::from_secs(10);
 /// The greatest weight that is given.
 const WEIGHT_MAX: u32 = 3;
 
-/// What an answered commit has promised, from its epoch on.
+/// What an answered commit has promised, from its revision on.
 struct Committed {
-    epoch: u64,
+    revision: u64,
     joined: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
 }
@@ -225,10 +225,10 @@ impl Movers {
         let Some(Ok(plan)) = self.ask_quietly(&DescribePlan).await else { return };
         let what = format!("commit of {}", plan.staged.iter().map(briefly).collect::<Vec<_>>().join(", "));
         let answer = self.ask(&what, &CommitPlan { planned_at: plan.planned_at }).await;
-        let Some(Ok(epoch)) = answer else { return };
+        let Some(Ok(revision)) = answer else { return };
         let newcomer = |change: &StagedChange| change.newcomer().map(|newcomer| newcomer.known.member.id.clone());
         self.committed.push(Committed {
-            epoch,
+            revision,
             joined: plan.staged.iter().filter_map(newcomer).collect(),
             gone: plan.staged.iter().filter_map(StagedChange::goes).cloned().collect(),
         });
@@ -291,13 +291,15 @@ impl Movers {
         }
         let told = self.stage.roster.told();
         let mut wrong = Vec::new();
-        self.committed.retain(|Committed { epoch, joined, gone }| {
+        self.committed.retain(|Committed { revision, joined, gone }| {
             let before = wrong.len();
-            for (at, metadata) in told.iter().filter(|(_, metadata)| metadata.epoch() >= *epoch) {
+            for (at, metadata) in told.iter().filter(|(_, metadata)| metadata.revision() >= *revision) {
                 let is_member = |node: &&NodeId| metadata.topology().ring().member(node).is_some();
                 let undone = joined.iter().find(|node| !is_member(node)).or_else(|| gone.iter().find(is_member));
                 wrong.extend(undone.map(|node| {
-                    format!("a commit that was answered with epoch {epoch} is undone for n{at}: it concerns {node}")
+                    format!(
+                        "a commit that was answered with revision {revision} is undone for n{at}: it concerns {node}"
+                    )
                 }));
             }
             wrong.len() == before

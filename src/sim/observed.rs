@@ -185,7 +185,7 @@ impl ObservedCluster {
         self.ask(at, &DescribeMetadata).await
     }
 
-    /// Changes the tables through a node; the epoch in which that holds, or what the node said.
+    /// Changes the tables through a node; the revision in which that holds, or what the node said.
     ///
     /// # Errors
     ///
@@ -195,7 +195,7 @@ impl ObservedCluster {
             return Err(None);
         };
         match client.request(&ChangeTables { change }).await {
-            Ok(epoch) => Ok(epoch),
+            Ok(revision) => Ok(revision),
             Err(CallError::Refused(refused)) => Err(Some(refused)),
             Err(_) => Err(None),
         }

@@ -4,7 +4,7 @@
 //! ```text
 //!   answered "done"          it stays done, unless the operator undoes it or a disk was set back
 //!   answered "not done"      it is not there later
-//!   one epoch                one content, whichever node tells it, whenever
+//!   one revision                one content, whichever node tells it, whenever
 //!   everything healed        all nodes say the same soon, and tables can be changed through each of them, unless a disk was set back
 //! ```
 
@@ -44,8 +44,8 @@ pub(super) struct Operator {
     stage: Stage,
     rng: StdRng,
     tables: BTreeMap<String, Standing>,
-    /// What each epoch holds, and which node was the first to tell it.
-    epochs: BTreeMap<u64, (u64, usize)>,
+    /// What each revision holds, and which node was the first to tell it.
+    revisions: BTreeMap<u64, (u64, usize)>,
     /// A disk may be made to forget: then what was agreed on may be forgotten.
     may_forget: bool,
     /// A voter may come back with an old disk: it has forgotten whom it voted for, and no majority
@@ -58,8 +58,8 @@ impl Operator {
     pub(super) fn new(stage: Stage, plan: &Plan, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
         let may_be_set_back = plan.faults.contains(&Fault::StaleDisk);
-        let (tables, epochs) = (BTreeMap::new(), BTreeMap::new());
-        Self { stage, rng, tables, epochs, may_forget, may_be_set_back, created: 0 }
+        let (tables, revisions) = (BTreeMap::new(), BTreeMap::new());
+        Self { stage, rng, tables, revisions, may_forget, may_be_set_back, created: 0 }
     }
 
     /// Works until it is time to leave.
@@ -115,12 +115,12 @@ impl Operator {
         matches!(outcome, Some(Ok(_)))
     }
 
-    /// Asks a node for its epoch, and what it holds.
+    /// Asks a node for its revision, and what it holds.
     async fn look(&mut self, node: usize) -> Option<(u64, u64)> {
         let status = self.ask(node, &DescribeMetadata).await?.ok()?;
-        let (digest, first) = *self.epochs.entry(status.epoch).or_insert((status.digest, node));
+        let (digest, first) = *self.revisions.entry(status.epoch).or_insert((status.digest, node));
         if digest != status.digest && !self.may_forget {
-            self.report(format!("n{first} and n{node} hold different metadata in epoch {}", status.epoch));
+            self.report(format!("n{first} and n{node} hold different metadata in revision {}", status.epoch));
         }
         Some((status.epoch, status.digest))
     }

@@ -53,7 +53,7 @@ impl Roster {
     /// A node has applied these.
     pub(super) fn hears(&self, at: usize, metadata: Arc<Metadata>) {
         let before = self.newest();
-        if metadata.epoch() > before.epoch() && metadata.topology().epoch() > before.topology().epoch() {
+        if metadata.revision() > before.revision() && metadata.topology().epoch() > before.topology().epoch() {
             self.trace.tell(None, format!("n{at} is the first to know: {}", described(metadata.topology())));
         }
         self.shared.borrow_mut().told[at] = Some(metadata);
@@ -67,7 +67,7 @@ impl Roster {
     /// The newest that any node has applied.
     pub(super) fn newest(&self) -> Arc<Metadata> {
         let shared = self.shared.borrow();
-        let told = shared.told.iter().flatten().max_by_key(|metadata| metadata.epoch());
+        let told = shared.told.iter().flatten().max_by_key(|metadata| metadata.revision());
         Arc::clone(told.unwrap_or(&shared.founding))
     }
 

@@ -50,13 +50,13 @@ struct Life<'a, E> {
 }
 
 impl<'a, E: Storage> Life<'a, E> {
-    fn begin(engine: &'a E, epoch: u64) -> Self {
+    fn begin(engine: &'a E, generation: u64) -> Self {
         let page = engine.scan(Space::Meta, ScanRange::prefix(TREE_PREFIX), usize::MAX).unwrap();
         let sound = page.entries.into_iter().map(|(key, value)| (key, Some(value)));
         let entries = sound.chain(page.corrupt.into_iter().map(|key| (key, None)));
         let has_records = !engine.scan(Space::Records, ScanRange::all(), 1).unwrap().entries.is_empty();
         let standing = Standing { slots: SLOTS, has_records, clears_away: true };
-        let log = TreeLog::new(epoch, 0, recover(entries, |_| true, standing));
+        let log = TreeLog::new(generation, 0, recover(entries, |_| true, standing));
         Self { engine, log, latest: BTreeMap::new(), ticket: 0 }
     }
 
@@ -108,10 +108,10 @@ impl<'a, E: Storage> Life<'a, E> {
 /// `kill -9` between any two batches, or between a batch and its sync: nothing has to be rebuilt.
 pub(super) fn trees_say_what_the_records_say_after_every_crash<D: Disk>() {
     let (disk, mut rng) = (D::new(), StdRng::seed_from_u64(7));
-    for epoch in 1..16 {
+    for generation in 1..16 {
         let engine = disk.open();
-        let mut life = Life::begin(&engine, epoch);
-        assert_eq!(life.check(), usize::from(PARTITIONS), "life {epoch}");
+        let mut life = Life::begin(&engine, generation);
+        assert_eq!(life.check(), usize::from(PARTITIONS), "life {generation}");
         for turn in 0..rng.random_range(0..60) {
             assert!(life.put(rng.random_range(0..24), rng.random_range(1..1000)));
             if turn % GROUP == GROUP - 1 {
@@ -126,9 +126,9 @@ pub(super) fn trees_say_what_the_records_say_after_every_crash<D: Disk>() {
 /// A disk that is full refuses whole batches; those before and after them count.
 pub(super) fn trees_are_right_or_not_trusted_after_refusals<D: Disk>() {
     let (disk, mut rng) = (D::new(), StdRng::seed_from_u64(8));
-    for epoch in 1..6 {
+    for generation in 1..6 {
         let engine = disk.open();
-        let mut life = Life::begin(&engine, epoch);
+        let mut life = Life::begin(&engine, generation);
         assert_eq!(life.check(), usize::from(PARTITIONS), "all refusals had been heard of");
         for full in [false, true, false] {
             disk.set_full(full);

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //! LOCK       locked for as long as the node runs
-//! IDENTITY   format, node, directory id, epoch of the current life
+//! IDENTITY   format, node, directory id, generation of the current life
 //! CLUSTER    other state files, see StateFile
 //! engine/    the engine's own
 //! ```
 //!
 //! The order matters: look before touching (a directory that is not ours stays as it is), lock
-//! before reading, and write the new epoch before anyone can use it. Between `claim` and `begin`
+//! before reading, and write the new generation before anyone can use it. Between `claim` and `begin`
 //! the owner reads what the directory says; a start that is refused there has changed nothing in
 //! it.
 
@@ -18,7 +18,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::atomic_file::{TEMPORARY_SUFFIX, sync_directory, write_without_room};
-use super::identity::{Identity, next_epoch};
+use super::identity::{Identity, next_generation};
 use super::permissions::forbidden;
 use super::{OpenError, StateFileError, atomic_write};
 
@@ -84,13 +84,13 @@ impl ClaimedDirectory {
         read_state_file(&self.root, name)
     }
 
-    /// Starts a new epoch.
+    /// Starts a new generation.
     ///
     /// # Errors
     ///
     /// See [`OpenError`].
     pub fn begin(mut self) -> Result<DataDirectory, OpenError> {
-        self.identity.epoch = mint_epoch(&self.root, self.identity.epoch)?;
+        self.identity.generation = mint_generation(&self.root, self.identity.generation)?;
         let path = self.root.join(IDENTITY);
         // A node on a full device still serves reads.
         write_without_room(&path, self.identity.encode().as_bytes())
@@ -100,7 +100,7 @@ impl ClaimedDirectory {
 }
 
 impl DataDirectory {
-    /// Opens the data directory of `node_name`, or creates it (mode 0700), and starts a new epoch.
+    /// Opens the data directory of `node_name`, or creates it (mode 0700), and starts a new generation.
     ///
     /// # Errors
     ///
@@ -146,8 +146,15 @@ impl DataDirectory {
     /// The number of this life of the node: larger than all before, and never used twice even when
     /// the directory has been restored from an older copy.
     #[must_use]
+    pub const fn generation(&self) -> u64 {
+        self.identity.generation
+    }
+
+    /// The name of [`generation`](Self::generation) in 0.1.0.
+    #[doc(hidden)]
+    #[must_use]
     pub const fn epoch(&self) -> u64 {
-        self.identity.epoch
+        self.generation()
     }
 
     /// The folder for the engine. It exists once an engine has been opened in it.
@@ -255,8 +262,8 @@ fn read_identity(root: &Path) -> Result<Option<Identity>, OpenError> {
     }
 }
 
-fn mint_epoch(root: &Path, last: u64) -> Result<u64, OpenError> {
-    next_epoch(last, random(root, getrandom::u32)?).ok_or_else(|| OpenError::CorruptIdentity {
+fn mint_generation(root: &Path, last: u64) -> Result<u64, OpenError> {
+    next_generation(last, random(root, getrandom::u32)?).ok_or_else(|| OpenError::CorruptIdentity {
         path: root.join(IDENTITY),
         reason: "its epoch is the last possible one".to_owned(),
     })

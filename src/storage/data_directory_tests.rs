@@ -26,7 +26,7 @@ fn a_new_directory_is_private_and_fresh() {
     let root = folder.path().join("var/lib/node");
     let directory = DataDirectory::open(&root, "a").unwrap();
     assert!(directory.fresh());
-    assert_eq!(directory.epoch() >> 32, 1);
+    assert_eq!(directory.generation() >> 32, 1);
     assert_eq!(directory.engine_path(), root.join("engine"));
     let mode = std::fs::metadata(&root).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o700);
@@ -34,34 +34,34 @@ fn a_new_directory_is_private_and_fresh() {
 }
 
 #[test]
-fn identity_stays_and_every_open_has_a_new_epoch() {
+fn identity_stays_and_every_open_has_a_new_generation() {
     let folder = tempfile::tempdir().unwrap();
     let first = DataDirectory::open(folder.path(), "a").unwrap();
-    let (directory_id, mut epoch) = (first.directory_id(), first.epoch());
+    let (directory_id, mut generation) = (first.directory_id(), first.generation());
     drop(first);
     for life in 2..5 {
         let opened = DataDirectory::open(folder.path(), "a").unwrap();
         assert!(!opened.fresh());
         assert_eq!(opened.directory_id(), directory_id);
-        assert!(opened.epoch() > epoch);
-        assert_eq!(opened.epoch() >> 32, life);
-        epoch = opened.epoch();
+        assert!(opened.generation() > generation);
+        assert_eq!(opened.generation() >> 32, life);
+        generation = opened.generation();
         let on_disk = std::fs::read_to_string(folder.path().join("IDENTITY")).unwrap();
-        assert!(on_disk.contains(&format!("{epoch:016x}")), "durable before it is used");
+        assert!(on_disk.contains(&format!("{generation:016x}")), "durable before it is used");
     }
 }
 
 #[test]
-fn a_directory_restored_from_a_copy_does_not_repeat_an_epoch() {
+fn a_directory_restored_from_a_copy_does_not_repeat_a_generation() {
     let folder = folder_with(&[("IDENTITY", VALID)]);
-    let epochs: BTreeSet<_> = (0..8)
+    let generations: BTreeSet<_> = (0..8)
         .map(|_| {
             std::fs::write(folder.path().join("IDENTITY"), VALID).unwrap();
-            DataDirectory::open(folder.path(), "a").unwrap().epoch()
+            DataDirectory::open(folder.path(), "a").unwrap().generation()
         })
         .collect();
-    assert_eq!(epochs.len(), 8);
-    assert!(epochs.iter().all(|epoch| epoch >> 32 == 6));
+    assert_eq!(generations.len(), 8);
+    assert!(generations.iter().all(|generation| generation >> 32 == 6));
 }
 
 #[test]

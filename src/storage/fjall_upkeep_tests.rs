@@ -181,14 +181,14 @@ fn an_engine_opens_and_reads_on_a_full_device() {
     };
     let path = device.0.path().join("data");
     let directory = super::DataDirectory::open(&path, "a").unwrap();
-    let (id, epoch) = (directory.directory_id(), directory.epoch());
+    let (id, generation) = (directory.directory_id(), directory.generation());
     let engine = open(&directory.engine_path());
     engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
     drop((engine, directory));
     let filler = fill_up(&device);
     let directory = super::DataDirectory::open(&path, "a").unwrap();
     assert_eq!(directory.directory_id(), id);
-    assert!(directory.epoch() > epoch);
+    assert!(directory.generation() > generation);
     let engine = open(&directory.engine_path());
     assert_eq!(engine.get(Space::Records, &7_u32.to_be_bytes()).unwrap().unwrap(), random_value(7, 1000));
     assert!(matches!(engine.commit(&batch_of(0..1, 10), Persist::Sync), Err(CommitError::DiskFull { .. })));

@@ -13,8 +13,8 @@ pub(super) struct Identity {
     pub(super) node: String,
     /// Random, drawn when the directory was created.
     pub(super) directory: u64,
-    /// See [`next_epoch`].
-    pub(super) epoch: u64,
+    /// See [`next_generation`].
+    pub(super) generation: u64,
 }
 
 /// The file as it is written. The numbers are strings in hexadecimal because TOML's integers are
@@ -24,6 +24,7 @@ struct IdentityFile {
     format_version: u64,
     node: String,
     directory: String,
+    /// The generation.
     epoch: String,
 }
 
@@ -34,9 +35,9 @@ struct FormatOnly {
 }
 
 impl Identity {
-    /// The identity of a new directory; its first open will have epoch counter 1.
+    /// The identity of a new directory; its first open will have generation counter 1.
     pub(super) fn new(node: &str, directory: u64) -> Self {
-        Self { node: node.to_owned(), directory, epoch: 0 }
+        Self { node: node.to_owned(), directory, generation: 0 }
     }
 
     pub(super) fn encode(&self) -> String {
@@ -48,7 +49,7 @@ impl Identity {
              epoch = \"{:016x}\"\n",
             toml::Value::String(self.node.clone()),
             self.directory,
-            self.epoch
+            self.generation
         )
     }
 
@@ -69,17 +70,17 @@ impl Identity {
         };
         Ok(Self {
             directory: number("directory", &file.directory)?,
-            epoch: number("epoch", &file.epoch)?,
+            generation: number("epoch", &file.epoch)?,
             node: file.node,
         })
     }
 }
 
-/// The epoch of the next life: one more in the upper 32 bits, `random` in the lower.
+/// The generation of the next life: one more in the upper 32 bits, `random` in the lower.
 ///
 /// The counter alone is not enough: a directory restored from a copy would count the same lives
 /// again, and two different writes would carry the same dot. Random bits alone would not grow.
-pub(super) const fn next_epoch(last: u64, random: u32) -> Option<u64> {
+pub(super) const fn next_generation(last: u64, random: u32) -> Option<u64> {
     match ((last >> 32) as u32).checked_add(1) {
         Some(counter) => Some((counter as u64) << 32 | random as u64),
         None => None,
@@ -93,15 +94,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decode_reads_what_encode_wrote(node: String, directory: u64, epoch: u64) {
-            let identity = Identity { node, directory, epoch };
+        fn decode_reads_what_encode_wrote(node: String, directory: u64, generation: u64) {
+            let identity = Identity { node, directory, generation };
             let read = Identity::decode(Path::new("d"), Path::new("d/I"), &identity.encode());
             prop_assert_eq!(read.unwrap(), identity);
         }
 
         #[test]
-        fn epochs_grow_whatever_the_random_bits(last: u64, random: u32) {
-            match next_epoch(last, random) {
+        fn generations_grow_whatever_the_random_bits(last: u64, random: u32) {
+            match next_generation(last, random) {
                 Some(next) => prop_assert!(next > last && next as u32 == random),
                 None => prop_assert_eq!(last >> 32, u64::from(u32::MAX)),
             }

@@ -7,14 +7,14 @@
 //!                        ┌──────── Storage ────────┐
 //!                        │ FjallStorage │ MemoryStorage │
 //!                        └──────────────┴───────────────┘
-//!  DataDirectory: lock, identity, epoch, and the engine's own folder
+//!  DataDirectory: lock, identity, generation, and the engine's own folder
 //! ```
 //!
 //! [`Storage`] is the whole contract: a checksum-verified point read, an ordered scan, an atomic
 //! commit, a sync. [`FjallStorage`] keeps it on a disk; [`MemoryStorage`] keeps it in memory and
 //! can crash, tear, rot and fill up on demand. Both store every value inside the same [`frame`].
 //! [`GroupCommit`] lets many submitters share one disk sync. [`DataDirectory`] makes sure that one
-//! process owns the folder and that no two lives of a node share an epoch.
+//! process owns the folder and that no two lives of a node share a generation.
 
 mod atomic_file;
 mod batch;

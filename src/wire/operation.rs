@@ -144,7 +144,7 @@ operations! {
     CollectTombstones = 35 for Peer, garbage::CollectTombstones => u64, garbage::CollectError;
     /// Where it keeps hints for some nodes.
     HintedPartitions = 36 for Peer, hints::HintedPartitions => Vec<crate::dynamo::ring::PartitionId>, crate::messages::LinkError;
-    /// Which epoch of the metadata it goes by.
+    /// Which revision of the metadata it goes by.
     ReadEpoch = 37 for Peer, metadata::ReadEpoch => u64, crate::messages::LinkError;
     /// The metadata that it goes by.
     FetchMetadata = 38 for Peer, metadata::FetchMetadata => Option<metadata::FetchedMetadata>, crate::messages::LinkError;

@@ -47,8 +47,8 @@ struct State {
     /// The data directories of the members that have dialled, with the number of their connections.
     directories: BTreeMap<NodeId, (u64, usize)>,
     lives: Lives,
-    ways: BTreeMap<u64, Way>,
-    next_way: u64,
+    connections: BTreeMap<u64, Connection>,
+    next_connection: u64,
     /// Lives that go on in two processes, as after a machine was copied with its memory, and when
     /// that was seen.
     twins: BTreeMap<(NodeId, u64), Duration>,
@@ -56,7 +56,7 @@ struct State {
 
 /// What this process says of itself, and what others say of it.
 struct Own {
-    epoch: u64,
+    generation: u64,
     port: u16,
     /// The links that other members have let in.
     links: usize,
@@ -77,9 +77,9 @@ enum Opinion {
 }
 
 /// One connection.
-struct Way {
+struct Connection {
     node: NodeId,
-    epoch: u64,
+    generation: u64,
     /// The number that the other side gives the link; none if it was dialled here.
     link: Option<u32>,
     address: String,
@@ -107,10 +107,10 @@ impl PeerRegister {
     /// From now on this process tells others which life of the node it is. `twice` is told when
     /// another one has its place. `others` are the other members: until they have been met, or
     /// cannot be, it is not cleared.
-    pub fn introduce(&self, epoch: u64, port: u16, others: BTreeSet<NodeId>, twice: Recipient<RunsTwice>) {
+    pub fn introduce(&self, generation: u64, port: u16, others: BTreeSet<NodeId>, twice: Recipient<RunsTwice>) {
         let open = others.into_iter().map(|node| (node, Opinion::Unheard)).collect();
         let began = self.now();
-        self.state().own = Some(Own { epoch, port, links: 0, held_since: None, began, open, lost: None, twice });
+        self.state().own = Some(Own { generation, port, links: 0, held_since: None, began, open, lost: None, twice });
     }
 
     /// The time of this register.
@@ -125,7 +125,12 @@ impl PeerRegister {
         // Who holds the place says so, be it since this very instant.
         let held_ms = |since| u64::try_from(now.saturating_sub(since).as_millis()).unwrap_or(u64::MAX).max(1);
         let held_ms = own.held_since.map_or(0, held_ms);
-        Some(Claim { epoch: own.epoch, port: own.port, held_ms, link: u32::try_from(link).unwrap_or(u32::MAX) })
+        Some(Claim {
+            generation: own.generation,
+            port: own.port,
+            held_ms,
+            link: u32::try_from(link).unwrap_or(u32::MAX),
+        })
     }
 
     /// The data directories of the members that have dialled.
@@ -143,26 +148,26 @@ impl PeerRegister {
         outbox: &Outbox,
     ) -> Result<Entry, Refusal> {
         let (now, mut state) = (self.now(), self.state());
-        let (epoch, link) = (knock.claim.epoch, (dialled == Dialled::There).then_some(knock.claim.link));
-        if let Some(other) = state.twin_of(node, epoch, link, now) {
+        let (generation, link) = (knock.claim.generation, (dialled == Dialled::There).then_some(knock.claim.link));
+        if let Some(other) = state.twin_of(node, generation, link, now) {
             return Err(Refusal::RunsTwice { node: node.clone(), other });
         }
         match state.lives.knock(node, knock, now) {
             Verdict::Enters => {}
             Verdict::Waits { other } => {
-                state.ask(|way| way.node == *node, now);
+                state.ask(|connection| connection.node == *node, now);
                 return Err(Refusal::LifeInDoubt { node: node.clone(), other });
             }
             Verdict::Twice { other } => return Err(Refusal::RunsTwice { node: node.clone(), other }),
         }
-        state.replace(node, epoch, link, now);
-        let gone = state.lives.enter(node, epoch, now);
+        state.replace(node, generation, link, now);
+        let gone = state.lives.enter(node, generation, now);
         state.close(node, &gone);
-        state.next_way += 1;
-        let way = state.next_way;
+        state.next_connection += 1;
+        let connection = state.next_connection;
         let (node, address, outbox) = (node.clone(), knock.address.clone(), outbox.clone());
-        state.ways.insert(way, Way { node, epoch, link, address, outbox, replaced_at: None });
-        Ok(Entry { register: Arc::clone(self), way })
+        state.connections.insert(connection, Connection { node, generation, link, address, outbox, replaced_at: None });
+        Ok(Entry { register: Arc::clone(self), connection })
     }
 
     /// Asks every process that is connected whether it is alive, and forgets what is over.
@@ -202,8 +207,8 @@ impl PeerRegister {
     /// Takes what another member has answered, who was asked at `asked_at`.
     pub fn learn(&self, sightings: Vec<Sighting>, doubles: Vec<Double>, asked_at: Duration) {
         let (now, mut state) = (self.now(), self.state());
-        for (node, epoch) in state.lives.hear(sightings, asked_at, now) {
-            state.close(&node, &[epoch]);
+        for (node, generation) in state.lives.hear(sightings, asked_at, now) {
+            state.close(&node, &[generation]);
         }
         state.lives.learn(doubles, now);
     }
@@ -298,50 +303,62 @@ impl PeerRegister {
 
 impl State {
     /// Where the process runs whose link this is already, if the life is known to go on in two.
-    fn twin_of(&self, node: &NodeId, epoch: u64, link: Option<u32>, now: Duration) -> Option<String> {
-        let seen = self.twins.get(&(node.clone(), epoch))?;
-        let other = self.ways.values().find(|way| (&way.node, way.epoch, way.link) == (node, epoch, link))?;
+    fn twin_of(&self, node: &NodeId, generation: u64, link: Option<u32>, now: Duration) -> Option<String> {
+        let seen = self.twins.get(&(node.clone(), generation))?;
+        let other = self.connections.values().find(|connection| {
+            (&connection.node, connection.generation, connection.link) == (node, generation, link)
+        })?;
         (link.is_some() && now < *seen + TWIN_WATCHED).then(|| other.address.clone())
     }
 
     /// A process dials again only once it has given up the connection before. An answer on the old
     /// connection thus comes from another process.
-    fn replace(&mut self, node: &NodeId, epoch: u64, link: Option<u32>, now: Duration) {
-        let before = |way: &&mut Way| link.is_some() && (&way.node, way.epoch, way.link) == (node, epoch, link);
-        for way in self.ways.values_mut().filter(before) {
+    fn replace(&mut self, node: &NodeId, generation: u64, link: Option<u32>, now: Duration) {
+        let before = |connection: &&mut Connection| {
+            link.is_some() && (&connection.node, connection.generation, connection.link) == (node, generation, link)
+        };
+        for connection in self.connections.values_mut().filter(before) {
             // As the questions say when they were asked: in whole milliseconds.
-            way.replaced_at.get_or_insert(Duration::from_millis(u64::try_from(now.as_millis()).unwrap_or_default()));
+            connection
+                .replaced_at
+                .get_or_insert(Duration::from_millis(u64::try_from(now.as_millis()).unwrap_or_default()));
         }
-        self.ask(|way| way.replaced_at.is_some(), now);
+        self.ask(|connection| connection.replaced_at.is_some(), now);
     }
 
     fn answered(&mut self, at: u64, asked_at: Duration, now: Duration) {
-        let Some(way) = self.ways.get_mut(&at) else { return };
-        self.lives.answered(&way.node, way.epoch, asked_at);
-        if way.replaced_at.is_none_or(|replaced_at| asked_at < replaced_at) {
+        let Some(connection) = self.connections.get_mut(&at) else { return };
+        self.lives.answered(&connection.node, connection.generation, asked_at);
+        if connection.replaced_at.is_none_or(|replaced_at| asked_at < replaced_at) {
             return;
         }
-        way.replaced_at = None;
-        let (node, epoch, link, stays) = (way.node.clone(), way.epoch, way.link, way.address.clone());
-        self.twins.insert((node.clone(), epoch), now);
-        let younger = self.ways.range(at + 1..).map(|(_, way)| way);
-        for twin in younger.filter(|way| (&way.node, way.epoch, way.link) == (&node, epoch, link)) {
+        connection.replaced_at = None;
+        let (node, generation, link, stays) =
+            (connection.node.clone(), connection.generation, connection.link, connection.address.clone());
+        self.twins.insert((node.clone(), generation), now);
+        let younger = self.connections.range(at + 1..).map(|(_, connection)| connection);
+        for twin in younger.filter(|connection| {
+            (&connection.node, connection.generation, connection.link) == (&node, generation, link)
+        }) {
             twin.outbox.close();
             self.lives.report(&node, &stays, &twin.address, now);
         }
     }
 
-    fn ask(&self, whom: impl Fn(&Way) -> bool, now: Duration) {
+    fn ask(&self, whom: impl Fn(&Connection) -> bool, now: Duration) {
         let number = QUESTION | u64::try_from(now.as_millis()).unwrap_or_default();
-        for way in self.ways.values().filter(|way| whom(way)) {
+        for connection in self.connections.values().filter(|connection| whom(connection)) {
             // A full outbox only means that the answer comes later.
-            let _ = way.outbox.push(FrameKind::Ping, 0, number, &());
+            let _ = connection.outbox.push(FrameKind::Ping, 0, number, &());
         }
     }
 
-    fn close(&self, node: &NodeId, epochs: &[u64]) {
-        let lost = self.ways.values().filter(|way| way.node == *node && epochs.contains(&way.epoch));
-        lost.for_each(|way| way.outbox.close());
+    fn close(&self, node: &NodeId, generations: &[u64]) {
+        let lost = self
+            .connections
+            .values()
+            .filter(|connection| connection.node == *node && generations.contains(&connection.generation));
+        lost.for_each(|connection| connection.outbox.close());
     }
 }
 
@@ -364,7 +381,7 @@ impl Drop for Held {
 /// A connection that counts.
 pub struct Entry {
     register: Arc<PeerRegister>,
-    way: u64,
+    connection: u64,
 }
 
 impl Entry {
@@ -373,7 +390,7 @@ impl Entry {
         let answers = frames.iter().filter(|frame| frame.kind == FrameKind::Pong && frame.id & QUESTION != 0);
         if let Some(asked_ms) = answers.map(|frame| frame.id & !QUESTION).max() {
             let now = self.register.now();
-            self.register.state().answered(self.way, Duration::from_millis(asked_ms), now);
+            self.register.state().answered(self.connection, Duration::from_millis(asked_ms), now);
         }
     }
 }
@@ -381,8 +398,8 @@ impl Entry {
 impl Drop for Entry {
     fn drop(&mut self) {
         let mut state = self.register.state();
-        if let Some(way) = state.ways.remove(&self.way) {
-            state.lives.leave(&way.node, way.epoch);
+        if let Some(connection) = state.connections.remove(&self.connection) {
+            state.lives.leave(&connection.node, connection.generation);
         }
     }
 }

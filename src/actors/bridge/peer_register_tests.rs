@@ -31,7 +31,7 @@ fn play(story: impl Future<Output = ()>) {
 /// The first link of a life dials from this address.
 fn dials(register: &Arc<PeerRegister>, address: &str) -> Result<(Entry, Outbox), Refusal> {
     let (now, outbox) = (register.now(), Outbox::new(1 << 20));
-    let claim = Claim { epoch: 7, held_ms: 0, port: 7400, link: 0 };
+    let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0 };
     let knock = Knock { claim, address: address.to_owned(), born_by: now, alive_at: now };
     register.enter(&node("c"), &knock, Dialled::There, &outbox).map(|entry| (entry, outbox))
 }

@@ -64,7 +64,7 @@ pub struct BelongingParts {
 pub struct Belonging {
     parts: BelongingParts,
     /// The newest metadata that this node knows; `None`: not known yet.
-    epoch: Option<u64>,
+    revision: Option<u64>,
     /// Where the cluster reaches this node, as is agreed on.
     agreed: Option<String>,
     is_proposing: bool,
@@ -77,22 +77,22 @@ pub struct Belonging {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Told {
     /// Its metadata are this old, or newer.
-    epoch: u64,
+    revision: u64,
     members: Vec<NodeId>,
 }
 
 impl Told {
     /// Metadata only ever go on: where newer ones lack a node that knows older ones, it has been
     /// taken out of them.
-    fn excludes(&self, node: &NodeId, own_epoch: Option<u64>) -> bool {
-        own_epoch.is_some_and(|own| self.epoch > own) && !self.members.contains(node)
+    fn excludes(&self, node: &NodeId, own_revision: Option<u64>) -> bool {
+        own_revision.is_some_and(|own| self.revision > own) && !self.members.contains(node)
     }
 }
 
 impl Belonging {
     /// Begins to watch when it is started.
     pub fn new(parts: BelongingParts) -> Self {
-        Self { parts, epoch: None, agreed: None, is_proposing: false, asked: None, is_asking: false }
+        Self { parts, revision: None, agreed: None, is_proposing: false, asked: None, is_asking: false }
     }
 
     fn look(&mut self, ctx: &mut Context<Self>) {
@@ -144,7 +144,7 @@ impl Belonging {
     fn hear(&mut self, member: &MemberAddress, told: Option<Told>, ctx: &mut Context<Self>) {
         self.is_asking = false;
         let local = &self.parts.view.local;
-        if told.is_some_and(|told| told.excludes(local, self.epoch)) {
+        if told.is_some_and(|told| told.excludes(local, self.revision)) {
             warn!(node = %local, said_by = %member.member.id, "the cluster has gone on without this node: it was replaced, or taken out, while it was away");
             self.parts.left.do_send(LeftCluster);
             ctx.stop();
@@ -166,10 +166,10 @@ impl Question {
         let (mut stream, _) = self.introduce(self.nonces[0]).await?;
         let status = question::ask(stream.as_mut(), &DescribeMetadata).await?;
         sleep(SPREAD).await;
-        // Asked for later than the epoch, the members are no older.
+        // Asked for later than the revision, the members are no older.
         let (_, welcome) = self.introduce(self.nonces[1]).await?;
         let members = welcome.founded?.members.into_iter().map(|known| known.member.id).collect();
-        Some(Told { epoch: status.epoch, members })
+        Some(Told { revision: status.epoch, members })
     }
 
     async fn introduce(&self, nonce: [u8; 16]) -> Option<(Box<dyn ByteStream>, Welcome)> {
@@ -202,7 +202,7 @@ impl Handler<MetadataChanged> for Belonging {
     type Result = ();
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
-        self.epoch = Some(metadata.epoch());
+        self.revision = Some(metadata.revision());
         self.agreed = metadata.members().get(&self.parts.view.local).map(|own| own.known.address.clone());
     }
 }
@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn only_newer_metadata_can_exclude_a_node() {
         let node = |name: &str| NodeId::new(name).unwrap();
-        let told = Told { epoch: 7, members: vec![node("a"), node("b")] };
+        let told = Told { revision: 7, members: vec![node("a"), node("b")] };
         assert!(told.excludes(&node("c"), Some(6)));
         assert!(!told.excludes(&node("c"), Some(7)), "c may have joined since");
         assert!(!told.excludes(&node("c"), None), "c has only just begun");

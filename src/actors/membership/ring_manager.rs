@@ -155,10 +155,10 @@ impl Handler<MetadataChanged> for RingManager {
             return;
         }
         if !same_tables {
-            info!(epoch = metadata.epoch(), tables = metadata.tables().len(), "the tables have changed");
+            info!(epoch = metadata.revision(), tables = metadata.tables().len(), "the tables have changed");
         }
         if !same_members {
-            info!(epoch = metadata.epoch(), members = members.len(), "the members have changed");
+            info!(epoch = metadata.revision(), members = members.len(), "the members have changed");
         }
         if !metadata.members().contains_key(&self.view.local) {
             self.left.do_send(LeftCluster);

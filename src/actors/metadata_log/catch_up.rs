@@ -53,12 +53,12 @@ impl MetadataLog {
 
     /// So many changes the log here is behind what this node goes by.
     pub(super) fn log_behind(&self) -> u64 {
-        self.told.epoch().saturating_sub(self.metadata.epoch())
+        self.told.revision().saturating_sub(self.metadata.revision())
     }
 
     /// No actor hears of anything older than before.
     pub(super) fn tell_of(&mut self, newer: &Arc<Metadata>, index: u64) {
-        if newest(&self.told, newer).epoch() == self.told.epoch() {
+        if newest(&self.told, newer).revision() == self.told.revision() {
             return;
         }
         self.told = Arc::clone(newer);
@@ -66,7 +66,7 @@ impl MetadataLog {
         for follower in &self.followers {
             follower.do_send(MetadataChanged(Arc::clone(&self.told)));
         }
-        self.in_force.announced(self.told.epoch());
+        self.in_force.announced(self.told.revision());
     }
 
     /// Who knows of no leader asks the others how far they are.
@@ -81,7 +81,7 @@ impl MetadataLog {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
         }
-        tasks::spawn(ask_the_furthest(self.reached_peers(), self.told.epoch(), ctx.address()));
+        tasks::spawn(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
     }
 
     pub(super) fn reached_peers(&self) -> Vec<(NodeId, LogRecipients)> {
@@ -93,11 +93,11 @@ impl MetadataLog {
 /// Asks all how far they are, and one after the other what they go by, the furthest first.
 pub(super) async fn ask_the_furthest(peers: Vec<(NodeId, LogRecipients)>, known: u64, here: Addr<MetadataLog>) {
     let how_far = |(node, peer): (NodeId, LogRecipients)| async move {
-        let epoch: Result<u64, LinkError> = timeout(ANSWER_TIMEOUT, ask(Some(&peer.epoch), ReadEpoch)).await.ok()?;
-        Some((epoch.ok().filter(|epoch| *epoch > known)?, node, peer))
+        let revision: Result<u64, LinkError> = timeout(ANSWER_TIMEOUT, ask(Some(&peer.epoch), ReadEpoch)).await.ok()?;
+        Some((revision.ok().filter(|revision| *revision > known)?, node, peer))
     };
     let mut further: Vec<_> = join_all(peers.into_iter().map(how_far)).await.into_iter().flatten().collect();
-    further.sort_by_key(|(epoch, ..)| Reverse(*epoch));
+    further.sort_by_key(|(revision, ..)| Reverse(*revision));
     for (_, node, peer) in further {
         let fetched: Result<Option<FetchedMetadata>, LinkError> =
             timeout(ANSWER_TIMEOUT, ask(Some(&peer.fetch), FetchMetadata { known })).await.unwrap_or(Ok(None));
@@ -117,12 +117,12 @@ impl Handler<CaughtUp> for MetadataLog {
         let Some(metadata) = Metadata::from_bytes(&state) else {
             return warn!(%peer, "the metadata of a peer are not understood by this version: they are passed over");
         };
-        let before = self.told.epoch();
+        let before = self.told.revision();
         self.tell_of(&Arc::new(metadata), index);
-        if self.told.epoch() > before {
+        if self.told.revision() > before {
             self.metrics.metadata.taken_over.inc();
-            let (epoch, log_behind) = (self.told.epoch(), self.log_behind());
-            info!(%peer, epoch, log_behind, "the leader is not heard: what a peer goes by has been taken over");
+            let (revision, log_behind) = (self.told.revision(), self.log_behind());
+            info!(%peer, epoch = revision, log_behind, "the leader is not heard: what a peer goes by has been taken over");
         }
     }
 }
@@ -148,7 +148,7 @@ impl Handler<Together<ReadEpoch>> for MetadataLog {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadEpoch>, _: &mut Self::Context) {
-        (0..requests.len()).for_each(|at| answers.give(at, Ok(self.in_force.epoch().get())));
+        (0..requests.len()).for_each(|at| answers.give(at, Ok(self.in_force.revision().get())));
     }
 }
 
@@ -158,7 +158,7 @@ impl Handler<Together<FetchMetadata>> for MetadataLog {
     fn handle(&mut self, Together { requests, answers }: Together<FetchMetadata>, _: &mut Self::Context) {
         let mut bytes: Option<Bytes> = None;
         for (at, FetchMetadata { known }) in requests.into_iter().enumerate() {
-            let newer = (self.told.epoch() > known)
+            let newer = (self.told.revision() > known)
                 .then(|| bytes.get_or_insert_with(|| self.told.to_bytes()).clone())
                 .map(|state| FetchedMetadata { index: self.told_index, state });
             answers.give(at, Ok(newer));

@@ -42,7 +42,7 @@ pub(in crate::actors) enum Leader {
 /// What a proposal needs.
 pub(in crate::actors) struct Proposer {
     pub(in crate::actors) leader: Rc<RefCell<Leader>>,
-    /// The epoch that every request to this node sees.
+    /// The revision that every request to this node sees.
     pub(in crate::actors) applied: Rc<Cell<u64>>,
     pub(in crate::actors) here: Recipient<Together<Propose>>,
     pub(in crate::actors) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
@@ -67,10 +67,10 @@ pub(in crate::actors) async fn change_metadata(proposer: Proposer, proposal: Pro
             let asked = ask(Some(&leader), proposal.clone());
             let answer = timeout_at(deadline, asked).await.unwrap_or(Err(ProposeError::Unknown));
             match answer {
-                Ok(epoch) => {
-                    applied_here(&proposer, epoch, deadline).await;
-                    applied_by_all(&proposer, epoch).await;
-                    return Ok(epoch);
+                Ok(revision) => {
+                    applied_here(&proposer, revision, deadline).await;
+                    applied_by_all(&proposer, revision).await;
+                    return Ok(revision);
                 }
                 Err(ProposeError::Refused(refused)) => return Err(refused.into()),
                 Err(
@@ -85,19 +85,21 @@ pub(in crate::actors) async fn change_metadata(proposer: Proposer, proposal: Pro
 }
 
 /// It is agreed on. Clients that ask this node next shall see it, if it can be heard of.
-async fn applied_here(proposer: &Proposer, epoch: u64, deadline: Instant) {
-    while proposer.applied.get() < epoch && Instant::now() < deadline {
+async fn applied_here(proposer: &Proposer, revision: u64, deadline: Instant) {
+    while proposer.applied.get() < revision && Instant::now() < deadline {
         sleep(SPREADING_INTERVAL).await;
     }
 }
 
 /// Clients that ask another node next shall see it, too, unless that node cannot be reached or is
 /// far behind.
-async fn applied_by_all(proposer: &Proposer, epoch: u64) {
+async fn applied_by_all(proposer: &Proposer, revision: u64) {
     let until = Instant::now() + SPREADING_MAX;
     let applied = |peer: LogRecipients| async move {
         // One that is not reached goes by what it knows.
-        while timeout_at(until, ask(Some(&peer.epoch), ReadEpoch)).await.is_ok_and(|it| it.is_ok_and(|its| its < epoch))
+        while timeout_at(until, ask(Some(&peer.epoch), ReadEpoch))
+            .await
+            .is_ok_and(|it| it.is_ok_and(|its| its < revision))
         {
             sleep(SPREADING_INTERVAL).await;
         }

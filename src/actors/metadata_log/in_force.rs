@@ -1,4 +1,4 @@
-//! Which epoch of the metadata every request to this node sees.
+//! Which revision of the metadata every request to this node sees.
 //!
 //! A change goes from the log to the ring manager, and from there to the workers' threads. A client
 //! may be faster than that, so its change is not answered before it has arrived. A mailbox keeps
@@ -14,36 +14,36 @@ use crate::system::tasks;
 
 /// Follows changes on their way to the workers.
 pub(super) struct InForce {
-    epoch: Rc<Cell<u64>>,
+    revision: Rc<Cell<u64>>,
     /// The actors that hold a view, in the order in which a change reaches them.
     holders: Vec<Recipient<ReadView>>,
 }
 
 impl InForce {
-    pub(super) fn at(epoch: u64) -> Self {
-        Self { epoch: Rc::new(Cell::new(epoch)), holders: Vec::new() }
+    pub(super) fn at(revision: u64) -> Self {
+        Self { revision: Rc::new(Cell::new(revision)), holders: Vec::new() }
     }
 
-    pub(super) fn epoch(&self) -> &Rc<Cell<u64>> {
-        &self.epoch
+    pub(super) fn revision(&self) -> &Rc<Cell<u64>> {
+        &self.revision
     }
 
     pub(super) fn wait_for(&mut self, holder: Recipient<ReadView>) {
         self.holders.push(holder);
     }
 
-    /// The metadata of this epoch has been sent to the log's followers.
-    pub(super) fn announced(&self, epoch: u64) {
+    /// The metadata of this revision has been sent to the log's followers.
+    pub(super) fn announced(&self, revision: u64) {
         if self.holders.is_empty() {
-            return self.epoch.set(epoch);
+            return self.revision.set(revision);
         }
-        let (holders, in_force) = (self.holders.clone(), Rc::clone(&self.epoch));
+        let (holders, in_force) = (self.holders.clone(), Rc::clone(&self.revision));
         tasks::spawn(async move {
             for holder in holders {
                 // An actor that has stopped serves no request.
                 let _ = holder.send(ReadView).await;
             }
-            in_force.set(in_force.get().max(epoch));
+            in_force.set(in_force.get().max(revision));
         });
     }
 }
@@ -80,10 +80,10 @@ mod tests {
         in_force.announced(2);
         for holder in holders {
             tokio::time::sleep(Duration::from_secs(1)).await;
-            assert_eq!(in_force.epoch().get(), 1);
+            assert_eq!(in_force.revision().get(), 1);
             drop(holder);
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(in_force.epoch().get(), 2);
+        assert_eq!(in_force.revision().get(), 2);
     }
 }

@@ -323,7 +323,7 @@ mod tests {
         }
     }
 
-    struct Desk {
+    struct Fixture {
         storage: MemoryStorage,
         outcomes: Arc<Mutex<Vec<CommitOutcome>>>,
         disk: LogOnDisk,
@@ -333,7 +333,7 @@ mod tests {
     /// The number of a log that is not believed.
     const FRESH: u64 = 99;
 
-    fn load(storage: &MemoryStorage) -> Desk {
+    fn load(storage: &MemoryStorage) -> Fixture {
         let outcomes = Arc::default();
         let committer = Box::new(AtOnce { storage: storage.clone(), outcomes: Arc::clone(&outcomes) });
         let identity = ClusterIdentity { uuid: uuid::Uuid::nil(), name: String::new() };
@@ -342,10 +342,10 @@ mod tests {
         let node = NodeId::new("n1").expect("a name");
         let loaded = LogOnDisk::load(storage, committer, &founded, &node, 1, Bytes::new(), FRESH);
         let (disk, loaded) = loaded.expect("it can be read");
-        Desk { storage: storage.clone(), outcomes, disk, loaded }
+        Fixture { storage: storage.clone(), outcomes, disk, loaded }
     }
 
-    impl Desk {
+    impl Fixture {
         /// Everything is written that can be.
         fn settle(&mut self) {
             self.disk.write_next();
@@ -367,28 +367,28 @@ mod tests {
 
     #[test]
     fn a_log_that_is_forgotten_on_a_full_disk_leaves_no_entry_behind() {
-        let mut desk = load(&MemoryStorage::new());
-        desk.begin(1, 2..6);
-        desk.storage.set_full(true);
-        desk.begin(500, 501..501);
-        desk.disk.forget(77);
-        desk.settle();
-        desk.storage.set_full(false);
-        desk.settle();
-        desk.begin(600, 601..603);
-        let LoadedLog { id, stored, is_new } = load(&desk.storage).loaded;
+        let mut fixture = load(&MemoryStorage::new());
+        fixture.begin(1, 2..6);
+        fixture.storage.set_full(true);
+        fixture.begin(500, 501..501);
+        fixture.disk.forget(77);
+        fixture.settle();
+        fixture.storage.set_full(false);
+        fixture.settle();
+        fixture.begin(600, 601..603);
+        let LoadedLog { id, stored, is_new } = load(&fixture.storage).loaded;
         assert_eq!((id, stored.snapshot.index, stored.entries.len(), is_new), (77, 600, 2, false));
     }
 
     #[test]
     fn a_log_that_begins_anew_is_there_as_a_whole() {
-        let mut desk = load(&MemoryStorage::new());
-        desk.begin(1, 2..6);
-        let group = LogGroup::recover(1, load(&desk.storage).loaded.stored, 7).expect("a log");
+        let mut fixture = load(&MemoryStorage::new());
+        fixture.begin(1, 2..6);
+        let group = LogGroup::recover(1, load(&fixture.storage).loaded.stored, 7).expect("a log");
         let begun = group.anew(77, Bytes::from_static(b"all that is known"));
-        desk.disk.begin_anew(77, &begun);
-        desk.settle();
-        let LoadedLog { id, stored, .. } = load(&desk.storage).loaded;
+        fixture.disk.begin_anew(77, &begun);
+        fixture.settle();
+        let LoadedLog { id, stored, .. } = load(&fixture.storage).loaded;
         assert_eq!((id, stored), (77, begun));
     }
 }

@@ -39,7 +39,7 @@ impl Handler<RecoverMetadata> for MetadataLog {
     type Result = ResponseFuture<Result<Recovery, RecoverError>>;
 
     fn handle(&mut self, request: RecoverMetadata, ctx: &mut Self::Context) -> Self::Result {
-        let (peers, known, here) = (self.reached_peers(), self.told.epoch(), ctx.address());
+        let (peers, known, here) = (self.reached_peers(), self.told.revision(), ctx.address());
         Box::pin(recover(peers, known, here, request))
     }
 }
@@ -108,7 +108,7 @@ impl MetadataLog {
         }
         let states: Vec<VoterState> = voters.iter().map(|(_, state)| *state).collect();
         match may_begin_anew(&states) {
-            Ok(()) => Ok(Recovery { node: local.clone(), voters, epoch: self.told.epoch(), is_done: false }),
+            Ok(()) => Ok(Recovery { node: local.clone(), voters, epoch: self.told.revision(), is_done: false }),
             Err(Majority::Answers) => Err(RecoverError::MajorityAnswers),
             Err(Majority::MayComeBack) => {
                 let silent = voters.into_iter().filter(|(_, state)| *state == VoterState::Silent);
@@ -151,7 +151,7 @@ impl MetadataLog {
         warn!(
             old = self.group.id(),
             new = id,
-            epoch = metadata.epoch(),
+            epoch = metadata.revision(),
             "the log of metadata begins anew without most of its voters, as an operator wants"
         );
         self.metrics.metadata.recoveries.inc();

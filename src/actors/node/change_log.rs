@@ -26,7 +26,8 @@ const LOGGED_KEY: &[u8] = b"logged-tables";
 #[derive(Default, Serialize, Deserialize)]
 struct Logged {
     /// Of the metadata that has said so.
-    epoch: u64,
+    #[serde(rename = "epoch")]
+    revision: u64,
     /// The name that each is stored under, and its archive.
     tables: Vec<(String, u64)>,
 }
@@ -51,7 +52,7 @@ impl Node {
     pub(super) fn follow_archives(&mut self, metadata: &Metadata) {
         let archived = |table: &TableSchema| table.archive_id().map(|id| (table.storage_name().into_owned(), id));
         let tables: Vec<_> = metadata.tables().iter().filter_map(archived).collect();
-        if metadata.epoch() >= self.log.logged.epoch && tables != self.log.logged.tables {
+        if metadata.revision() >= self.log.logged.revision && tables != self.log.logged.tables {
             // Where a table goes on without its archive, that must not be taken for its end later.
             for (name, archive) in self.log.logged.tables.iter().filter(|logged| !tables.contains(logged)) {
                 if metadata.tables().iter().any(|table| table.storage_name() == **name) {
@@ -59,7 +60,7 @@ impl Node {
                     self.gathered.put(Space::Meta, key, nothing);
                 }
             }
-            self.log.logged = Logged { epoch: metadata.epoch(), tables };
+            self.log.logged = Logged { revision: metadata.revision(), tables };
             self.put_meta(
                 Bytes::from_static(LOGGED_KEY),
                 rmp_serde::to_vec(&self.log.logged).unwrap_or_default().into(),

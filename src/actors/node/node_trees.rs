@@ -49,11 +49,11 @@ impl NodeTrees {
         storage: &dyn Storage,
         shard: usize,
         shards: usize,
-        epoch: u64,
+        generation: u64,
         enabled: bool,
     ) -> Result<Self, ReadError> {
-        let log = if enabled { Some(open_log(storage, shard, shards, epoch)?) } else { None };
-        let off_marker = (!enabled).then(|| trees_are_off(epoch));
+        let log = if enabled { Some(open_log(storage, shard, shards, generation)?) } else { None };
+        let off_marker = (!enabled).then(|| trees_are_off(generation));
         Ok(Self { log, audit: None, off_marker, refusals: Arc::default() })
     }
 
@@ -201,12 +201,12 @@ fn partition_of(at: &StorageKey) -> Option<PartitionId> {
     is_record.then(|| RecordKey::try_from(at.key.clone()).ok()).flatten().map(|key| key.partition())
 }
 
-fn open_log(storage: &dyn Storage, shard: usize, shards: usize, epoch: u64) -> Result<TreeLog, ReadError> {
+fn open_log(storage: &dyn Storage, shard: usize, shards: usize, generation: u64) -> Result<TreeLog, ReadError> {
     let recovered = recover_from(storage, shard, shards)?;
     if !recovered.whole || !recovered.distrusted.is_empty() {
         info!(shard, "some trees of digests are missing or not certain: they are made from the records, once");
     }
-    Ok(TreeLog::new(epoch, shard, recovered))
+    Ok(TreeLog::new(generation, shard, recovered))
 }
 
 /// What a shard that starts on this storage makes of the trees that earlier lives left there.

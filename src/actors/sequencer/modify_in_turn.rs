@@ -4,7 +4,7 @@
 //! No client is told of a step before W replicas hold the result of the whole turn. Where that
 //! write fails, it fails for all clients whose step is in it, or who was refused because of what is
 //! in it. Where a transaction that is not decided has prepared the item, changes go back to the
-//! line.
+//! queue.
 
 use std::sync::Arc;
 

@@ -33,7 +33,7 @@ use crate::system::tasks;
 /// So many changes of one key share a read and a write.
 const TURN_MAX: usize = 128;
 
-/// A line that waits for a transaction looks again after this long, if it has not been told sooner
+/// A queue that waits for a transaction looks again after this long, if it has not been told sooner
 /// what became of that.
 const TRANSACTION_PAUSE: Duration = Duration::from_millis(20);
 
@@ -60,10 +60,10 @@ pub struct WriteSequencer {
     wall: WallClock,
     metrics: Metrics,
     peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
-    colleagues: Option<Attach>,
+    attached: Option<Attach>,
     /// Requests that wait for a key that is being changed.
-    lines: BTreeMap<RecordKey, Line>,
-    /// How many wait, in all lines.
+    queues: BTreeMap<RecordKey, KeyQueue>,
+    /// How many wait, in all queues.
     waiting: usize,
 }
 
@@ -83,10 +83,10 @@ pub struct Attach {
 
 /// Requests that wait for one key.
 #[derive(Default)]
-struct Line {
-    queue: VecDeque<Queued>,
+struct KeyQueue {
+    requests: VecDeque<Queued>,
     /// The key is not being changed, but a transaction that is not decided has prepared it.
-    rests: bool,
+    is_paused: bool,
 }
 
 /// The changes of a key whose turn it was are done, but for those that wait for a transaction.
@@ -97,10 +97,10 @@ struct TurnOver {
     waiting: Vec<Queued>,
 }
 
-/// A line that waits for a transaction looks again.
+/// A queue that waits for a transaction looks again.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct RestOver(RecordKey);
+struct PauseOver(RecordKey);
 
 impl WriteSequencer {
     /// A sequencer that knows no other one yet.
@@ -113,8 +113,8 @@ impl WriteSequencer {
             wall: parts.wall,
             metrics: parts.metrics,
             peers: BTreeMap::new(),
-            colleagues: None,
-            lines: BTreeMap::new(),
+            attached: None,
+            queues: BTreeMap::new(),
             waiting: 0,
         }
     }
@@ -127,17 +127,17 @@ impl WriteSequencer {
     fn paths(&self, overdue_at: Instant) -> SequencerPaths {
         SequencerPaths {
             views: self.views.clone(),
-            here: self.colleagues.as_ref().map(|colleagues| colleagues.sequencers.clone()).unwrap_or_default(),
+            here: self.attached.as_ref().map(|attached| attached.sequencers.clone()).unwrap_or_default(),
             peers: self.peers.clone(),
-            rings: self.colleagues.as_ref().map(|colleagues| colleagues.rings.clone()),
+            rings: self.attached.as_ref().map(|attached| attached.rings.clone()),
             overdue_at,
         }
     }
 
     /// Lets the change wait for its turn; the first of a key need not.
-    fn line_up(&mut self, sequence: SequenceModify, answer: Answer, ctx: &mut Context<Self>) {
+    fn enqueue(&mut self, sequence: SequenceModify, answer: Answer, ctx: &mut Context<Self>) {
         let SequenceModify { epoch, forwarded, modify, .. } = sequence;
-        if self.colleagues.is_none() {
+        if self.attached.is_none() {
             // This worker's coordinator does not run yet.
             return answer.give(Err(ModifyError::NotFirst));
         }
@@ -158,17 +158,17 @@ impl WriteSequencer {
         }
         let queued = Queued { overdue_at: self.overdue_at(&modify), modify, has_waited: false, answer };
         self.waiting += 1;
-        let is_first = !self.lines.contains_key(&key);
-        let line = self.lines.entry(key.clone()).or_default();
+        let is_first = !self.queues.contains_key(&key);
+        let queue = self.queues.entry(key.clone()).or_default();
         // A request that brings the end of a transaction is let through: the others may be waiting
         // for it.
         let settles = matches!(queued.modify.step, Step::Settle { .. });
         if settles {
-            line.queue.push_front(queued)
+            queue.requests.push_front(queued)
         } else {
-            line.queue.push_back(queued)
+            queue.requests.push_back(queued)
         }
-        if is_first || (settles && line.rests) {
+        if is_first || (settles && queue.is_paused) {
             self.begin_turn(key, ctx);
         }
     }
@@ -180,8 +180,8 @@ impl WriteSequencer {
             return Err(StaleEpoch { epoch: known }.into());
         }
         if epoch > known {
-            if let Some(colleagues) = &self.colleagues {
-                colleagues.rings.do_send(HeardOfRing { epoch });
+            if let Some(attached) = &self.attached {
+                attached.rings.do_send(HeardOfRing { epoch });
             }
             return Err(ModifyError::NotFirst);
         }
@@ -193,11 +193,11 @@ impl WriteSequencer {
     }
 
     fn begin_turn(&mut self, key: RecordKey, ctx: &mut Context<Self>) {
-        let (Some(colleagues), Some(line)) = (&self.colleagues, self.lines.get_mut(&key)) else { return };
-        line.rests = false;
-        let turn: Vec<Queued> = line.queue.drain(..line.queue.len().min(TURN_MAX)).collect();
+        let (Some(attached), Some(queue)) = (&self.attached, self.queues.get_mut(&key)) else { return };
+        queue.is_paused = false;
+        let turn: Vec<Queued> = queue.requests.drain(..queue.requests.len().min(TURN_MAX)).collect();
         if turn.is_empty() {
-            self.lines.remove(&key);
+            self.queues.remove(&key);
             return;
         }
         self.waiting -= turn.len();
@@ -210,8 +210,8 @@ impl WriteSequencer {
             return ctx.notify(TurnOver { key, waiting: Vec::new() });
         }
         let cx = TurnContext {
-            read: colleagues.read.clone(),
-            write: colleagues.write.clone(),
+            read: attached.read.clone(),
+            write: attached.write.clone(),
             modify: ctx.address().recipient(),
             view: Arc::clone(&self.view),
             wall: Arc::clone(&self.wall),
@@ -242,7 +242,7 @@ impl Handler<Attach> for WriteSequencer {
     type Result = ();
 
     fn handle(&mut self, attach: Attach, _: &mut Self::Context) {
-        self.colleagues = Some(attach);
+        self.attached = Some(attach);
     }
 }
 
@@ -266,7 +266,7 @@ impl Handler<Together<SequenceModify>> for WriteSequencer {
     fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, ctx: &mut Self::Context) {
         for (at, sequence) in requests.into_iter().enumerate() {
             let answer = Answer { answers: answers.clone(), at };
-            self.line_up(sequence, answer, ctx);
+            self.enqueue(sequence, answer, ctx);
         }
     }
 }
@@ -275,25 +275,25 @@ impl Handler<TurnOver> for WriteSequencer {
     type Result = ();
 
     fn handle(&mut self, TurnOver { key, waiting }: TurnOver, ctx: &mut Self::Context) {
-        let Some(line) = self.lines.get_mut(&key) else { return };
+        let Some(queue) = self.queues.get_mut(&key) else { return };
         self.waiting += waiting.len();
-        line.rests = !waiting.is_empty();
+        queue.is_paused = !waiting.is_empty();
         let brings_the_end = |queued: &Queued| matches!(queued.modify.step, Step::Settle { .. });
-        let settled = line.queue.iter().take_while(|queued| brings_the_end(queued)).count();
-        waiting.into_iter().rev().for_each(|queued| line.queue.insert(settled, queued));
-        if line.rests && settled == 0 {
-            ctx.notify_later(RestOver(key), TRANSACTION_PAUSE);
+        let settled = queue.requests.iter().take_while(|queued| brings_the_end(queued)).count();
+        waiting.into_iter().rev().for_each(|queued| queue.requests.insert(settled, queued));
+        if queue.is_paused && settled == 0 {
+            ctx.notify_later(PauseOver(key), TRANSACTION_PAUSE);
         } else {
             self.begin_turn(key, ctx);
         }
     }
 }
 
-impl Handler<RestOver> for WriteSequencer {
+impl Handler<PauseOver> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, RestOver(key): RestOver, ctx: &mut Self::Context) {
-        if self.lines.get(&key).is_some_and(|line| line.rests) {
+    fn handle(&mut self, PauseOver(key): PauseOver, ctx: &mut Self::Context) {
+        if self.queues.get(&key).is_some_and(|queue| queue.is_paused) {
             self.begin_turn(key, ctx);
         }
     }

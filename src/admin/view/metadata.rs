@@ -11,7 +11,7 @@ pub struct MetadataView {
     /// Counts the changes.
     pub epoch: u64,
     /// Stands for what the metadata say, in hexadecimal: the same on all nodes that have the same
-    /// epoch.
+    /// revision.
     pub digest: String,
     /// So many changes the node's log is behind what it goes by.
     pub log_behind: u64,

@@ -15,7 +15,7 @@ pub struct RecoveryView {
     pub node: String,
     /// Whether it does.
     pub done: bool,
-    /// The epoch of the metadata that are kept.
+    /// The revision of the metadata that are kept.
     pub epoch: u64,
     /// Those who decided so far.
     pub voters: Vec<VoterView>,

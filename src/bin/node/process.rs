@@ -262,7 +262,7 @@ impl Opened {
         secret: Option<Secret>,
         guard: actix::Addr<EndGuard>,
     ) -> Blueprint {
-        let replica = ReplicaId { directory: self.directory.directory_id(), epoch: self.directory.epoch() };
+        let replica = ReplicaId { directory: self.directory.directory_id(), epoch: self.directory.generation() };
         let (name, tolerance_ms) = (local.member.member.id.clone(), self.config.limits.max_clock_skew_ms);
         let time = ClusterTime::new(name, Arc::new(unix_ms), tolerance_ms, self.metrics.clone());
         Blueprint {

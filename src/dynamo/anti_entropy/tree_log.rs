@@ -2,10 +2,10 @@
 //! they stand for.
 //!
 //! ```text
-//!  tree/log/EPOCH/SHARD/SLOT    the leaves that one batch has changed, as they are after it; one such write per batch, not per record
+//!  tree/log/GENERATION/SHARD/SLOT    the leaves that one batch has changed, as they are after it; one such write per batch, not per record
 //!  tree/page/PARTITION          all leaves of a partition, as they are after the batch with this number
-//!  tree/whole  (EPOCH)          since this life a partition without a page is one without records
-//!  tree/off    (EPOCH)          up to this life records were written without their trees: nothing older counts
+//!  tree/whole  (GENERATION)          since this life a partition without a page is one without records
+//!  tree/off    (GENERATION)          up to this life records were written without their trees: nothing older counts
 //! ```
 //!
 //! A write of its own for each leaf would cost every put one more insertion into the engine. So a
@@ -60,7 +60,7 @@ struct Flight {
 
 /// The trees of one shard in one life.
 pub struct TreeLog {
-    epoch: u64,
+    generation: u64,
     shard: u16,
     slots: u64,
     trees: BTreeMap<PartitionId, Tree>,
@@ -89,11 +89,11 @@ pub struct TreeLog {
 }
 
 impl TreeLog {
-    /// Goes on from what an earlier life left. `epoch` is greater than any before.
-    pub fn new(epoch: u64, shard: usize, recovered: Recovered) -> Self {
+    /// Goes on from what an earlier life left. `generation` is greater than any before.
+    pub fn new(generation: u64, shard: usize, recovered: Recovered) -> Self {
         let Recovered { slots, trees, distrusted, checked, whole, write_whole_marker, leftover, obsolete } = recovered;
         Self {
-            epoch,
+            generation,
             shard: u16::try_from(shard).unwrap_or(u16::MAX),
             slots,
             trees,
@@ -194,7 +194,7 @@ impl TreeLog {
         writes.extend(deleted.iter().map(|key| (key.clone(), None)));
         let whole = std::mem::take(&mut self.write_whole_marker);
         if whole {
-            writes.push((Bytes::from_static(WHOLE_KEY), Some(epoch_value(self.epoch))));
+            writes.push((Bytes::from_static(WHOLE_KEY), Some(generation_value(self.generation))));
         }
         self.flights.push_back(Flight { ticket, seq: self.seq, leaves, pages, trust_said, deleted, whole });
         writes
@@ -260,7 +260,9 @@ impl TreeLog {
 
     fn log_key(&self) -> Bytes {
         let slot = (self.seq % self.slots) as u32;
-        Bytes::from([LOG_PREFIX, &self.epoch.to_be_bytes(), &self.shard.to_be_bytes(), &slot.to_be_bytes()].concat())
+        Bytes::from(
+            [LOG_PREFIX, &self.generation.to_be_bytes(), &self.shard.to_be_bytes(), &slot.to_be_bytes()].concat(),
+        )
     }
 
     /// This batch, the settled one, the leaves.
@@ -279,7 +281,7 @@ impl TreeLog {
 
     fn encode_page(&self, partition: PartitionId) -> Bytes {
         let mut bytes = Vec::with_capacity(17 + 16 * LEAVES);
-        bytes.extend_from_slice(&self.epoch.to_be_bytes());
+        bytes.extend_from_slice(&self.generation.to_be_bytes());
         bytes.extend_from_slice(&self.seq.to_be_bytes());
         bytes.push(u8::from(self.trusts(partition)));
         self.leaves(partition).iter().for_each(|leaf| bytes.extend_from_slice(&leaf.to_bytes()));
@@ -289,12 +291,12 @@ impl TreeLog {
 
 /// What a life without trees writes with its first batch, so that a later one does not believe the
 /// old ones.
-pub fn trees_are_off(epoch: u64) -> (Bytes, Bytes) {
-    (Bytes::from_static(OFF_KEY), epoch_value(epoch))
+pub fn trees_are_off(generation: u64) -> (Bytes, Bytes) {
+    (Bytes::from_static(OFF_KEY), generation_value(generation))
 }
 
-fn epoch_value(epoch: u64) -> Bytes {
-    Bytes::copy_from_slice(&epoch.to_be_bytes())
+fn generation_value(generation: u64) -> Bytes {
+    Bytes::copy_from_slice(&generation.to_be_bytes())
 }
 
 fn page_key(partition: PartitionId) -> Bytes {

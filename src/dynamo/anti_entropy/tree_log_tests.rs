@@ -57,12 +57,12 @@ fn expected(disk: &Disk, of: PartitionId) -> [Digest; LEAVES] {
 }
 
 impl Life {
-    fn begin(epoch: u64, shards: usize, disk: &Disk) -> Self {
+    fn begin(generation: u64, shards: usize, disk: &Disk) -> Self {
         let entries = || disk.meta.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
         let log = |shard: usize| {
             let standing = Standing { slots: SLOTS, has_records: !disk.records.is_empty(), clears_away: shard == 0 };
             let recovered = recover(entries(), |partition| partition.0 as usize % shards == shard, standing);
-            TreeLog::new(epoch, shard, recovered)
+            TreeLog::new(generation, shard, recovered)
         };
         Self { logs: (0..shards).map(log).collect(), latest: BTreeMap::new(), flying: VecDeque::new(), ticket: 0 }
     }
@@ -153,8 +153,8 @@ fn play(
     mut after_start: impl FnMut(&mut Life, &Disk) -> Result<(), TestCaseError>,
 ) -> Result<(), TestCaseError> {
     let mut disk = Disk::default();
-    let mut epoch = 1;
-    let mut life = Life::begin(epoch, 1, &disk);
+    let mut generation = 1;
+    let mut life = Life::begin(generation, 1, &disk);
     for step in steps.into_iter().chain([Step::Crash { shards: 1 }]) {
         if life.flying.len() as u64 >= SLOTS {
             life.land(&mut disk, false);
@@ -164,8 +164,8 @@ fn play(
             Step::Land => life.land(&mut disk, false),
             Step::Refuse => life.land(&mut disk, true),
             Step::Crash { shards } => {
-                epoch += 1;
-                life = Life::begin(epoch, shards, &disk);
+                generation += 1;
+                life = Life::begin(generation, shards, &disk);
                 after_start(&mut life, &disk)?;
             }
         }
@@ -268,10 +268,10 @@ fn a_life_without_trees_makes_them_worthless() {
 #[test]
 fn slots_of_earlier_lives_are_cleared_away() {
     let mut disk = Disk::default();
-    for epoch in 1..50 {
-        let mut life = Life::begin(epoch, 1, &disk);
+    for generation in 1..50 {
+        let mut life = Life::begin(generation, 1, &disk);
         for key in 0..12 {
-            life.put(&disk, key, epoch);
+            life.put(&disk, key, generation);
             life.land(&mut disk, false);
         }
     }

@@ -2,7 +2,7 @@
 //! [`tree_log`](super::tree_log).
 //!
 //! A partition's leaf is what the latest of its page and the later batches says; a life comes after
-//! another by its epoch, a batch after another by its number. What is missing or damaged never
+//! another by its generation, a batch after another by its number. What is missing or damaged never
 //! passes for an empty partition: it is distrusted, and checked against the records.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,10 +120,10 @@ impl Stored {
                 Some(page) => drop(self.pages.insert(partition, page)),
                 None => drop(self.damaged_pages.insert(partition)),
             }
-        } else if let Some((epoch, shard)) = key.strip_prefix(LOG_PREFIX).and_then(decode_place) {
+        } else if let Some((generation, shard)) = key.strip_prefix(LOG_PREFIX).and_then(decode_place) {
             match value.and_then(|value| decode_log(key, value)) {
-                Some((seq, logged)) => drop(self.logs.entry((epoch, shard)).or_default().insert(seq, logged)),
-                None => drop(self.damaged_slots.insert((epoch, shard))),
+                Some((seq, logged)) => drop(self.logs.entry((generation, shard)).or_default().insert(seq, logged)),
+                None => drop(self.damaged_slots.insert((generation, shard))),
             }
         } else if &key[..] == WHOLE_KEY {
             self.whole = number(value);
@@ -136,13 +136,13 @@ impl Stored {
     fn forget_before_off(&mut self) {
         let Some(off) = self.off else { return };
         self.pages.retain(|_, page| page.at.0 > off);
-        self.whole = self.whole.filter(|epoch| *epoch > off);
-        for ((epoch, _), log) in &mut self.logs {
-            if *epoch <= off {
+        self.whole = self.whole.filter(|generation| *generation > off);
+        for ((generation, _), log) in &mut self.logs {
+            if *generation <= off {
                 log.values_mut().for_each(|logged| logged.leaves.clear());
             }
         }
-        self.damaged_slots.retain(|(epoch, _)| *epoch > off);
+        self.damaged_slots.retain(|(generation, _)| *generation > off);
     }
 
     /// The lives of which a batch that matters is missing, or may be: what they and earlier ones
@@ -154,15 +154,15 @@ impl Stored {
                 last - logged.settled > slots || unsettled.any(|seq| !log.contains_key(&seq))
             })
         };
-        let gaps = self.logs.iter().filter(|(_, log)| has_gap(log)).map(|((epoch, _), _)| *epoch);
-        gaps.chain(self.damaged_slots.iter().map(|(epoch, _)| *epoch)).collect()
+        let gaps = self.logs.iter().filter(|(_, log)| has_gap(log)).map(|((generation, _), _)| *generation);
+        gaps.chain(self.damaged_slots.iter().map(|(generation, _)| *generation)).collect()
     }
 
     fn replay(&self, owns: &impl Fn(PartitionId) -> bool, result: &mut Recovered) {
-        for ((epoch, _), log) in &self.logs {
+        for ((generation, _), log) in &self.logs {
             for (seq, logged) in log {
                 for (partition, leaf, digest) in &logged.leaves {
-                    if owns(*partition) && self.is_news(*partition, (*epoch, *seq)) {
+                    if owns(*partition) && self.is_news(*partition, (*generation, *seq)) {
                         result.trees.entry(*partition).or_default().set_leaf(*leaf, *digest);
                         result.leftover.insert(*partition);
                     }
@@ -193,21 +193,24 @@ impl Stored {
     /// would look like one with a gap; one with a gap stays, for it says which pages are not to be
     /// believed.
     fn obsolete(&self, gaps: &BTreeSet<u64>) -> Vec<Bytes> {
-        let is_paged = |(epoch, log): (u64, &Log)| {
+        let is_paged = |(generation, log): (u64, &Log)| {
             let is_paged = |seq: u64, logged: &Logged| {
-                logged.leaves.iter().all(|(partition, ..)| !self.is_news(*partition, (epoch, seq)))
+                logged.leaves.iter().all(|(partition, ..)| !self.is_news(*partition, (generation, seq)))
             };
             log.iter().all(|(seq, logged)| is_paged(*seq, logged))
         };
-        let done = self.logs.iter().filter(|((epoch, _), log)| !gaps.contains(epoch) && is_paged((*epoch, log)));
+        let done = self
+            .logs
+            .iter()
+            .filter(|((generation, _), log)| !gaps.contains(generation) && is_paged((*generation, log)));
         done.flat_map(|(_, log)| log.values().map(|logged| logged.key.clone())).collect()
     }
 }
 
 fn decode_place(rest: &[u8]) -> Option<(u64, u16)> {
-    let (epoch, rest) = rest.split_first_chunk::<8>()?;
+    let (generation, rest) = rest.split_first_chunk::<8>()?;
     let (shard, _) = rest.split_first_chunk::<2>()?;
-    Some((u64::from_be_bytes(*epoch), u16::from_be_bytes(*shard)))
+    Some((u64::from_be_bytes(*generation), u16::from_be_bytes(*shard)))
 }
 
 fn decode_log(key: &Bytes, value: &[u8]) -> Option<(u64, Logged)> {
@@ -226,13 +229,13 @@ fn decode_log(key: &Bytes, value: &[u8]) -> Option<(u64, Logged)> {
 }
 
 fn decode_page(value: &[u8]) -> Option<Page> {
-    let (epoch, rest) = value.split_first_chunk::<8>()?;
+    let (generation, rest) = value.split_first_chunk::<8>()?;
     let (seq, rest) = rest.split_first_chunk::<8>()?;
     let (trusted, rest) = rest.split_first()?;
     let (leaves, odd) = rest.as_chunks::<16>();
     if leaves.len() != LEAVES || !odd.is_empty() {
         return None;
     }
-    let at = (u64::from_be_bytes(*epoch), u64::from_be_bytes(*seq));
+    let at = (u64::from_be_bytes(*generation), u64::from_be_bytes(*seq));
     Some(Page { at, trusted: *trusted == 1, leaves: leaves.iter().map(|leaf| Digest::from_bytes(*leaf)).collect() })
 }

@@ -9,7 +9,7 @@
 //!   after it                         ├────────────┤                   they do not: one process after the other
 //! ```
 //!
-//! A life is one start of a data directory, told apart by its epoch. Its span is a proof and no
+//! A life is one start of a data directory, told apart by its generation. Its span is a proof and no
 //! guess: the life began before `born_by`, and at `alive_at` or later it has answered a question.
 //! So an answer that was delayed by a slow network or a hung machine never makes a double out of a
 //! restart. A life that is connected and does not answer in time only loses its place, and gets it
@@ -25,7 +25,7 @@ use crate::dynamo::node_id::NodeId;
 /// A connected life that has not answered for so long gives way to the next one.
 pub const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Lives that have held the place for about the same time are told apart by their epochs: members
+/// Lives that have held the place for about the same time are told apart by their generations: members
 /// measure the time at different instants, and must come to the same answer.
 const NEAR_MS: i64 = 5_000;
 
@@ -49,8 +49,9 @@ const DOUBLES_MAX: usize = 64;
 /// How a process introduces itself, beside its name and its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The epoch of its data directory: another one for each start.
-    pub epoch: u64,
+    /// The generation of its data directory: another one for each start.
+    #[serde(rename = "epoch")]
+    pub generation: u64,
     /// For how long other members have taken it for the node, without a gap, in ms.
     pub held_ms: u64,
     /// Where it listens for other nodes: a TCP port.
@@ -94,8 +95,9 @@ pub enum Verdict {
 pub struct Sighting {
     /// Whose life it is.
     pub node: NodeId,
-    /// Which.
-    pub epoch: u64,
+    /// The generation of its data directory.
+    #[serde(rename = "epoch")]
+    pub generation: u64,
     /// For how long it has held its place, in ms.
     pub held_ms: u64,
     /// It began at least so long ago, in ms.
@@ -122,7 +124,7 @@ pub struct Double {
 /// A life as it is known here.
 #[derive(Clone, Debug)]
 struct Life {
-    epoch: u64,
+    generation: u64,
     /// Since when it has held the place, in ms of this process; before its beginning the number is
     /// negative. None while no member takes it for the node.
     held_since_ms: Option<i64>,
@@ -145,7 +147,7 @@ impl Life {
         match (self.held_since_ms, other.held_since_ms) {
             (None, _) => false,
             (Some(_), None) => true,
-            (Some(own), Some(others)) if (others - own).abs() < NEAR_MS => self.epoch < other.epoch,
+            (Some(own), Some(others)) if (others - own).abs() < NEAR_MS => self.generation < other.generation,
             (Some(own), Some(others)) => own < others,
         }
     }
@@ -169,9 +171,11 @@ impl Lives {
     pub fn knock(&mut self, node: &NodeId, knock: &Knock, now: Duration) -> Verdict {
         self.note(node, knock, now);
         let lives = self.lives.get(node).map(Vec::as_slice).unwrap_or_default();
-        let Some(newcomer) = lives.iter().find(|life| life.epoch == knock.claim.epoch) else { return Verdict::Enters };
+        let Some(newcomer) = lives.iter().find(|life| life.generation == knock.claim.generation) else {
+            return Verdict::Enters;
+        };
         let mut waits_for = None;
-        let rivals = lives.iter().filter(|life| life.epoch != newcomer.epoch && !newcomer.outranks(life));
+        let rivals = lives.iter().filter(|life| life.generation != newcomer.generation && !newcomer.outranks(life));
         for rival in rivals.filter(|life| life.connections > 0 || life.is_told(now)) {
             let other = rival.address.clone();
             if rival.overlaps(newcomer) {
@@ -188,7 +192,7 @@ impl Lives {
 
     fn note(&mut self, node: &NodeId, Knock { claim, address, born_by, alive_at }: &Knock, now: Duration) {
         let held_ms = i64::try_from(claim.held_ms).unwrap_or(i64::MAX / 2);
-        let life = self.entry(node, claim.epoch, now);
+        let life = self.entry(node, claim.generation, now);
         if held_ms > 0 || life.connections == 0 {
             life.held_since_ms = (held_ms > 0).then_some(whole_ms(now) - held_ms);
         }
@@ -198,9 +202,9 @@ impl Lives {
         life.noted_at = now;
     }
 
-    fn entry(&mut self, node: &NodeId, epoch: u64, now: Duration) -> &mut Life {
+    fn entry(&mut self, node: &NodeId, generation: u64, now: Duration) -> &mut Life {
         let lives = self.lives.entry(node.clone()).or_default();
-        let at = lives.iter().position(|life| life.epoch == epoch).unwrap_or_else(|| {
+        let at = lives.iter().position(|life| life.generation == generation).unwrap_or_else(|| {
             if lives.len() >= LIVES_MAX
                 && let Some(oldest) =
                     (0..lives.len()).filter(|at| lives[*at].connections == 0).min_by_key(|at| lives[*at].noted_at)
@@ -208,7 +212,7 @@ impl Lives {
                 lives.remove(oldest);
             }
             lives.push(Life {
-                epoch,
+                generation,
                 held_since_ms: None,
                 born_by: Duration::MAX,
                 alive_at: Duration::ZERO,
@@ -222,28 +226,32 @@ impl Lives {
         &mut lives[at]
     }
 
-    /// A life that was let in has a connection more. Returned are the epochs of the lives whose
+    /// A life that was let in has a connection more. Returned are the generations of the lives whose
     /// place it has taken: they are connected no more.
-    pub fn enter(&mut self, node: &NodeId, epoch: u64, now: Duration) -> Vec<u64> {
-        let life = self.entry(node, epoch, now);
+    pub fn enter(&mut self, node: &NodeId, generation: u64, now: Duration) -> Vec<u64> {
+        let life = self.entry(node, generation, now);
         life.connections += 1;
         life.held_since_ms.get_or_insert(whole_ms(now));
         let lives = self.lives.get(node).map(Vec::as_slice).unwrap_or_default();
-        lives.iter().filter(|life| life.epoch != epoch && life.connections > 0).map(|life| life.epoch).collect()
+        lives
+            .iter()
+            .filter(|life| life.generation != generation && life.connections > 0)
+            .map(|life| life.generation)
+            .collect()
     }
 
     /// A connection has ended. With the last one the life has lost its place here.
-    pub fn leave(&mut self, node: &NodeId, epoch: u64) {
+    pub fn leave(&mut self, node: &NodeId, generation: u64) {
         let Some(lives) = self.lives.get_mut(node) else { return };
-        if let Some(life) = lives.iter_mut().find(|life| life.epoch == epoch) {
+        if let Some(life) = lives.iter_mut().find(|life| life.generation == generation) {
             life.connections = life.connections.saturating_sub(1);
         }
     }
 
     /// A life has answered what it was asked at this time.
-    pub fn answered(&mut self, node: &NodeId, epoch: u64, asked_at: Duration) {
+    pub fn answered(&mut self, node: &NodeId, generation: u64, asked_at: Duration) {
         let lives = self.lives.get_mut(node).map(Vec::as_mut_slice).unwrap_or_default();
-        if let Some(life) = lives.iter_mut().find(|life| life.epoch == epoch) {
+        if let Some(life) = lives.iter_mut().find(|life| life.generation == generation) {
             life.alive_at = life.alive_at.max(asked_at);
         }
     }
@@ -259,7 +267,7 @@ impl Lives {
         let connected = all.filter(|(_, life)| life.connections > 0);
         let sighting = |(node, life): (&NodeId, &Life)| Sighting {
             node: node.clone(),
-            epoch: life.epoch,
+            generation: life.generation,
             // What is connected holds the place, be it since this very instant.
             held_ms: life.held_since_ms.map_or(1, |since| u64::try_from(whole_ms(now) - since).unwrap_or(1).max(1)),
             born_ms: ms(now.saturating_sub(life.born_by)),
@@ -279,8 +287,8 @@ impl Lives {
             // instant that proves less.
             let Some(alive_at) = asked_at.checked_sub(Duration::from_millis(told.alive_ms)) else { continue };
             let born_by = now.saturating_sub(Duration::from_millis(told.born_ms));
-            let claim = Claim { epoch: told.epoch, held_ms: told.held_ms, port: 0, link: 0 };
-            let life = self.entry(&told.node, told.epoch, now);
+            let claim = Claim { generation: told.generation, held_ms: told.held_ms, port: 0, link: 0 };
+            let life = self.entry(&told.node, told.generation, now);
             if life.connections > 0 {
                 life.alive_at = life.alive_at.max(alive_at);
                 continue;
@@ -288,7 +296,9 @@ impl Lives {
             life.told_at = Some(now);
             self.note(&told.node, &Knock { claim, address: told.address, born_by, alive_at }, now);
             gone.extend(
-                self.outranked(&told.node, told.epoch, now).into_iter().map(|epoch| (told.node.clone(), epoch)),
+                self.outranked(&told.node, told.generation, now)
+                    .into_iter()
+                    .map(|generation| (told.node.clone(), generation)),
             );
         }
         gone
@@ -296,13 +306,13 @@ impl Lives {
 
     /// The connected lives that run at the same time as this one, and have held the place for a
     /// shorter time.
-    fn outranked(&mut self, node: &NodeId, epoch: u64, now: Duration) -> Vec<u64> {
+    fn outranked(&mut self, node: &NodeId, generation: u64, now: Duration) -> Vec<u64> {
         let lives = self.lives.get(node).cloned().unwrap_or_default();
-        let Some(told) = lives.iter().find(|life| life.epoch == epoch) else { return Vec::new() };
+        let Some(told) = lives.iter().find(|life| life.generation == generation) else { return Vec::new() };
         let lose = |life: &&Life| life.connections > 0 && told.overlaps(life) && told.outranks(life);
         let losers: Vec<&Life> = lives.iter().filter(lose).collect();
         losers.iter().for_each(|life| self.report(node, &told.address, &life.address, now));
-        losers.iter().map(|life| life.epoch).collect()
+        losers.iter().map(|life| life.generation).collect()
     }
 
     /// Remembers that a process was refused because another one of its node is alive.

@@ -13,15 +13,15 @@ const fn at(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-fn knock_of(epoch: u64, held_ms: u64, now: Duration) -> Knock {
-    let claim = Claim { epoch, held_ms, port: 7402, link: 0 };
-    Knock { claim, address: format!("life {epoch}"), born_by: now, alive_at: now }
+fn knock_of(generation: u64, held_ms: u64, now: Duration) -> Knock {
+    let claim = Claim { generation, held_ms, port: 7402, link: 0 };
+    Knock { claim, address: format!("life {generation}"), born_by: now, alive_at: now }
 }
 
-fn knocks(lives: &mut Lives, epoch: u64, held_ms: u64, now: Duration) -> Verdict {
-    let verdict = lives.knock(&node(), &knock_of(epoch, held_ms, now), now);
+fn knocks(lives: &mut Lives, generation: u64, held_ms: u64, now: Duration) -> Verdict {
+    let verdict = lives.knock(&node(), &knock_of(generation, held_ms, now), now);
     if verdict == Verdict::Enters {
-        for gone in lives.enter(&node(), epoch, now) {
+        for gone in lives.enter(&node(), generation, now) {
             lives.leave(&node(), gone);
         }
     }
@@ -34,8 +34,8 @@ fn twice(other: u64) -> Verdict {
 
 /// One member tells another.
 fn tell(from: &Lives, to: &mut Lives, now: Duration) -> Vec<u64> {
-    let gone: Vec<u64> = to.hear(from.sightings(now), now, now).into_iter().map(|(_, epoch)| epoch).collect();
-    gone.iter().for_each(|epoch| to.leave(&node(), *epoch));
+    let gone: Vec<u64> = to.hear(from.sightings(now), now, now).into_iter().map(|(_, generation)| generation).collect();
+    gone.iter().for_each(|generation| to.leave(&node(), *generation));
     gone
 }
 
@@ -138,7 +138,7 @@ proptest! {
     #[test]
     fn a_restart_is_never_called_a_double(
         lengths in prop::collection::vec((1..20_000_u64, 1..5_000_u64), 2..8),
-        epochs in prop::collection::vec(1..1_000_u64, 8),
+        generations in prop::collection::vec(1..1_000_u64, 8),
         late in prop::collection::vec((0..2_usize, 0..100_u64, 0..30_000_u64, 0..4_u8), 1..80),
     ) {
         let mut spans = Vec::new();
@@ -157,17 +157,17 @@ proptest! {
         events.sort_unstable();
         let mut members = [Lives::default(), Lives::default()];
         for (noticed, happened, life, member, kind) in events {
-            let epoch = epochs[life] * 10 + life as u64;
+            let generation = generations[life] * 10 + life as u64;
             let now = at(noticed);
             match kind {
                 0 | 1 => {
                     // It has answered the greeting, which was sent before it did.
-                    let knock = Knock { born_by: now, alive_at: at(happened), ..knock_of(epoch, 0, now) };
+                    let knock = Knock { born_by: now, alive_at: at(happened), ..knock_of(generation, 0, now) };
                     let verdict = members[member].knock(&node(), &knock, now);
                     prop_assert!(!matches!(verdict, Verdict::Twice { .. }), "{verdict:?} at {noticed}");
-                    if verdict == Verdict::Enters { members[member].enter(&node(), epoch, now); }
+                    if verdict == Verdict::Enters { members[member].enter(&node(), generation, now); }
                 }
-                2 => members[member].answered(&node(), epoch, at(happened)),
+                2 => members[member].answered(&node(), generation, at(happened)),
                 _ => {
                     let told = members[1 - member].sightings(now);
                     // Asked at once, and answered at any time until now.
@@ -183,10 +183,10 @@ proptest! {
     #[test]
     fn of_two_lives_one_stays_and_it_is_the_same_everywhere(
         starts in [0..20_000_u64, 0..20_000_u64],
-        epochs in (1..1_000_u64, 1..1_000_u64).prop_filter("two epochs", |(one, other)| one != other),
+        generations in (1..1_000_u64, 1..1_000_u64).prop_filter("two generations", |(one, other)| one != other),
         reach in prop::sample::select(vec![[true, true, true, true], [true, false, true, true], [true, false, false, true], [false, true, true, true]]),
     ) {
-        let epochs = [epochs.0, epochs.1];
+        let generations = [generations.0, generations.1];
         let mut members = [Lives::default(), Lives::default()];
         // Since when each life has been taken by a member without a gap, and whether it has ended.
         let (mut held, mut ended) = ([None::<u64>; 2], [false; 2]);
@@ -195,26 +195,26 @@ proptest! {
             for life in (0..2).filter(|life| starts[*life] <= now_ms) {
                 let takes = |lives: &Lives| {
                     let known = lives.lives.get(&node()).into_iter().flatten();
-                    known.into_iter().any(|known| known.epoch == epochs[life] && known.connections > 0)
+                    known.into_iter().any(|known| known.generation == generations[life] && known.connections > 0)
                 };
                 held[life] = held[life].filter(|_| members.iter().any(takes));
                 for member in (0..2).filter(|member| reach[2 * member + life]) {
                     if ended[life] { continue; }
                     let lives = &mut members[member];
                     let is_in = lives.lives.get(&node()).is_some_and(|lives| {
-                        lives.iter().any(|known| known.epoch == epochs[life] && known.connections > 0)
+                        lives.iter().any(|known| known.generation == generations[life] && known.connections > 0)
                     });
                     if is_in {
-                        lives.answered(&node(), epochs[life], now);
+                        lives.answered(&node(), generations[life], now);
                         continue;
                     }
                     let held_ms = held[life].map_or(0, |since| (now_ms - since).max(1));
-                    match knocks(lives, epochs[life], held_ms, now) {
+                    match knocks(lives, generations[life], held_ms, now) {
                         Verdict::Enters => { held[life].get_or_insert(now_ms); }
                         Verdict::Waits { .. } => {}
                         Verdict::Twice { .. } => {
                             ended[life] = true;
-                            members.iter_mut().for_each(|lives| lives.leave(&node(), epochs[life]));
+                            members.iter_mut().for_each(|lives| lives.leave(&node(), generations[life]));
                         }
                     }
                 }

@@ -34,7 +34,8 @@ use crate::dynamo::words::{self, Words};
 pub struct ReplicaId {
     /// The data directory's random id.
     pub directory: u64,
-    /// The start of the process that mints: a counter in the upper 32 bits, random below.
+    /// The generation of the data directory: a counter of its starts in the upper 32 bits, random
+    /// below. The field keeps its name of 0.1.0 and has nothing to do with the ring's epoch.
     pub epoch: u64,
 }
 

@@ -58,7 +58,7 @@ impl Cluster {
         });
     }
 
-    /// Sets the disk of a node that does not run back to its copy. Its epoch goes back, too, but
+    /// Sets the disk of a node that does not run back to its copy. Its generation goes back, too, but
     /// for the part that is drawn.
     pub fn set_back(&mut self, at: usize) {
         let node = &mut self.nodes[at];

@@ -337,7 +337,7 @@ pub fn detection_operations(records: &mut Records) {
     records.operation(&DescribeLinks, &vec![cell], &[AdminError::Stopping]);
     let sighting = Sighting {
         node: node("n3"),
-        epoch: 0x0000_0002_0000_0007,
+        generation: 0x0000_0002_0000_0007,
         held_ms: 70_000,
         born_ms: 71_000,
         alive_ms: 400,
@@ -428,7 +428,7 @@ pub fn hellos() -> Vec<(&'static str, Hello, bool)> {
 
 /// Which life a member is.
 pub fn claim() -> Claim {
-    Claim { epoch: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1 }
+    Claim { generation: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1 }
 }
 
 pub fn welcome() -> Welcome {
