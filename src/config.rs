@@ -13,7 +13,7 @@
 //! reported at once, each with the line or the environment variable it comes from.
 
 mod access_keys;
-mod declare;
+pub mod declare;
 mod file_text;
 mod keys;
 mod load;
@@ -32,7 +32,6 @@ use std::fmt::Write;
 use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
-pub use declare::{Key, Section};
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, FailureDetectionSection,
     GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection, ReplicationSection,
@@ -44,6 +43,12 @@ pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};
 pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, Placement, ReadOrder, Setting};
+
+/// One key of the configuration: all that is known about it except its value.
+pub type Key = declare::Key<Config>;
+
+/// One `[section]` of the configuration.
+pub type Section = declare::Section<Config>;
 
 /// What the name of an environment variable that overrides a key begins with.
 pub const ENVIRONMENT_PREFIX: &str = "SLIPRING__";

@@ -1,23 +1,24 @@
 //! The shape of a key's declaration, and the macro that turns the list of declarations into the
-//! typed [`Config`], its defaults and the table [`SECTIONS`](super::SECTIONS) that everything else
-//! walks.
+//! typed configuration, its defaults and the table of sections that everything else walks.
+//!
+//! `C` is the type that the macro declares.
 
-use super::{Config, Fault, Rule, Setting, rule::Verdict};
+use super::{Fault, Rule, Setting, rule::Verdict};
 
 /// One `[section]` of the configuration.
 #[derive(Debug)]
-pub struct Section {
+pub struct Section<C: 'static> {
     /// Its name, as between the brackets.
     pub name: &'static str,
     /// What its keys are about.
     pub doc: &'static str,
     /// Its keys, in the order of the reference.
-    pub keys: &'static [Key],
+    pub keys: &'static [Key<C>],
 }
 
 /// One key of the configuration: all that is known about it except its value.
 #[derive(Debug)]
-pub struct Key {
+pub struct Key<C> {
     /// `section.name`
     pub path: &'static str,
     /// The section it stands in.
@@ -32,11 +33,11 @@ pub struct Key {
     pub doc: &'static str,
     /// How to choose it.
     pub choose: &'static str,
-    pub(super) read: fn(&Config) -> Setting,
-    pub(super) write: fn(&mut Config, &Setting) -> bool,
+    pub(super) read: fn(&C) -> Setting,
+    pub(super) write: fn(&mut C, &Setting) -> bool,
 }
 
-impl Key {
+impl<C: Default> Key<C> {
     /// The environment variable that overrides it.
     pub fn variable(&self) -> String {
         let (section, name) = (self.section.to_uppercase(), self.name.to_uppercase());
@@ -44,17 +45,17 @@ impl Key {
     }
 
     /// Its value in `config`.
-    pub fn read(&self, config: &Config) -> Setting {
+    pub fn read(&self, config: &C) -> Setting {
         (self.read)(config)
     }
 
     /// Its value where nothing is configured.
     pub fn default_setting(&self) -> Setting {
-        self.read(&Config::default())
+        self.read(&C::default())
     }
 
     /// Sets it in `config`; false, and nothing changed, if its type has no such value.
-    pub(super) fn write(&self, config: &mut Config, setting: &Setting) -> bool {
+    pub(super) fn write(&self, config: &mut C, setting: &Setting) -> bool {
         (self.write)(config, setting)
     }
 
@@ -131,7 +132,7 @@ macro_rules! declare_config {
         )+
 
         /// Every section of the configuration with its keys, in the order of the reference.
-        pub static SECTIONS: &[Section] = &[$(
+        pub static SECTIONS: &[Section<Config>] = &[$(
             Section {
                 name: stringify!($section),
                 doc: concat!($($section_doc),+).trim_ascii(),

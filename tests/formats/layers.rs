@@ -79,12 +79,6 @@ const EXCEPTIONS: &[Exception] = &[
         about: "Peer",
         reason: "a parent starts its children: one link per member",
     },
-    Exception {
-        path: "src/config/declare.rs",
-        rule: Rule::NoCircles,
-        about: "keys.rs",
-        reason: "each key reads and writes the type that the macro makes of all keys",
-    },
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
