@@ -4,7 +4,7 @@
 //! | table | key | an item is |
 //! |---|---|---|
 //! | `shop-products` | `product` | price, what is in stock, what was sold |
-//! | `shop-carts` | `customer`, `product` | how many of it somebody wants |
+//! | `shop-carts` | `customer`, `product` | how many of it the customer wants |
 //! | `shop-orders` | `customer`, `placed` | what was ordered, and for how much |
 //! | `shop-payments` | `placed` | what has been paid |
 //!

@@ -43,7 +43,7 @@ pub struct AdminParts {
     pub lost_hints: Recipient<DescribeHints>,
     /// Knows which ranges differ.
     pub repair: Recipient<DescribeRepair>,
-    /// Knows whether anybody decides about metadata.
+    /// Knows whether the log of metadata has a leader.
     pub metadata: Recipient<DescribeMetadata>,
     /// Knows who is out of balance.
     pub imbalance: Recipient<DescribeImbalance>,

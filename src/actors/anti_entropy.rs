@@ -2,9 +2,9 @@
 //! moves what differs.
 //!
 //! It hears of every view; it asks this node's shards and, over links of its own, the peers
-//! (`exchange_range.rs` tells the story of one comparison). It decides neither what is due
-//! (`dynamo::exchange`) nor which version wins (a replica's merge does). If it dies, comparisons
-//! begin anew; ranges that were marked dirty are still marked on the disk.
+//! (`exchange_range.rs` runs one comparison). It decides neither what is due (`dynamo::exchange`)
+//! nor which version wins (a replica's merge does). If it dies, comparisons begin anew; ranges that
+//! were marked dirty are still marked on the disk.
 
 pub(super) mod exchange_range;
 pub mod repair_marks;

@@ -2,10 +2,13 @@
 //! file that names them all.
 //!
 //! ```text
-//!  worker 0..W (the HTTP threads)     Node shard, WriteSequencer, ReplicationCoordinator, Links, Peer per member, BridgeListener, BridgeSession per connection
-//!  control thread                     RingManager, FailureDetector, Links, MetadataLog, Planner, HintedHandoff, AntiEntropy, GsiIndexer, BackupManager, PartitionTransfer, GarbageCollector, LoadMonitor, LoadBalancer,
-//!                                    Belonging, AdminSession
-//!  commit thread                      GroupCommit
+//!  worker 0..W (the HTTP threads)   Node shard, WriteSequencer, ReplicationCoordinator, Links,
+//!                                   Peer per member, BridgeListener, BridgeSession per connection
+//!  control thread                   RingManager, FailureDetector, Links, MetadataLog, Planner,
+//!                                   HintedHandoff, AntiEntropy, GsiIndexer, BackupManager,
+//!                                   PartitionTransfer, GarbageCollector, LoadMonitor,
+//!                                   LoadBalancer, Belonging, AdminSession
+//!  commit thread                    GroupCommit
 //! ```
 //!
 //! First all `Node` shards start, and their sequencers, because every worker needs to know all of

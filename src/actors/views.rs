@@ -1,4 +1,4 @@
-//! The cluster as an actor is told of it, for the stories that it has under way.
+//! The cluster as an actor is told of it, for the requests that it has under way.
 //!
 //! Waiters for a newer view are woken in the order in which they began to wait: tokio's `watch`
 //! wakes several waiters in a random one, and a simulated run would not repeat itself.

@@ -91,7 +91,7 @@ impl Watcher {
             (None, Some(percent)) => format!("{percent} %, {}", units::count(*items, "item")),
             (None, None) => units::count(*items, "item"),
         };
-        // Who has closed the terminal does not read it.
+        // The terminal may have been closed.
         let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
     }
 }

@@ -12,10 +12,10 @@
 //! | `words`, `json_text`, `parse` | a typed line, and what is wrong with it |
 //! | `usage`, `failure`, `exit` | why something was not done, and the exit code of each reason |
 //! | `link`, `session` | the connection that renews itself, and what commands share |
-//! | `run` | each command's story |
+//! | `run` | carries out each command |
 //! | `import`, `export`, `rename`, `retry` | tables in and out, through failures of nodes |
-//! | `output_file`, `part_files` | a file that appears once it is complete, or whatever else its name stands for |
-//! | `tombstones` | what is left of deleted items, and why |
+//! | `output_file`, `part_files` | a file that appears once it is complete; devices and pipes |
+//! | `members`, `tasks` | nodes that join and leave, and partitions that move |
 //! | `tables` | tables: list, describe, create, alter, drop; who decides about them |
 //! | `query`, `indexes` | items by a condition, and the indexes that help |
 //! | `backups`, `archives`, `archive_command` | backups, and recovery to any second |

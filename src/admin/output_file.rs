@@ -1,7 +1,8 @@
 //! Where an export goes: whatever its FILE stands for keeps being that.
 //!
 //! ```text
-//!   nothing, or an ordinary file ──▶ written under another name in its folder, and renamed once it is complete
+//!   nothing, or an ordinary file ──▶ written under another name in its folder, and renamed once it
+//!                                    is complete
 //!   a link                       ──▶ the same, for the file that it leads to
 //!   a device, a pipe             ──▶ written into
 //!   the standard output          ──▶ as without FILE

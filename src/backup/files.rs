@@ -29,7 +29,8 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     /// The names of the folders in it, in any order.
     fn folders(&self) -> Result<Vec<String>, FileError>;
 
-    /// The folder that these names lead to, one below the other. With `creates` missing ones are made.
+    /// The folder that these names lead to, one below the other. With `creates` missing ones are
+    /// made.
     fn within(&self, names: &[&str], creates: bool) -> Result<Box<dyn Files>, FileError>;
 
     /// Deletes a folder that is empty.

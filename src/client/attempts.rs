@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   walk of the key    a    b    c  |  d    e          N = 3; a is not connected
-//!   sent to                 b                          a primary: the request need not be passed on
+//!   sent to                 b                          a primary, which need not pass it on
 //!   b is lost under it      b    c                     a read, and the budget grants it
-//!                           b    over                  a write: b may have applied it, and twice would be siblings
+//!                           b    over                  a write: b may have applied it, and twice
+//!                                                      would be siblings
 //! ```
 //!
 //! No node is asked twice. Every node is a correct entry point, so the walk is followed beyond the

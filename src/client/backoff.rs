@@ -1,7 +1,8 @@
 //! How long to leave a node alone that could not be reached.
 //!
 //! ```text
-//!   failed, failed, failed, ...   50 ms, 100 ms, 200 ms ... 2 s, of each a random half up to the whole
+//!   failed, failed, failed, ...   50 ms, 100 ms, 200 ms ... 2 s, of each a random half up to the
+//!                                 whole
 //!   connected                     from the start again
 //! ```
 //!

@@ -40,7 +40,7 @@ pub(super) enum Conduct {
     HangUp,
     /// Takes them and says nothing.
     KeepQuiet,
-    /// Says nothing to anybody, not even to a ping.
+    /// Answers nothing, not even a ping.
     Freeze,
 }
 

@@ -2,8 +2,10 @@
 //! to.
 //!
 //! ```text
-//!   reasons   the interval · a connection was lost · a node that says hello names a member whom the map does not have · an unknown table
-//!   asked     members that are connected, in random order, then the others, then the seeds, until one knows a map that is not older
+//!   reasons   the interval · a connection was lost · a node that says hello names a member whom
+//!             the map does not have · an unknown table
+//!   asked     members that are connected, in random order, then the others, then the seeds, until
+//!             one knows a map that is not older
 //! ```
 //!
 //! Which members there are is learned each time anew; the seeds only serve to find the first of

@@ -1,7 +1,9 @@
 //! A router's connection to one member, kept for as long as it is one.
 //!
 //! ```text
-//!   dial ──▶ open: requests go, pings ask ──▶ lost, or silent ──▶ pause (doubling, jittered) ──▶ dial ...
+//!   dial ──▶ open: requests go, pings ask ──▶ lost, or silent ──▶ pause (doubling, jittered)
+//!    ▲                                                              │
+//!    └──────────────────────────────────────────────────────────────┘
 //! ```
 //!
 //! A process that dies closes its connections; one that hangs, or a cable that is cut, does not.

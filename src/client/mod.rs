@@ -2,10 +2,12 @@
 //! and knows who stores what.
 //!
 //! ```text
-//!   Router ── key ──▶ map: partition, walk ──▶ first member that is connected ──▶ Client ── request ──▶ outbox ──▶ node
-//!     ▲                ▲                                                            ▲                               │
-//!     │                └── learns: interval, lost connection, new member            └── waiting: number -> answer ◀──┘
-//!     └── a read whose connection is lost goes to the next one; a write says that it may have been applied
+//!   Router ── key ──▶ map: partition, walk ──▶ first member that is connected ──▶ Client
+//!   Client ── request ──▶ outbox ──▶ node ──▶ answer, by the number of its request
+//!
+//!   The map is learned again at an interval, after a lost connection, and for a new member.
+//!   A read whose connection is lost goes to the next member.
+//!   A write says that it may have been applied.
 //! ```
 //!
 //! Every node takes every request; a router saves the hop from a node that does not store the key
@@ -19,7 +21,8 @@
 //! | `requests` | requests with everything at its default |
 //! | `route_map`, `learn` | who stores what; asking for it |
 //! | `attempts`, `backoff` | which node is next; how long to leave one alone |
-//! | `member_link`, `picture`, `router` | a connection that is kept; what a router knows; what it does |
+//! | `member_link` | a connection that is kept |
+//! | `picture`, `router` | what a router knows; what it does |
 //! | `errors` | what can go wrong, and what that says about the data |
 //!
 //! # Example
@@ -49,10 +52,10 @@
 //! put.context = Some(found.context);
 //! match router.put(put).await {
 //!     Ok(reply) => println!("on W disks; {} sibling(s)", reply.siblings),
-//!     Err(RouteError::Refused(PutError::Overloaded(limit))) => println!("nothing was written, try later: {limit}"),
+//!     Err(RouteError::Refused(PutError::Overloaded(limit))) => println!("try later: {limit}"),
 //!     Err(error) => match error.outcome() {
 //!         WriteOutcome::NotApplied => println!("nothing was written: {error}"),
-//!         WriteOutcome::Unknown => println!("it may have been written, read before you write again: {error}"),
+//!         WriteOutcome::Unknown => println!("read before you write again: {error}"),
 //!     },
 //! }
 //! # Ok(())

@@ -2,8 +2,10 @@
 //!
 //! ```text
 //!   DescribeNodes ── names, addresses, zones ──┐
-//!   DescribeRing  ── epoch, owners ────────────┼──▶ RouteMap ── table and key ──▶ partition ──▶ walk: owner, next, ...
+//!   DescribeRing  ── epoch, owners ────────────┼──▶ RouteMap
 //!   ListTables    ── key attributes ───────────┘
+//!
+//!   table and key ──▶ partition ──▶ walk: owner, next, ...
 //! ```
 //!
 //! The walk is the nodes' own ([`Ring::walk`]): its first N are the primaries, whatever N a table

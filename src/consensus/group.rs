@@ -220,7 +220,7 @@ impl LogGroup {
     fn tick_without_lead(&mut self) {
         // The protocol must not stand while a snapshot is on its way to the disk: it would look for
         // entries that the snapshot has replaced, and end the process. A single voter must not
-        // while entries are, for it leads at once. And what anybody asks of others is sent only
+        // while entries are, for it leads at once. And what a member asks of others is sent only
         // once the disk has it.
         let waits_for_disk = !self.outstanding.is_empty();
         if waits_for_disk || !self.inquiry.allows(self.end()) {

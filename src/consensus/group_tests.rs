@@ -29,7 +29,7 @@ const ENTRIES_MAX: usize = 12;
 struct World {
     members: BTreeMap<u64, Member>,
     wire: Vec<Message>,
-    /// What was agreed on at each place, by anybody.
+    /// What was agreed on at each place, by any member.
     agreed: BTreeMap<u64, Bytes>,
     rng: StdRng,
 }

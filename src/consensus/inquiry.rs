@@ -2,14 +2,16 @@
 //! older copy.
 //!
 //! ```text
-//!   start ──▶ "would you vote for me?" to every other voter ──▶ each says its term, and how far it knows the log to be agreed on ──▶ it votes
+//!   start ──▶ "would you vote for me?" to every other voter
+//!         ──▶ each says its term, and how far it knows the log to be agreed on ──▶ it votes
 //! ```
 //!
 //! A disk that was set back has forgotten the votes that it gave, and entries that are agreed on
 //! because it held them. So after each start a voter
 //!
 //! - counts as having voted in every term that had begun by then, and
-//! - helps no candidate, itself included, whose log ends before what another voter knows to be agreed on.
+//! - helps no candidate, itself included, whose log ends before what another voter knows to be
+//!   agreed on.
 //!
 //! A voter whose disk is whole loses nothing by it: no member asks again for votes in an old term,
 //! and a candidate that lacks what is agreed on must not win. The question is one that the protocol
@@ -19,8 +21,8 @@ use std::collections::BTreeSet;
 
 use super::forms::{Kind, Message};
 
-/// So many ticks it waits for answers: less than the shortest time after which anybody asks for
-/// votes. Who is silent for longer has no say.
+/// So many ticks it waits for answers: less than the shortest time after which a member asks for
+/// votes. A voter that is silent for longer has no say.
 const PATIENCE_TICKS: usize = 15;
 
 /// A member that knew more than this one, and has not brought it for so many ticks, may be gone for

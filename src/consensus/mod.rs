@@ -2,10 +2,12 @@
 //! send and apply comes out.
 //!
 //! ```text
-//!   tick, step(message), propose, persisted ──▶ LogGroup ──▶ Effect::Persist   in order; persisted() must follow each that says so
-//!                                                           Effect::Send      to another member of the log
-//!                                                           Effect::Apply     agreed on: the same on every member, in the same order
-//!                                                           Effect::Restore   forget what was applied: this is the state now
+//!   tick, step(message), propose, persisted ──▶ LogGroup ──▶ effects
+//!
+//!   Effect::Persist   in order; persisted() must follow each that says so
+//!   Effect::Send      to another member of the log
+//!   Effect::Apply     agreed on: the same on every member, in the same order
+//!   Effect::Restore   forget what was applied: this is the state now
 //! ```
 //!
 //! The protocol is Raft (Ongaro and Ousterhout, 2014), run by the crate `raft`. What this module

@@ -24,7 +24,8 @@ pub struct Candidate {
 ///
 /// 1. Numbers that belong to no member any more leave, voters first: a lost disk must not count.
 /// 2. Every member takes part, to begin with as a learner.
-/// 3. As long as there are too few voters, or one of them is gone, a learner that is there and has caught up is promoted.
+/// 3. As long as there are too few voters, or one of them is gone, a learner that is there and has
+///    caught up is promoted.
 /// 4. Then, if there are too many, one that is gone is demoted; else any but the leader.
 ///
 /// A leaving member counts as absent and fills no voter's seat. So it has lost its vote by the time

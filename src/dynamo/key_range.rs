@@ -1,7 +1,8 @@
 //! Which items of a table a scan or query wants, by their key bytes, and in which order.
 //!
 //! ```text
-//!   prefix     those of a partition key, or the beginning of a sort key behind it; empty: the whole table
+//!   prefix     those of a partition key, or the beginning of a sort key behind it; empty: the
+//!              whole table
 //!   from, to   bounds within
 //! ```
 

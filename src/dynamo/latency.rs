@@ -2,7 +2,7 @@
 //! them.
 //!
 //! ```text
-//!  µs      0 1 2 .. 7 | 8 9 .. 15 | 16-17 18-19 .. 30-31 | 32-35 ..        eight buckets for each doubling
+//!  µs   0 1 2 .. 7 | 8 9 .. 15 | 16-17 18-19 .. 30-31 | 32-35 ..   eight buckets for each doubling
 //! ```
 //!
 //! Two sets of counts, one taken later, differ by what happened between: so a reader has a window

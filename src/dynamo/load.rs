@@ -2,8 +2,8 @@
 //! what is theirs.
 //!
 //! ```text
-//!   counts since the last look ──▶ LoadMeter ──▶ rates per second     of each partition, and of all together
-//!   loads and weights of members ──▶ balance ──▶ share, part of the mean, inside or outside the band
+//!   counts since the last look ──▶ LoadMeter ──▶ rates per second, of each partition and of all
+//!   loads and weights of members ──▶ balance ──▶ share, part of the mean, in or outside the band
 //! ```
 
 pub mod decay;
@@ -165,8 +165,8 @@ impl Balance {
     }
 }
 
-/// Compares loads, each with the weight (at least 1) of its member. Where nothing is asked of
-/// anybody, all are alike.
+/// Compares loads, each with the weight (at least 1) of its member. Without any load, all are
+/// alike.
 pub fn balance(members: &[(u32, f64)]) -> Vec<Balance> {
     let weight = |(weight, _): &(u32, f64)| f64::from((*weight).max(1));
     let total: f64 = members.iter().map(|(_, load)| load).sum();

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!  Quorum       the three numbers, checked
-//!  WriteTally   record(who, outcome) -> Pending | Reached | Failed      until W acknowledgements
-//!               replace(who, spares) -> who is asked instead            where a stand-in has no room
-//!  ReadTally    ask() -> whom to ask next; record(who, outcome)          until R answers; merged(), stale_replicas()
+//!  WriteTally   record(who, outcome) -> Pending | Reached | Failed   until W acknowledgements
+//!               replace(who, spares) -> who is asked instead         where a stand-in has no room
+//!  ReadTally    ask() -> whom to ask next; record(who, outcome)      until R answers
+//!               merged(), stale_replicas()
 //! ```
 //!
 //! A verdict, once reached, stays: whatever arrives later, in whatever order and however often,

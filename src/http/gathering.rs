@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   connection ── ask ──┐
-//!   connection ── ask ──┤ waiting ── the turn is over ──▶ Together { requests, answers } ──▶ coordinator
+//!   connection ── ask ──┤ waiting ── the turn is over ──▶ Together ──▶ coordinator
 //!   connection ── ask ──┘
 //! ```
 //!

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   page.example:8000 ── first its own address, so that the browser loads the page
-//!                     └─ then 127.0.0.1: the page now asks this server, and the browser takes the two for one site (DNS rebinding)
+//!                     └─ then 127.0.0.1: the page now asks this server, and the browser
+//!                        takes the two for one site (DNS rebinding)
 //! ```
 //!
 //! A page that does so has no foreign origin, and only `Host` gives it away: it is the name that

@@ -1,11 +1,13 @@
 //! Accepts connections, deals them out to the workers, and ends without losing a request.
 //!
 //! ```text
-//!   listener ──▶ acceptor ──▶ the worker with the fewest connections ──▶ actix-http ──▶ the surfaces
-//!                   ├─ as many are open as may be: the surfaces answer "overloaded", /health and /metrics as ever, and it is closed
+//!   listener ──▶ acceptor ──▶ the worker with the fewest connections ──▶ actix-http ──▶ the APIs
+//!                   ├─ as many are open as may be: the APIs answer "overloaded", /health and
+//!                   │  /metrics answer as ever, and the connection is closed
 //!                   └─ and as many of these as may be: closed at once
 //!
-//!   open ── close ──▶ no new connection; each answer is the last of its connection ── drain ──▶ connections that ask nothing are closed
+//!   open ── close ──▶ no new connection; each answer is the last of its connection
+//!        ── drain ──▶ connections that ask nothing are closed
 //! ```
 //!
 //! The server of actix-web does not fit here: it refuses no connection, it cannot stop listening

@@ -13,7 +13,8 @@
 //!            SS, BS     count | (length | bytes) …       strictly ascending
 //!            NS         count | number …                 strictly ascending
 //!   name     length | bytes
-//!   count, length        varint: seven bits per byte, lowest first, the top bit set on all but the last
+//!   count, length        varint: seven bits per byte, lowest first, the top bit set on all but the
+//!                        last
 //! ```
 //!
 //! An item has one encoding and an encoding one item: reading refuses varints with needless bytes,

@@ -1,7 +1,8 @@
 //! When an item expires by one of its attributes, as the DynamoDB API has it.
 //!
 //! ```text
-//!   TableSettings::ttl_attribute = "until"      { "id": ..., "until": 1780000000 }   seconds since the Unix epoch
+//!   TableSettings::ttl_attribute = "until"
+//!   { "id": ..., "until": 1780000000 }       seconds since the Unix epoch
 //! ```
 
 use super::expression::{Comparator, Condition, DocumentPath, Operand, Source, Test};

@@ -2,8 +2,9 @@
 //! by which an index is sorted.
 //!
 //! ```text
-//!   IndexSchema ── TableSchema::index_keys ──▶ IndexKeys { partition, sort } ── of_stored ──▶ bytes that sort like the keys
-//!                                                                       an item without one of the attributes has none
+//!   IndexSchema ── TableSchema::index_keys ──▶ IndexKeys { partition, sort }
+//!   IndexKeys ── of_stored ──▶ bytes that sort like the keys;
+//!                              none for an item that lacks one of the attributes
 //! ```
 
 use std::collections::BTreeSet;

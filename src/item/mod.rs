@@ -1,7 +1,7 @@
 //! The data model as values: what a table holds, how it is named, sized, ordered and written down.
 //!
 //! ```text
-//!   TableSchema ── key_of ──> Key { partition, sort } ── to_bytes ──> bytes that sort like the keys
+//!   TableSchema ── key_of ──> Key { partition, sort } ── to_bytes ──> bytes in the order of keys
 //!        │                     └ KeyValue: S N B
 //!        └ describes
 //!   Item: name -> AttributeValue ── to_bytes ──> bytes for storage and the wire

@@ -1,8 +1,8 @@
 //! Decimal numbers, exact to 38 significant digits.
 //!
 //! ```text
-//!   "-0012.3400e1"  --parse-->  { coefficient: -1234, exponent: -1 }  --print-->  "-123.4"
-//!                                 no zero at its right end              plain digits, never an exponent
+//!   "-0012.3400e1" --parse--> { coefficient: -1234, exponent: -1 } --print--> "-123.4"
+//!                               no zero at its right end                      never an exponent
 //! ```
 //!
 //! A number is `coefficient × 10^exponent`, and the coefficient of a [`Number`] never ends in a

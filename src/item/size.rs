@@ -5,7 +5,7 @@
 //! | value | bytes |
 //! |---|---|
 //! | S | its UTF-8 bytes |
-//! | N | 1, and 1 for each two significant digits begun, and 1 for a minus sign; digits on both sides of the dot count each by themselves |
+//! | N | 1, 1 for a minus, 1 for each begun pair of significant digits on each side of the dot |
 //! | B | its bytes, not those of their base64 |
 //! | BOOL, NULL | 1 |
 //! | SS, NS, BS | the sum of the members |

@@ -5,8 +5,11 @@
 //!   the item as it is ── prepare ──▶ Intent { before, after } ──┬─ committed ──▶ after
 //!                                                               └─ aborted ────▶ before
 //!
-//!   record    none ── begin ──▶ pending ──┬─ commit ──▶ committed        what it says holds for all its items at once
-//!                └──────────── abort ─────┴─ abort ───▶ aborted          (an abort also closes a transaction that never began)
+//!   record    none ── begin ──▶ pending ──┬─ commit ──▶ committed
+//!                └──────────── abort ─────┴─ abort ───▶ aborted
+//!
+//!   What the record says holds for all its items at once.
+//!   An abort also closes a transaction that never began.
 //! ```
 //!
 //! An intent is stored in the place of the item's bytes, and its first byte tells them apart. The
@@ -203,7 +206,7 @@ pub struct TransactionRecord {
     pub standing: Standing,
     /// Until when it may be pending, in ms since the Unix epoch.
     pub deadline_ms: u64,
-    /// The items that it is about. None where it was aborted before anybody wrote them down.
+    /// The items that it is about. None where it was aborted before they were written down.
     pub parts: Vec<Part>,
 }
 

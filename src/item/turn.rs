@@ -2,7 +2,8 @@
 //! the last.
 //!
 //! ```text
-//!   stored bytes ──▶ Turn ── take(step) ──▶ Done | ConditionFailed | Refused | InTransaction | TooLate | Waits
+//!   stored bytes ──▶ Turn ── take(step) ──▶ Done | ConditionFailed | Refused
+//!                     │                     | InTransaction | TooLate | Waits
 //!                     └── to_write ──▶ the bytes to store, if any step has changed them
 //! ```
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  operator ── Rebalance ──▶ LoadBalancer ── DescribeLoad ──▶ LoadMonitor
-//!                                └────────── ChangeRing ────▶ MetadataLog      the exchange is staged
+//!                                └────────── ChangeRing ────▶ MetadataLog: the exchange is staged
 //! ```
 
 use actix::Message;

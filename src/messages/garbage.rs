@@ -2,7 +2,8 @@
 //! not needed any more.
 //!
 //! ```text
-//!  ReapExpired         the next entries of the garbage list: expired payloads are dropped, records without any value are named
+//!  ReapExpired         the next entries of the garbage list: expired payloads are dropped, records
+//!                      without any value are named
 //!  SweepRecords        the next of all records: those that are left over are deleted
 //!  ProbeTombstones     what do you hold of these keys?
 //!  CollectTombstones   delete these, where you hold exactly this

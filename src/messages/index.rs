@@ -3,8 +3,10 @@
 //!
 //! ```text
 //!  QueryIndex         a client: the next items in the order of an index
-//!  ReadIndex          coordinator to replica: the next entries of some partitions, with their records
-//!  BuildIndexes       GsiIndexer to this node's shards: enter the next records into indexes that are new
+//!  ReadIndex          coordinator to replica: the next entries of some partitions, with their
+//!                     records
+//!  BuildIndexes       GsiIndexer to this node's shards: enter the next records into indexes that
+//!                     are new
 //!  SweepIndexes       the same: delete the next entries of indexes that are gone
 //!  CheckEntries       the same: compare the next records, or entries, of an index
 //!  ReadIndexStates    node to node: how far are you?

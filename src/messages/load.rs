@@ -1,9 +1,10 @@
 //! What is asked of nodes, partitions and keys lately.
 //!
 //! ```text
-//!   slipring-admin ── DescribeLoad ──▶ LoadMonitor ── ReadLoad ──▶ LoadMonitor of each member
-//!                                          ├── TakeCounts ──▶ Node shards              what copies were asked for
-//!                                          └── RankKeys ────▶ ReplicationCoordinators  which keys clients ask for
+//!   slipring-admin ── DescribeLoad ──▶ LoadMonitor
+//!     LoadMonitor ── ReadLoad ────▶ LoadMonitor of each member
+//!                 ├─ TakeCounts ──▶ Node shards               what copies were asked for
+//!                 └─ RankKeys ────▶ ReplicationCoordinators   which keys clients ask for
 //! ```
 
 use actix::{Message, Recipient};

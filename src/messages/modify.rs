@@ -2,10 +2,13 @@
 //! node.
 //!
 //! ```text
-//!   client ── Modify ──▶ WriteSequencer of any node ── SequenceModify ──▶ WriteSequencer of the key's first live replica
-//!                                                                            │ Get, decide, WriteSequenced
-//!                                                                            ▼
-//!                                                                  ReplicationCoordinator of that node
+//!   client ── Modify ──▶ WriteSequencer of any node
+//!                          │ SequenceModify
+//!                          ▼
+//!                        WriteSequencer of the key's sequencer
+//!                          │ ReadSurely, decide, WriteSequenced
+//!                          ▼
+//!                        ReplicationCoordinator of that node
 //! ```
 
 use actix::Message;
@@ -98,21 +101,20 @@ pub enum ModifyError {
     /// It was not this change's turn before the deadline. Nothing was written.
     #[error("too many changes of the same item: its turn did not come in time; nothing was written")]
     NotItsTurn,
-    /// The receiver is not the first live replica of the key, as far as it knows. Nothing was
+    /// The receiver is not the sequencer of the key, as far as it knows. Nothing was
     /// written.
     #[error("not the first live replica of the key")]
     NotFirst,
     /// The sender's ring is too old. Nothing was written.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
-    /// The first live replica was not reached; after a lost connection or a time-out the change may
+    /// The sequencer was not reached; after a lost connection or a time-out the change may
     /// be applied.
     #[error("the first replica of the key: {0}")]
     Link(#[from] LinkError),
 }
 
-/// Make this change where the key's writes are put in order: the receiver is its first live
-/// replica.
+/// Make this change where the key's writes are put in order: the receiver is its sequencer.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Modified, ModifyError>")]
 pub struct SequenceModify {

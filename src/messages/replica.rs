@@ -1,8 +1,9 @@
 //! Coordinator to replica: mint, write, read and scan copies.
 //!
 //! ```text
-//!  CoordinateWrite   to one replica: mint a dot, apply the change, tell me the result      (not yet durable)
-//!  WriteReplica      to every replica, the minting one too: hold this                      (answered when durable)
+//!  CoordinateWrite   to one replica: mint a dot, apply the change, tell me the result;
+//!                    it is not durable yet
+//!  WriteReplica      to every replica, the minting one too: hold this; answered when durable
 //!  ReadReplica       what do you hold?
 //!  CompareReplica    what do you hold, unless it is what I hold?
 //!  ScanReplica       a slice of what you hold of a table in a partition

@@ -2,12 +2,15 @@
 //! partitions move.
 //!
 //! ```text
-//!  StageNode      operator: the node at this address shall be joined, or take the place of a lost one
-//!  ChangeRing     operator: another change, or abort        nodes: partitions have arrived, may be let go
+//!  StageNode      operator: the node at this address shall be joined, or take the place of a lost
+//!                 one
+//!  ChangeRing     operator: another change, or abort
+//!                 nodes: partitions have arrived, may be let go
 //!  DescribePlan   operator: what would a commit of the staged changes do?
 //!  CommitPlan     operator: do that
 //!  DescribeTasks  operator: what moves, and how fast?
-//!  TendMove       node to node, for the operator: what went wrong there last, and shall it try again now?
+//!  TendMove       node to node, for the operator: what went wrong there last, and shall it try
+//!                 again now?
 //!  RangeCompared  AntiEntropy to PartitionTransfer, in one process
 //!  SeeToTries     the other way
 //! ```

@@ -1,7 +1,9 @@
 //! A search for the items that fulfil a condition, as the messages that it takes.
 //!
 //! ```text
-//!   condition ── QueryPlan ──▶ Search ── slice ──▶ Query | QueryIndex | Scan ──▶ Found ── go_on ──▶ Search
+//!   condition ── QueryPlan ──▶ Search ── slice ──▶ Query | QueryIndex | Scan ──▶ Found
+//!                                ▲                                                 │
+//!                                └──────────────────── go_on ──────────────────────┘
 //! ```
 //!
 //! A slice holds all items of a stretch: the condition has yet to be asked of them.

@@ -3,7 +3,7 @@
 //! ```text
 //!   sender ── Together { requests, answers } ──▶ receiver
 //!      ▲                                            │
-//!      └────────── answers.give(at, answer) ◀───────┘      each as soon as it is known, in any order
+//!      └────────── answers.give(at, answer) ◀───────┘   each as soon as it is known, in any order
 //! ```
 //!
 //! A message between actors costs a task switch, an envelope and a way back; most of that is paid

@@ -1,9 +1,11 @@
 //! Changes and reads of several items that are one: all of them happen at one time, or none does.
 //!
 //! ```text
-//!   client ── TransactWrite ──▶ TransactionCoordinator of any node ── Modify(Prepare) ──▶ the sequencer of each item
-//!                                        │            └───────────── Modify(commit) ───▶ the sequencer of the transaction's record
-//!                                        └── the answer, and then ── Modify(Settle) ───▶ the sequencer of each item
+//!   client ── TransactWrite ──▶ TransactionCoordinator of any node
+//!                                 ├─ Modify(Prepare) ──▶ the sequencer of each item
+//!                                 ├─ Modify(commit) ───▶ the sequencer of the transaction's record
+//!                                 ├─ the answer
+//!                                 └─ Modify(Settle) ───▶ the sequencer of each item
 //! ```
 
 use actix::Message;

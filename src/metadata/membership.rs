@@ -2,8 +2,8 @@
 //! committed.
 //!
 //! ```text
-//!   Stage ──▶ staged ──▶ plan: the next ring ──▶ Commit ──▶ partitions move ──▶ who owns nothing any more is no member
-//!               └── Abort
+//!   Stage ──▶ staged ──▶ plan: the next ring ──▶ Commit ──▶ partitions move
+//!               └── Abort                               ──▶ a node that owns nothing is no member
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

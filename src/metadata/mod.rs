@@ -2,7 +2,8 @@
 //! far it has come, and the tables.
 //!
 //! ```text
-//!   Command ──▶ the log decides the order ──▶ Metadata::apply on every node ──▶ the same Metadata everywhere, revision by revision
+//!   Command ──▶ the log decides the order ──▶ Metadata::apply on every node
+//!           ──▶ the same Metadata everywhere, revision by revision
 //! ```
 //!
 //! Nothing here knows how the log works, nor what time it is: the same commands in the same order

@@ -104,7 +104,7 @@ impl DetectionMetrics {
         self.losses.remove(&label);
     }
 
-    /// A member was probed, and neither it nor anybody on its behalf has answered.
+    /// A member was probed, and neither it nor another member on its behalf has answered.
     pub fn probe_failed(&self, peer: &NodeId) {
         self.probe_failures.get_or_create(&PeerLabel { peer: peer.to_string() }).inc();
     }

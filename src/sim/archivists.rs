@@ -2,7 +2,8 @@
 //! transactions at the same time, so a backup that is not of one instant holds another sum.
 //!
 //! ```text
-//!   every backup        each account that it has counts for what all began with, and a mark that was written before is in it
+//!   every backup        each account that it has counts for what all began with, and a mark that
+//!                       was written before is in it
 //!                       the chronicle is as the model was
 //!   everything healed   one can be taken soon, and the cluster restores any of them
 //! ```
@@ -71,7 +72,7 @@ impl Archivists {
     /// After everything is healed.
     pub(super) async fn conclude(mut self) {
         let healed = Instant::now();
-        // Who is to be replaced, and is not yet, is missing at the instant.
+        // A member that waits for its replacement is missing at the instant.
         while !self.stage.roster.lacks_a_member() {
             let node = self.stage.roster.serving().first().copied().unwrap_or_default();
             if self.back_up(node).await || self.is_rotten {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   submit ──▶ queue ──▶ group (what waits) ──▶ write latency ──▶ commit and sync ──▶ report
-//!                                                    └── a crash here: the group is kept whole, or not at all
+//!                                                    └── a crash here keeps all of it, or nothing
 //! ```
 
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   preamble, two handshake messages   pass
-//!   then each frame                    passes | is lost | arrives twice | waits and goes out in front of a later one
+//!   then each frame                    passes | is lost | arrives twice | waits and goes out in
+//!                                      front of a later one
 //! ```
 //!
 //! A byte stream cannot do that to its bytes. But requests are lost with a connection, are answered

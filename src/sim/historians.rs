@@ -2,8 +2,10 @@
 //! the end.
 //!
 //! ```text
-//!   any time that an archive holds    the chronicle is as the model was, and all the money is there
-//!   everything healed                 the archives reach the present soon, and the cluster restores from them
+//!   any time that an archive holds    the chronicle is as the model was, and all the money is
+//!                                     there
+//!   everything healed                 the archives reach the present soon, and the cluster
+//!                                     restores from them
 //! ```
 
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! The librarian: a second index of the scribes' pages comes and goes while they write.
 //!
 //! ```text
-//!   add ──▶ each node enters the pages that it holds, while others are put ──▶ drop ──▶ its entries go
+//!   add ──▶ each node enters the pages that it holds, while others are put ──▶ drop ──▶ entries go
 //! ```
 
 use std::time::Duration;

@@ -2,9 +2,12 @@
 //! through whichever node answers, and hold the cluster to what it has answered.
 //!
 //! ```text
-//!   stage (join, leave, replace, weight) ──▶ look at the plan ──▶ commit ──▶ wait until nothing moves ──▶ shut down who has left ──▶ a spare again
-//!   now and then a move is cancelled before it has come to its end
-//!   a member that is to be replaced is shut down for good before; one whose replacement was never committed comes back in the end
+//!   stage (join, leave, replace, weight) ──▶ look at the plan ──▶ commit
+//!     ──▶ wait until nothing moves ──▶ shut down a node that has left ──▶ it is a spare again
+//!
+//!   Now and then a move is cancelled before its end.
+//!   A member that is to be replaced is first shut down for good.
+//!   It comes back in the end if its replacement was never committed.
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! A cluster without clients and without chance faults, for stories that are told step by step:
-//! what is done to it, and what its nodes say of each other.
+//! A cluster without clients and without chance faults, for tests that go step by step: what is
+//! done to it, and what its nodes say of each other.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ pub struct ObservedCluster {
     observed: Vec<Option<Client>>,
 }
 
-/// Starts a cluster in virtual time and tells the story.
+/// Starts a cluster in virtual time and runs the test in it.
 ///
 /// # Errors
 ///
@@ -90,7 +90,7 @@ impl ObservedCluster {
         Ok(Self { cluster, network, addresses, rng, observed })
     }
 
-    /// Chance for the story.
+    /// Chance for the test.
     pub fn rng(&mut self) -> &mut StdRng {
         &mut self.rng
     }

@@ -2,10 +2,11 @@
 //! the nodes to what they have answered.
 //!
 //! ```text
-//!   answered "done"          it stays done, unless the operator undoes it or a disk was set back
-//!   answered "not done"      it is not there later
-//!   one revision                one content, whichever node tells it, whenever
-//!   everything healed        all nodes say the same soon, and tables can be changed through each of them, unless a disk was set back
+//!   answered "done"       it stays done, unless the operator undoes it or a disk was set back
+//!   answered "not done"   it is not there later
+//!   one revision          one content, whichever node tells it, whenever
+//!   everything healed     all nodes say the same soon, and tables can be changed through each of
+//!                         them, unless a disk was set back
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,7 +166,7 @@ impl Operator {
         }
     }
 
-    /// Whether anybody leads the log of metadata, soon after everything is healed.
+    /// Whether a node leads the log of metadata, soon after everything is healed.
     pub(super) async fn finds_a_leader(&mut self) -> bool {
         let healed = Instant::now();
         while healed.elapsed() < RECOVERY_MAX {

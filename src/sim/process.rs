@@ -2,7 +2,7 @@
 //! them at once.
 //!
 //! ```text
-//!   the run's task ──polls──▶ LocalSet { Node, ReplicationCoordinator, Peer + Link, BridgeListener, BridgeSession, ... }
+//!   the run's task ──polls──▶ LocalSet { Node, ReplicationCoordinator, Peer + Link, ... }
 //!        ▲ killed: the set is dropped with everything in it;   paused: it is not polled
 //! ```
 

@@ -1,11 +1,12 @@
 //! What must follow from the writes of a key, whatever went wrong.
 //!
 //! ```text
-//!   in every read     nothing is shown beside what supersedes it, twice, after its time, or without having been written;
-//!                     a value is what was written; a dot names one write; siblings are no more than writers that did not see each other
-//!   in the last one,  every acknowledged write is shown, or superseded by what is shown or by a delete, or expired;
-//!   and in each where nothing is shown that an acknowledged delete has superseded
-//!   R + W > N holds
+//!   in every read       nothing is shown beside what supersedes it, twice, after its time, or
+//!                       without having been written; a value is what was written; a dot names one
+//!                       write; siblings are no more than writers that did not see each other
+//!   in the last one,    every acknowledged write is shown, or superseded by what is shown or by a
+//!   and in each where   delete, or expired; nothing is shown that an acknowledged delete has
+//!   R + W > N holds     superseded
 //! ```
 //!
 //! Each rule answers with the write that is concerned and what is wrong.

@@ -2,7 +2,8 @@
 //! write wins; and each read of a page must find what was written last.
 //!
 //! ```text
-//!   a put, acknowledged ──▶ another one through a node whose clock is behind, acknowledged ──▶ a read shows the second
+//!   a put, acknowledged ──▶ another one through a node whose clock is behind, acknowledged
+//!                       ──▶ a read shows the second
 //! ```
 //!
 //! A write that was acknowledged before another one began is not shown once that one is

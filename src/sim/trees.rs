@@ -2,8 +2,8 @@
 //! believe say what the records say.
 //!
 //! ```text
-//!   metadata ── as a node reads it when it starts ──▶ trees that are trusted ─┐
-//!   records  ── the sum of their digests ─────────────────────────────────────┴▶ equal, bucket by bucket
+//!   metadata ── as a starting node reads it ──▶ trusted trees ─┐
+//!   records  ── the sum of their digests ──────────────────────┴▶ equal, bucket by bucket
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! The order matters: look before touching (a directory that is not ours stays as it is), lock
-//! before reading, and write the new generation before anyone can use it. Between `claim` and `begin`
-//! the owner reads what the directory says; a start that is refused there has changed nothing in
-//! it.
+//! before reading, and write the new generation before anyone can use it. Between `claim` and
+//! `begin` the owner reads what the directory says; a start that is refused there has changed
+//! nothing in it.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
@@ -100,7 +100,8 @@ impl ClaimedDirectory {
 }
 
 impl DataDirectory {
-    /// Opens the data directory of `node_name`, or creates it (mode 0700), and starts a new generation.
+    /// Opens the data directory of `node_name`, or creates it (mode 0700), and starts a new
+    /// generation.
     ///
     /// # Errors
     ///

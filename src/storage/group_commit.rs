@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  submit ─┐
-//!  submit ─┼─▶ channel ─▶ gather (all that waits) ─▶ one commit, one sync ─▶ one outcome per submitter
+//!  submit ─┼─▶ channel ─▶ gather (all that waits) ─▶ one commit, one sync ─▶ one outcome for each
 //!  submit ─┘                 ▲                                                   │
 //!                            └── what arrives meanwhile is the next group ◀──────┘
 //! ```

@@ -2,11 +2,12 @@
 //!
 //! fjall drops a last batch whose bytes end early, but two things it gets wrong:
 //!
-//! - A power loss may leave a hole *within* the last batch: pages reach the disk in any order, and what
-//!   did not reads as zeros. Such a batch has an end marker and a wrong checksum, and fjall refuses to
-//!   open at all. It was never acknowledged as durable, so it is cut off here.
-//! - A rotten byte in the middle of a journal may make an item undecodable. fjall then cuts off all that
-//!   follows, acknowledged or not, and says nothing. Here that is an error: a person must decide.
+//! - A power loss may leave a hole *within* the last batch: pages reach the disk in any order, and
+//!   what did not reads as zeros. Such a batch has an end marker and a wrong checksum, and fjall
+//!   refuses to open at all. It was never acknowledged as durable, so it is cut off here.
+//! - A rotten byte in the middle of a journal may make an item undecodable. fjall then cuts off all
+//!   that follows, acknowledged or not, and says nothing. Here that is an error: a person must
+//!   decide.
 //!
 //! So the journals are checked before fjall opens them. They look like this (fjall 3.1,
 //! `src/journal/entry.rs`; all numbers little endian), padded with zeros:

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! in rounds ─▶ journals too large: flush what holds them back
-//!           └▶ CollectionSchedule ─▶ merge level by level ─ let go                      while there is room
-//! commit refused, or asked to; all flushed ─▶ ReclaimSchedule ─▶ thread: let go ─ compact all ─ let go
+//!           └▶ CollectionSchedule ─▶ merge level by level ─ let go          while there is room
+//! commit refused, or asked to; all flushed
+//!           ─▶ ReclaimSchedule ─▶ thread: let go ─ compact all ─ let go
 //! ```
 //!
 //! Reads go on meanwhile, and writes while there is room for them beside the compaction. What is
@@ -39,8 +40,8 @@ const MARGIN: u64 = 8;
 /// again and again.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(30);
 
-/// fjall begins a new journal with the first flush after the present one holds 64 million bytes. Its
-/// last block counts whole here.
+/// fjall begins a new journal with the first flush after the present one holds 64 million bytes.
+/// Its last block counts whole here.
 const FULL_JOURNAL_BYTES: u64 = 64_000_000 + 64 * 1024;
 
 /// Room that the small write buffers take which are flushed to let journals go, in bytes.

@@ -1,7 +1,11 @@
 //! How many files a process may have open, and who gets them.
 //!
 //! ```text
-//!   limit    itself | engine: a quarter, at most 900 | peers: an eighth, at most 1024 | HTTP: up to two thirds of what is left | bridge: the rest
+//!   the process itself   64, and 16 for each worker
+//!   engine               a quarter, at most 900
+//!   peers                an eighth, at most 1024
+//!   HTTP                 up to two thirds of what is left
+//!   bridge               the rest
 //! ```
 //!
 //! Each connection is an open file. Clients are refused first: without a file the engine could not

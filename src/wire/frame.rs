@@ -3,8 +3,8 @@
 //! ```text
 //!  0        4      5           7          15
 //!  +--------+------+-----------+----------+---------------------+
-//!  | length | kind | operation | id       | payload             |      numbers are little-endian;
-//!  +--------+------+-----------+----------+---------------------+      length counts what follows it
+//!  | length | kind | operation | id       | payload             |   numbers are little-endian;
+//!  +--------+------+-----------+----------+---------------------+   length counts what follows it
 //! ```
 //!
 //! The length is checked before anything is allocated for it.

@@ -2,11 +2,11 @@
 //! the secret?
 //!
 //! ```text
-//!  dialler                                     listener
-//!    "SLIP" version Hello   ───────────────▶      admit(Hello): name, UUID, role, identity
-//!                           ◀───────────────   "SLIP" version Result<Welcome, Refusal>
-//!    Proof                  ───────────────▶      (secret known? does another process have its place?)
-//!                           ◀───────────────   Result<Ready, Refusal>
+//!  dialler                              listener
+//!    "SLIP" version Hello   ────────▶      admit(Hello): name, UUID, role, identity
+//!                           ◀────────   "SLIP" version Result<Welcome, Refusal>
+//!    Proof                  ────────▶      (secret known? does another process have its place?)
+//!                           ◀────────   Result<Ready, Refusal>
 //! ```
 //!
 //! Between members a [`Claim`] follows the `Hello` and the `Welcome`, in the same message: which

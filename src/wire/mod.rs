@@ -2,7 +2,7 @@
 //! pumps that move them.
 //!
 //! ```text
-//!   connection   magic | version | Hello -> <- Welcome | Proof -> <- Ready | frames in both directions
+//!   connection   magic | version | Hello -> <- Welcome | Proof -> <- Ready | frames both ways
 //!   frame        length | kind | operation | id | MessagePack
 //! ```
 

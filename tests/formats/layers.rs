@@ -2,8 +2,7 @@
 //! and names look.
 //!
 //! Every rule reads `src/`. A violation says where it is and what to do. What has a good reason to
-//! break a rule stands in [`EXCEPTIONS`], which may only shrink: an exception that nothing needs
-//! any more fails the test.
+//! break a rule stands in [`EXCEPTIONS`]. An exception that nothing needs any more fails the test.
 
 mod source;
 
@@ -46,8 +45,12 @@ const PURE: &[&str] = &["message_pack", "dynamo", "item", "consensus", "metadata
 /// The only file that names all actors.
 const ASSEMBLY: &str = "src/actors/assembly.rs";
 
-/// A file, without its tests, has no more lines.
+/// A file with more lines, without its tests, gets a second look. If it tells one story, it stays
+/// whole and gets an exception.
 const FILE_LINES_MAX: usize = 800;
+
+/// No line of a comment is wider. `rustfmt` does not wrap comments.
+const COMMENT_COLUMNS_MAX: usize = 100;
 
 /// Names of the standard library and of other crates: they are not ours to choose.
 const FOREIGN_NAMES: &[&str] =
@@ -65,7 +68,7 @@ struct Exception {
     reason: &'static str,
 }
 
-/// This list may only shrink.
+/// This list may only shrink, but for long files that tell one story.
 const EXCEPTIONS: &[Exception] = &[
     Exception {
         path: "src/actors/bridge/bridge_listener.rs",
@@ -88,6 +91,7 @@ enum Rule {
     CoreIsRepeatable,
     ActorsKnowNoActors,
     FileLength,
+    CommentWidth,
     NoCircles,
     Names,
     EveryFileIsListed,
@@ -188,6 +192,7 @@ fn violations(sources: &[Source]) -> Vec<Violation> {
             check(source, &mut Report { rule, source, violations: &mut violations });
         };
         check(Rule::Names, &names);
+        check(Rule::CommentWidth, &comment_width);
         check(Rule::NothingIsSilenced, &nothing_is_silenced);
         check(Rule::EveryFileIsListed, &|source, report| every_file_is_listed(source, &listed, report));
         if source.is_test {
@@ -358,8 +363,17 @@ fn file_length(source: &Source, report: &mut Report<'_>) {
     let code = source.code.trim_end();
     let lines = code.lines().count();
     if lines > FILE_LINES_MAX {
-        let remedy = "one file, one idea: find the second idea and give it a file";
+        let remedy = "give a second idea a file of its own; a file with one idea gets a line in EXCEPTIONS";
         report.at_line(lines, format!("{lines} lines without tests, {FILE_LINES_MAX} are allowed"), remedy);
+    }
+}
+
+fn comment_width(source: &Source, report: &mut Report<'_>) {
+    for (at, line) in source.text.lines().enumerate().filter(|(_, line)| line.trim_start().starts_with("//")) {
+        let columns = line.chars().count();
+        if columns > COMMENT_COLUMNS_MAX {
+            report.at_line(at + 1, format!("a comment of {columns} columns"), "wrap it at 100 columns");
+        }
     }
 }
 
@@ -462,7 +476,7 @@ fn no_test_is_ignored_or_unfinished() {
 /// A rule that finds nothing proves nothing unless it can find something.
 mod the_rules_can_fail {
     use super::source::Source;
-    use super::{FILE_LINES_MAX, Rule, violations};
+    use super::{COMMENT_COLUMNS_MAX, FILE_LINES_MAX, Rule, violations};
 
     /// The rules that `code` breaks as the file `path`, which is listed.
     fn broken(path: &str, code: &str) -> Vec<Rule> {
@@ -488,7 +502,9 @@ mod the_rules_can_fail {
     #[test]
     fn each_on_its_own() {
         let long = "fn f() {}\n".repeat(FILE_LINES_MAX + 1);
-        let table: [(&str, &str, &[Rule]); 28] = [
+        let comment = |columns: usize| format!("//{}", "─".repeat(columns - 2));
+        let (fitting, wide) = (comment(COMMENT_COLUMNS_MAX), comment(COMMENT_COLUMNS_MAX + 1));
+        let table: [(&str, &str, &[Rule]); 30] = [
             ("src/dynamo/a.rs", "use crate::item::Key;", &[]),
             ("src/dynamo/a.rs", "use crate::messages::X;", &[Rule::Layers]),
             ("src/messages/a.rs", "use crate::{storage::X, item::Y};", &[Rule::Layers]),
@@ -511,6 +527,8 @@ mod the_rules_can_fail {
             ("src/actors/bridge/a.rs", "use crate::actors::node::Node;", &[Rule::ActorsKnowNoActors]),
             ("src/actors/a.rs", "use super::node::WallClock;", &[]),
             ("src/http/a.rs", &long, &[Rule::FileLength]),
+            ("src/http/a.rs", &fitting, &[]),
+            ("src/http/a.rs", &wide, &[Rule::CommentWidth]),
             ("src/http/helpers.rs", "", &[Rule::Names]),
             ("src/http/a.rs", "fn f(data: u8) {}", &[Rule::Names]),
             ("src/http/a.rs", "use tracing::{debug, info};\nfn f() { info!(x); }", &[]),

@@ -1,5 +1,5 @@
-//! Changes that depend on what an item is: they are made one after the other, whoever asks which
-//! node, and also while another replica dies or the ring moves. Simulated clusters, real actors.
+//! Changes that depend on what an item is: they are made one after the other, whichever node is
+//! asked, and also while another replica dies or the ring moves. Simulated clusters, real actors.
 
 use futures_util::future::join_all;
 use slipring::client::CallError;
@@ -78,7 +78,7 @@ async fn count_up(mut client: Visitor, name: &str) -> i64 {
     i64::try_from(CHANGES).expect("few")
 }
 
-/// How many were acknowledged, and of how many nobody knows.
+/// How many were acknowledged, and how many have an unknown outcome.
 async fn count_up_somehow(mut client: Visitor, name: &str) -> (i64, i64) {
     let (mut acknowledged, mut unknown) = (0, 0);
     for _ in 0..CHANGES {

@@ -82,8 +82,8 @@ fn a_replica_that_was_away_holds_the_old_value_when_it_returns() {
     holds(&ending.expect("a run"));
 }
 
-/// A stand-in took the write while a primary was away, and is away itself while everybody else
-/// agrees on the delete.
+/// A stand-in took the write while a primary was away, and is away itself while all other nodes
+/// agree on the delete.
 #[test]
 fn a_stand_in_returns_with_an_old_hint() {
     let ending = play(&plan(4), async |scene: &mut Scene| {

@@ -121,7 +121,7 @@ fn who_cannot_be_dialled_by_one_is_not_picked_by_him_and_stays_a_member() {
             assert_eq!(cluster.sees(1, 0).await, Some(("up".to_owned(), true)), "seed {seed}: n1 reaches n0");
             assert!(cluster.are_one(&[0, 2]).await && cluster.are_one(&[1, 2]).await, "seed {seed}: n2 reaches both");
             assert_eq!(downs(cluster, &[0, 1, 2]).await, 0.0, "seed {seed}: nobody was ejected");
-            // Everybody can be asked, also who has nothing to do with it.
+            // Every node can be asked, also one that takes no part.
             for at in 0..3 {
                 let links = cluster.links(at).await.expect("it answers");
                 let is_marked = |(from, to): (&str, &str)| {

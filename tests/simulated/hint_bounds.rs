@@ -142,7 +142,7 @@ async fn what_is_not_kept_does_not_count_toward_w() {
         // A stand-in that would have to mint passes it on to a primary.
         let stand_in = *alive.iter().find(|at| !primaries.contains(at)).expect("four nodes");
         cluster.put(stand_in, "k", "through the stand-in", None).await.expect("two primaries hold it");
-        // With no primary left nobody has room, and nothing is written.
+        // With no primary left no node has room, and nothing is written.
         cluster.see(&[stand_in]).await;
         let refused = cluster.put_w(stand_in, "k", "alone", None, Some(1)).await;
         let Err(PutError::QuorumNotReached { got: 0, failures, outcome: WriteOutcome::NotApplied, .. }) = refused
@@ -222,7 +222,7 @@ async fn where_a_stand_in_is_full_the_next_one_stands_in() {
         assert!(keeper != chosen && !primaries.contains(&keeper), "{kept:?}");
         assert_eq!(owner, cluster.names[away].as_str());
 
-        // And the next but one; with nobody left the write says who was asked last.
+        // And the next but one; with no node left the write says which one was asked last.
         fill_hints(&cluster, keeper, away).await;
         cluster.put(here, "k", &value(2), None).await.expect("two primaries and the third stand-in hold it");
         let last =

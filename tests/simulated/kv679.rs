@@ -2,7 +2,7 @@
 //! replica's count of its own writes went backwards (Riak's issue kv679 and its test cases), played
 //! by a whole cluster: real actors, network, disks, hints.
 //!
-//! In each, `kept` was acknowledged, and nobody saw it before writing over its key: it has to be
+//! In each, `kept` was acknowledged, and no client saw it before writing over its key: it has to be
 //! there in the end, beside `y`.
 
 use slipring::sim::{Defect, Ending, Plan, Scene, Seen, Visitor, play};

@@ -65,8 +65,8 @@ async fn what_is_outranked_is_not_acknowledged_before_it_wins() {
         cluster.ahead_ms[0].store(AHEAD_MS, Ordering::Relaxed);
         cluster.link(0, 2, Link::Down);
         cluster.put(0, KEY, "first", None).await.expect("two of three");
-        // Node 0 does not answer; node 1 says what is in the way, and the second round does not
-        // reach anybody.
+        // Node 0 does not answer; node 1 says what is in the way, and the second round reaches no
+        // node.
         cluster.link(2, 0, Link::Silent);
         cluster.link(2, 1, Link::Slow(500));
         let second = cluster.put(2, KEY, "second", None);

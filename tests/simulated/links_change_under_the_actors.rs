@@ -103,7 +103,7 @@ async fn whoever_comes_is_compared_with_and_whoever_leaves_is_not() {
         written_without_the_third(&cluster).await;
         sleep(Duration::from_secs(300)).await;
         assert!(!are_equal(&cluster), "nobody is compared with the third");
-        // It leaves again before anybody has looked, and comes back.
+        // It leaves again before any actor has looked, and comes back.
         [&[0, 1, 2][..], &[0, 1], &[0, 1, 2]].iter().for_each(|wanted| see(&cluster, wanted));
         sleep(Duration::from_secs(300)).await;
         assert!(are_equal(&cluster));

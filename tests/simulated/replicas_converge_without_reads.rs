@@ -1,5 +1,5 @@
-//! Replicas that differ, for whatever reason, become equal by themselves: nobody reads, nobody runs
-//! anything.
+//! Replicas that differ, for whatever reason, become equal by themselves. No client reads, and no
+//! operator runs anything.
 
 use std::time::Duration;
 

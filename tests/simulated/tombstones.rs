@@ -101,7 +101,7 @@ async fn it_stays_while_a_replica_holds_what_it_deletes() {
         cluster.start_garbage_collectors(MIN_AGE);
         let primaries = cluster.primaries("a");
         cluster.put(primaries[0], "a", "old", None).await.expect("written");
-        // The last primary does not hear of the delete; nobody keeps a hint in a strict quorum of
+        // The last primary does not hear of the delete. No node keeps a hint in a strict quorum of
         // three.
         (0..3).for_each(|from| cluster.link(from, primaries[2], Link::Silent));
         cluster.delete(primaries[0], "a").await.expect("deleted");
@@ -137,7 +137,7 @@ async fn it_stays_while_anybody_keeps_a_hint_of_the_key() {
         cluster.put(primaries[0], "a", "old", None).await.expect("written, once for the stand-in");
         sleep(Duration::from_secs(1)).await;
         assert_eq!(cluster.hints_kept(stand_in).await, 1);
-        // Nobody hands it over. The primaries agree on the delete all the same.
+        // No node hands it over. The primaries agree on the delete all the same.
         cluster.see(&[0, 1, 2, 3]).await;
         cluster.delete(primaries[0], "a").await.expect("deleted");
         sleep(TWO_WALKS).await;

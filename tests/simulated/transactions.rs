@@ -1,5 +1,5 @@
-//! Transactions: all of their items change or none does, whoever dies in the middle; money moves
-//! and its sum stays. Simulated clusters, real actors.
+//! Transactions: all of their items change or none does, whichever node dies in the middle. Money
+//! moves and its sum stays. Simulated clusters, real actors.
 //!
 //! What a seed decides: when who dies, and for how long. `SLIPRING_TEST_SEED=7 cargo test --test
 //! simulated transactions` repeats one.
@@ -109,7 +109,7 @@ async fn sum(client: &mut Visitor) -> Result<i64, CallError<TransactGetError>> {
     Ok(items.iter().map(|item| balance(item.as_ref())).sum())
 }
 
-/// The sum by plain reads, once nobody moves money any more.
+/// The sum by plain reads, once no client moves money any more.
 async fn sum_of_scan(client: &mut Visitor) -> i64 {
     let (trace, table) = (TraceId(4), TABLE.to_owned());
     let scan = Scan { trace, table, cursor: None, until: None, limit: 1_000, r: Some(2), timeout_ms: None };

@@ -1,5 +1,5 @@
-//! The story of one comparison: roots, then leaves, then keys, then records; whatever is not needed
-//! is not asked for.
+//! Runs one comparison: roots, then leaves, then keys, then records; whatever is not needed is not
+//! asked for.
 //!
 //! Nothing here is all or nothing: a record that has been moved stays moved, and a comparison that
 //! is broken off begins anew with what is still different.
@@ -143,8 +143,8 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
     }
 }
 
-/// Of which partitions anybody keeps hints for either side: they bring most of what differs, and
-/// bring it first.
+/// The partitions for which some node keeps hints for either side. Hints go first, because they
+/// bring most of what differs.
 async fn hinted_partitions(state: &ComparisonState, peer: &NodeId) -> BTreeSet<PartitionId> {
     let keepers: Vec<_> = {
         let view = state.view.borrow();

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!  repair/dirty/PEER 0 PARTITION    marked; gone once the range has been verified
-//!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written now and then
+//!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written
+//!                                   now and then
 //!  repair/paused                    there while an operator has paused it
 //! ```
 

@@ -1,5 +1,5 @@
-//! The story of a segment: the members show their logs, a base is copied if one is due, the segment
-//! is written, and only then do the members forget what it holds.
+//! Writes one segment: the members show their logs, a base is copied if one is due, the segment is
+//! written, and only then do the members forget what it holds.
 
 use std::sync::Arc;
 use std::time::Duration;

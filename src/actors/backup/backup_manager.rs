@@ -2,8 +2,9 @@
 //! take. It also keeps the archives of tables, and carries out exports and imports.
 //!
 //! ```text
-//!   operator ── StartBackupTask ──▶ BackupManager ── StandStill, HoldInstant, GoOn, ReadHeld ──▶ BackupManager of every member
-//!                                        └── packs, and last a manifest ──▶ backup.directory
+//!   operator ── StartBackupTask ──▶ BackupManager
+//!                                     ├─ StandStill, HoldInstant, GoOn, ReadHeld ──▶ all members
+//!                                     └─ packs, and last a manifest ──▶ backup.directory
 //! ```
 //!
 //! It decides nothing about versions. If it dies, no backup comes of what was begun. What other

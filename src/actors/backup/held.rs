@@ -1,7 +1,10 @@
 //! What this node keeps for backups that any node takes, and how it stands still for their instant.
 //!
 //! ```text
-//!   StandStill ── no write begins, nothing is deleted ── HoldInstant ── the storage as it is now ── GoOn ── ReadHeld ... ReleaseHeld
+//!   StandStill     no write begins, and nothing is deleted
+//!   HoldInstant    the node keeps its storage as it is now
+//!   GoOn           writes go on
+//!   ReadHeld       reads what is kept, until ReleaseHeld
 //! ```
 
 use std::cell::{Cell, RefCell};

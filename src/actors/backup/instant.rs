@@ -1,4 +1,4 @@
-//! The story of an instant: all members stand still, keep what they store, and go on.
+//! Agrees on the instant of a backup: all members stand still, keep what they store, and go on.
 //!
 //! A write that was acknowledged before is in what they keep. One that began afterwards is not:
 //! while they stand still none begins, on any node. Those that were on their way may be in it or

@@ -1,5 +1,5 @@
-//! The story of a restore: its tables are created, the backup is checked, every item is put as a
-//! client would, and what is there then is compared with what was backed up.
+//! Restores a backup: its tables are created, the backup is checked, every item is put as a client
+//! would, and what is there then is compared with what was backed up.
 //!
 //! To check a backup takes as long as to read it, so the tables are there before, and clients see
 //! that they are coming. Where the backup is damaged they are dropped again.

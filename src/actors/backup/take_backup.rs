@@ -1,5 +1,5 @@
-//! The story of a backup: an instant that all members keep, and what they know of it together,
-//! partition by partition.
+//! Takes a backup: an instant that all members keep, and what they know of it together, partition
+//! by partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

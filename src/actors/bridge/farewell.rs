@@ -2,7 +2,8 @@
 //! without its answer.
 //!
 //! ```text
-//!   farewell ──▶ the other side asks other nodes from now on ──▶ all is answered, and nothing has come for a moment ──▶ closed
+//!   farewell ──▶ the other side asks other nodes from now on
+//!            ──▶ all is answered, and nothing has come for a moment ──▶ closed
 //! ```
 //!
 //! A client or peer of an older build does not know the farewell, and never falls silent. Its

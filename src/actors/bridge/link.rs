@@ -2,7 +2,9 @@
 //! and jitter.
 //!
 //! ```text
-//!   dial ──▶ handshake ──▶ LinkUp{outbox} ──▶ frames, pings ──▶ LinkDown ──▶ wait (doubling, jittered) ──▶ dial ...
+//!   dial ──▶ handshake ──▶ LinkUp{outbox} ──▶ frames, pings ──▶ LinkDown
+//!    ▲                                                             │
+//!    └───────────────── wait (doubling, jittered) ◀────────────────┘
 //! ```
 //!
 //! It knows nothing of what the frames mean. A link on which nothing arrives for

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   RingManager ── ViewChanged ──▶ Links ── starts, ends ──▶ Peer, Peer, ...
-//!                                    └──── LinksChanged ───▶ the actors on this thread that speak to other nodes
+//!                                    └──── LinksChanged ───▶ the actors on this thread
+//!                                                            that speak to other nodes
 //! ```
 //!
 //! It decides nothing but who needs a link (`Turnover`). A member that has another address gets

@@ -162,7 +162,7 @@ impl Peer {
         }
     }
 
-    /// One look at a time, as long as anybody waits.
+    /// One look at a time, as long as a request waits.
     fn look_for_overdue(&mut self, ctx: &mut Context<Self>) {
         if !self.waiting.is_empty() && !std::mem::replace(&mut self.looks, true) {
             ctx.run_later(DEADLINE_TICK, |peer, ctx| {

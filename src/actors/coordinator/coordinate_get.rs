@@ -1,5 +1,5 @@
-//! The story of a read: ask R replicas, one more if they are slow, answer with the merge, and
-//! repair those that were behind.
+//! Coordinates one read: asks R replicas, one more if they are slow, answers with the merge, and
+//! repairs those that were behind.
 
 use std::rc::Rc;
 

@@ -1,8 +1,9 @@
-//! The story of reads that came together and ask the same replicas.
+//! Coordinates reads that came together and ask the same replicas.
 //!
 //! ```text
 //!   this node's copies ──▶ "is yours like mine?" to the R - 1 others ──▶ answers
-//!                                 │ late: to one more                └─ failed: each read goes its own way (coordinate_get)
+//!                            ├─ late: one more replica is asked
+//!                            └─ failed: each read goes on by itself (coordinate_get)
 //! ```
 //!
 //! They are asked, heard and answered together: per read there is no task, no timer and no future,

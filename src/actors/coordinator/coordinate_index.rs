@@ -1,7 +1,8 @@
-//! The story of a query by index.
+//! Coordinates a query by index.
 //!
 //! ```text
-//!   all partitions   as few nodes as hold all of them, one replica each ──▶ merged in the order of the index
+//!   all partitions   as few nodes as hold all of them, one replica each ──▶ merged in the order of
+//!                    the index
 //!   one partition    R replicas of it ──▶ what they do not agree on is read by its key
 //! ```
 //!

@@ -1,11 +1,10 @@
-//! The story of writes that came together and go to the same replicas: mint at one, write to all,
-//! count until W, complete the others.
+//! Coordinates writes that came together and go to the same replicas: mints them at one replica,
+//! writes them to all, counts until W, and completes the others.
 //!
 //! A write by itself is a group of one. Each is answered as soon as its own W replicas hold it.
 //! Where a stand-in has no room for it, a spare is asked instead. Where replicas know a newer ring,
-//! what is left of the story is told again by that one: a write that has its dot keeps it, but
-//! where only one version stays it is given another one, of that ring's tenure. So it is, too,
-//! where an earlier write has a greater time.
+//! the remaining steps are repeated with that ring. A write to a table with siblings keeps its dot.
+//! A write to an `lww` table gets a new one, also when a replica already holds a later time.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -165,7 +164,7 @@ pub(in crate::actors) async fn coordinate_puts(
     replicate(cx, list, minted, answers).await;
 }
 
-/// The part of the story that begins when the writes have their dots.
+/// Writes to all replicas once the writes have their dots, and answers the clients.
 async fn replicate(cx: Rc<Coordination>, list: PreferenceList, minted: Vec<Minted>, answers: PutAnswers) {
     let count = |minted: &Minted| Count {
         tally: Tally::of_list(minted.one.quorum.w(), cx.view.sloppy, &list),
@@ -493,7 +492,7 @@ async fn complete_replicas(
                 Role::Fallback { for_node } => for_node,
             };
             // A clock that is refused now is refused as a hint too; the write is on the other
-            // replicas. Who knows a newer ring may be no owner any more.
+            // replicas. A replica that knows a newer ring may be no owner any more.
             let keeps = !matches!(error, WriteReplicaError::ClockTooFarAhead(_) | WriteReplicaError::Stale(_));
             if *owner != cx.view.local && keeps {
                 keep_hints(cx, owner, std::iter::once(minted));

@@ -1,5 +1,5 @@
-//! The stories of a scan and of a query: partition by partition, R replicas each, merged as far as
-//! all of them have looked.
+//! Coordinates scans and queries: partition by partition, R replicas each, merged as far as all of
+//! them have looked.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! The story of `where`: ask every primary for its copy and every node for the hints it keeps for
+//! The steps of `where`: ask every primary for its copy and every node for the hints it keeps for
 //! one of them.
 
 use std::rc::Rc;

@@ -1,6 +1,6 @@
 //! Whom the reads of one coordinator ask, and what it learns of those who were asked.
 //!
-//! Not an actor: its coordinator and the stories of its reads share it. It decides nothing:
+//! Not an actor: its coordinator and the tasks of its reads share it. It decides nothing:
 //! [`ReplicaRanking`] does, or chance where the configuration says so. What it has learned dies
 //! with it, and is learned again.
 

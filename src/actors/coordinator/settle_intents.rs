@@ -4,7 +4,7 @@
 //! ```text
 //!   intent ──▶ the record says committed ──▶ the item after
 //!          ├─▶ it says pending, or aborted ──▶ the item before
-//!          └─▶ there is no record ──▶ read again: the transaction is over, and the item says so by now; or it never began
+//!          └─▶ there is no record ──▶ read again, because the transaction is over or never began
 //! ```
 //!
 //! What is decided is shown once W replicas hold the record: if only the disk of its sequencer had

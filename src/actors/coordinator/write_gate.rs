@@ -26,7 +26,7 @@ impl WriteGate {
     pub(in crate::actors) async fn pass(&self) {
         while self.is_closed.load(Ordering::SeqCst) {
             let opened = self.opened.notified();
-            // It may have been opened before anybody listened.
+            // It may have been opened before this write listened.
             if self.is_closed.load(Ordering::SeqCst) {
                 opened.await;
             }

@@ -1,7 +1,7 @@
 //! Deletes the items of tables with a TTL attribute once that lies in the past.
 //!
 //! ```text
-//!   every partition whose writes are put in order here ──▶ a slice of the table ──▶ item::expiry ──▶ deletes
+//!   each partition whose sequencer is here ──▶ a slice of the table ──▶ item::expiry ──▶ deletes
 //! ```
 //!
 //! It goes round all the time, with a pause after each slice, so that requests go first. A delete

@@ -1,10 +1,12 @@
-//! The story of the hints that wait for one node: read some, send them to where they belong, settle
+//! How the hints for one node are handed over: read some, send them to where they belong, settle
 //! those that are durable there.
 //!
 //! ```text
-//!   the target owns the partition no longer     to all its owners               all have it: settled
-//!   the target is up                            to the target                   it has it: settled
-//!   down, or it refuses, and the hint is old    to the other primaries          W have it: given up, the range becomes dirty
+//!   the target                        the hint goes to      and is
+//!   owns the partition no longer      all its owners        settled when all have it
+//!   is up                             the target            settled when the target has it
+//!   is down or refuses; an old hint   the other primaries   given up when W have it;
+//!                                                           the range becomes dirty
 //! ```
 
 use std::cell::{Cell, RefCell};

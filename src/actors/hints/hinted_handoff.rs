@@ -52,7 +52,8 @@ const GIVE_UP_INTERVAL: Duration = Duration::from_secs(30);
 /// The 99th percentile is taken over so many ticks: a single second is too noisy.
 const WINDOW_TICKS: usize = 3;
 
-/// Fewer reads, or writes, than this in the window say nothing: hardly anybody is served.
+/// Fewer reads, or writes, than this in the window say nothing, because hardly any client is
+/// served.
 const WINDOW_REQUESTS_MIN: u64 = 30;
 
 /// What a [`HintedHandoff`] is told.

@@ -2,7 +2,8 @@
 //! knows how far all members are.
 //!
 //! ```text
-//!   a new index        BuildIndexes to each shard, slice by slice, with pauses that leave the shard to requests
+//!   a new index        BuildIndexes to each shard, slice by slice, with pauses that leave the
+//!                      shard to requests
 //!   CheckIndex         CheckOwnIndex to every member ──▶ CheckEntries to each of its shards
 //!   DescribeIndexes    ReadIndexStates to every member
 //! ```

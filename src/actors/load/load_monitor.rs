@@ -205,7 +205,8 @@ impl Watch {
     }
 
     async fn describe(&self, asked: DescribeLoad) -> ClusterLoad {
-        // Who is first of all may be far behind on each member: all that they know is merged.
+        // The hottest key of the cluster may rank low on each member, so all that they know is
+        // merged.
         let all = |wanted: u32, max: usize| if wanted == 0 { 0 } else { u32::try_from(max).unwrap_or(u32::MAX) };
         let told = self
             .all(&ReadLoad { keys: all(asked.keys, KEYS_MAX), partitions: all(asked.partitions, PARTITIONS_MAX) })

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   has another address than in the metadata ──▶ RingChange::Readdress
-//!   reaches no member ─▶ ask the next member, as an admin would ──▶ newer metadata, and this node is not in them? ──▶ LeftCluster
+//!   reaches no member ──▶ asks the next member, as an admin would
+//!                     ──▶ newer metadata without this node? ──▶ LeftCluster
 //! ```
 //!
 //! A member that was replaced while it was down does not hear of it: the others refuse its links,

@@ -1,15 +1,15 @@
 //! How a node comes to belong to a cluster, once in the life of its data directory.
 //!
 //! ```text
-//!  CLUSTER file there?  ── yes ──▶ that is the cluster; the configuration must agree with it
+//!  CLUSTER file there? ── yes ──▶ that is the cluster; the configuration must agree with it
 //!          │ no
-//!  seeds? ── yes ──▶ ask them until one belongs to a cluster that counts me as a member: an operator joins me to it
+//!  seeds? ── yes ──▶ ask them until an operator has joined this node to their cluster
 //!          │ no
-//!  founders besides me? ── no ──▶ found a cluster of one
+//!  other founders? ── no ──▶ found a cluster of one
 //!          │ yes
-//!  ask them all: does one belong to a cluster that counts me as a member? ── yes ──▶ join it
+//!  does one belong to a cluster that has this node as a member? ── yes ──▶ join it
 //!          │ no, and all have answered
-//!  is mine the least address? ── yes ──▶ found the cluster        otherwise ──▶ ask again
+//!  has this node the least address? ── yes ──▶ found the cluster     otherwise ──▶ ask again
 //! ```
 //!
 //! A node with seeds never founds anything.

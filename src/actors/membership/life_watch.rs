@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   every second:  PeerRegister ── "are you alive?" ──▶ every process that is connected
-//!                  LifeWatch ── ReadLives ──▶ the next member      its answer is entered in the register
+//!                  LifeWatch ── ReadLives ──▶ the next member ── its answer ──▶ PeerRegister
 //! ```
 //!
 //! A copy of a node may reach only members that the original does not reach: no single member meets

@@ -1,9 +1,9 @@
 //! What this node goes by, and where it comes from: its own log, or a peer that has heard more.
 //!
 //! ```text
-//!   the log ── applied ──────────────▶ metadata ──┐
-//!                                                 ├─ the newer one ──▶ told: what this node goes by, never anything older
-//!   a peer  ── what that one goes by ─────────────┘
+//!   the log ── applied ──────▶ metadata ──┐
+//!                                         ├─ the newer one ──▶ told: what this node goes by,
+//!   a peer ── what that one goes by ──────┘                    never anything older
 //! ```
 //!
 //! A node that does not hear the leader learns nothing from its log. Where it is told of a newer

@@ -1,4 +1,4 @@
-//! The story of one change that an operator wants: find the leader, propose it there, and wait
+//! The steps of one change that an operator wants: find the leader, propose it there, and wait
 //! until this node has applied it, and the others that are reached.
 
 use std::cell::{Cell, RefCell};

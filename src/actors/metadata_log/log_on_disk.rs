@@ -2,7 +2,8 @@
 //! where the disk had no room.
 //!
 //! ```text
-//!  log/id              the number under which this node takes part, where that is not its directory's id
+//!  log/id              the number under which this node takes part, where that is not its
+//!                      directory's id
 //!  log/hard            term, vote, commit
 //!  log/snapshot        the state that the dropped entries led to
 //!  log/entry/INDEX     the entries behind it (8 bytes, big endian)

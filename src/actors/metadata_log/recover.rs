@@ -2,8 +2,9 @@
 //! its own.
 //!
 //! ```text
-//!   RecoverMetadata ──▶ ask all that are reached for newer metadata ──▶ how do the voters stand? ──▶ a log with one voter, all that is known, and a leap
-//!                                                                                 └── enough may decide: refused
+//!   RecoverMetadata ──▶ ask all reachable nodes for newer metadata ──▶ count the voters
+//!                         ├─ enough of them may decide: refused
+//!                         └─ else: a log with one voter, all that is known, and a leap
 //! ```
 //!
 //! The others take part again by themselves: who has a part of the old log is sent the new one as a

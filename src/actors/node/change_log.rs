@@ -1,6 +1,7 @@
 //! Logs each record of an archived table that a shard stores, in the batch of the record itself.
 //!
-//! A full log refuses no write. It notes that changes are missing, and the archive takes a new base.
+//! A full log refuses no write. It notes that changes are missing, and the archive takes a new
+//! base.
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;

@@ -1,8 +1,7 @@
 //! The hints of a `Node`: taken within their bounds, shown to hinted handoff, deleted once they are
 //! settled.
 //!
-//! What is refused here does not count toward anybody's W; that the target misses it is remembered
-//! as a dirty range.
+//! What is refused here does not count toward W. A dirty range records that the target misses it.
 
 use std::rc::Rc;
 

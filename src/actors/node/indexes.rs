@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   a record changes   entries of what it was go, entries of what it is come
-//!   an index is new    the shard enters the records that it holds, slice by slice; what is written meanwhile brings its entries
+//!   an index is new    the shard enters the records that it holds, slice by slice; what is written
+//!                      meanwhile brings its entries
 //!   an index is gone   its entries are deleted, slice by slice
 //! ```
 //!

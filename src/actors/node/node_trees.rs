@@ -113,7 +113,7 @@ impl NodeTrees {
         Some(batch)
     }
 
-    /// Before anybody is told what became of the batches up to this ticket.
+    /// Before any writer is told what became of the batches up to this ticket.
     pub(in crate::actors) fn settle(&mut self, ticket: u64, refused: bool) {
         if refused {
             self.refusals.fetch_add(1, Ordering::Relaxed);

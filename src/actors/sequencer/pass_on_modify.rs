@@ -1,5 +1,5 @@
-//! The story of a change on its way to where its key's writes are put in order: the sequencer of
-//! its partition, as the nodes know it.
+//! Forwards a change to where its key's writes are put in order: the sequencer of its partition, as
+//! the nodes know it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The story of tombstones that go: all members are asked what they hold, asked again after a
-//! while, and told to delete what has stayed the same.
+//! Collects tombstones: all members are asked what they hold, asked again after a while, and told
+//! to delete what has stayed the same.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 //! payloads of expired values, and tombstones. `sweeper.rs` deletes what is left over.
 //!
 //! It asks this node's `Node` shards, one slice at a time with a pause between, so that it never
-//! holds anybody up; about tombstones it asks all members (`collect_tombstones.rs` tells that
-//! story). Readers do not depend on it: an expired value is hidden the moment its time has come. It
-//! decides nothing; if it dies, space is freed later.
+//! holds a request up; about tombstones it asks all members (`collect_tombstones.rs` does that).
+//! Readers do not depend on it: an expired value is hidden the moment its time has come. It decides
+//! nothing; if it dies, space is freed later.
 
 pub use super::collect_tombstones::GarbageRecipients;
 use std::cell::{Cell, RefCell};

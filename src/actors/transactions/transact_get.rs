@@ -1,6 +1,6 @@
-//! The story of a read of several items as they all were at one time: read all of them, look what
-//! became of the transactions that have prepared any of them, and read all of them again, until two
-//! readings are the same.
+//! A read of several items as they all were at one time: read all of them, look what became of the
+//! transactions that have prepared any of them, and read all of them again, until two readings are
+//! the same.
 //!
 //! What did not change between two readings was so at every instant between the end of the first
 //! and the begin of the second. Each transaction is looked up once, and its items are shown as that

@@ -1,4 +1,4 @@
-//! The story of a transaction that writes: prepare every item, decide at the record, answer, and
+//! The steps of a transaction that writes: prepare every item, decide at the record, answer, and
 //! have every item say what was decided.
 //!
 //! ```text

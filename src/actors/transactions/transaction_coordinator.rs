@@ -1,6 +1,6 @@
 //! Runs transactions of the clients of its worker: changes and reads of several items that are one.
 //!
-//! It gives the stories what they need and bounds how many there are. It decides nothing about
+//! It gives each transaction what it needs and bounds how many there are. It decides nothing about
 //! items (`Turn` does) nor what becomes of a transaction: its record does. What is under way when
 //! it dies is brought to an end by the next request that meets it, or by `TransactionRecovery`.
 
@@ -114,7 +114,7 @@ impl Handler<TransactWrite> for TransactionCoordinator {
         Box::pin(async move {
             let permit = admitted?;
             let (answer, answered) = oneshot::channel();
-            // The story goes on after the answer.
+            // The transaction goes on after the answer.
             tasks::spawn(async move {
                 transact_write(cx, id, request, overdue_at, answer).await;
                 drop(permit);

@@ -122,7 +122,7 @@ fn is_sequenced_here(view: &View, partition: PartitionId) -> bool {
     view.topology.sequencer(partition, quorum.n()) == Some(&view.local)
 }
 
-/// What has come to an end without anybody saying so.
+/// What has come to an end without a message that says so.
 async fn bring_to_an_end(cx: TransactionContext, reply: ScanReply) {
     let now_ms = (cx.wall)();
     for item in reply.items.into_iter().filter_map(newest).filter_map(|bytes| Item::from_bytes(&bytes).ok()) {

@@ -1,9 +1,9 @@
 //! Records as AWS's tools write them: in DynamoDB JSON, where each value stands behind its type.
 //!
 //! ```text
-//!   {"id": {"S": "a"}, "n": {"N": "1"}}                      items of `aws dynamodb scan` and `query`
-//!   {"Item": {"id": {"S": "a"}, "n": {"N": "1"}}}            lines of an export to S3
-//!   {"PutRequest": {"Item": {"id": {"S": "a"}, ...}}}        requests of `aws dynamodb batch-write-item`
+//!   {"id": {"S": "a"}, "n": {"N": "1"}}                 items of `aws dynamodb scan` and `query`
+//!   {"Item": {"id": {"S": "a"}, "n": {"N": "1"}}}       lines of an export to S3
+//!   {"PutRequest": {"Item": {"id": {"S": "a"}, ...}}}   requests of `batch-write-item`
 //! ```
 //!
 //! A key is a text, a number or bytes. So a record whose key attribute is an object with one of

@@ -1,8 +1,10 @@
 //! `import`: the records of a file into a table, so that a second time changes nothing.
 //!
 //! ```text
-//!   file ── Text ── Records ──▶ prepare: rename, check, first of its key? ──▶ store: get, equal? else put with what was read
-//!             (a thread)      (in the file's order)                     (many at a time, again while nodes are down)
+//!   file ── Text ── Records   on a thread of its own
+//!   prepare                   in the file's order: rename, check, is it the first of its key?
+//!   store                     many at a time, and again while nodes are down:
+//!                             get, and unless it is equal, put with the context of the get
 //! ```
 
 mod advice;

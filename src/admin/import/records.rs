@@ -1,7 +1,8 @@
 //! The records of a file, whichever of three shapes it has.
 //!
 //! ```text
-//!   JSON Lines              {"id": 1}⏎{"id": 2}⏎                 read line by line, a bad line spoils only itself
+//!   JSON Lines              {"id": 1}⏎{"id": 2}⏎                 read line by line, a bad line
+//!                                                                spoils only itself
 //!   an array                [{"id": 1}, {"id": 2}]               read as a whole
 //!   an object with one      {"records": [{"id": 1}, {"id": 2}]}  read as a whole
 //! ```

@@ -1,7 +1,8 @@
 //! An archive: all that a table has been, so that it can be restored as it was at any time.
 //!
 //! ```text
-//!   archives/ID/NUMBER.changes    segments; each names the hash of the one before, and ends with its own
+//!   archives/ID/NUMBER.changes    segments; each names the hash of the one before, and ends with
+//!                                 its own
 //!
 //!   1 2 3 4 5 6 7 8 9 ...
 //!   └base┘      └base┘            now and then all records are copied, between the changes

@@ -1,8 +1,8 @@
 //! Decides which times of an archive can be restored, when a base is due, and what may go.
 //!
-//! An acknowledged write is in the logs of W members. So the archive is *complete* up to a time once
-//! all members but W - 1 have shown their logs up to it. That time can be restored a round later,
-//! when the archive also has the causes of what it holds: see `cut`.
+//! An acknowledged write is in the logs of W members. So the archive is *complete* up to a time
+//! once all members but W - 1 have shown their logs up to it. That time can be restored a round
+//! later, when the archive also has the causes of what it holds: see `cut`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -25,7 +25,8 @@ impl Register {
         place.create_within(TRANSFERS).map(Self)
     }
 
-    /// Writes down the beginning or the end of a transfer. Returns false where that was done before.
+    /// Writes down the beginning or the end of a transfer. Returns false where that was done
+    /// before.
     ///
     /// # Errors
     ///

@@ -4,8 +4,8 @@
 //! ```text
 //!   args ─▶ run ── one thread per connection ──▶ worker ◀──▶ socket
 //!                                                  │ ▲
-//!              pacer: when may the next one go? ◀──┤ ├── requests: what is the next one? what does its answer say?
-//!                                                  ▼
+//!              pacer: when may the next one go? ◀──┤ ├── requests: what is the next one?
+//!                                                  ▼               what does its answer say?
 //!                                               tally ── merged ──▶ report: table or JSON
 //! ```
 //!

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   closed   as soon as one of K is answered          latency counts from the write
-//!   open     at start + n / rate, answered or not     latency counts from that instant, even when the write is late
+//!   open     at start + n / rate, answered or not     latency counts from that instant, even when
+//!                                                     the write is late
 //! ```
 //!
 //! A closed loop asks less of a slow store and so hides how long others would have waited

@@ -3,8 +3,10 @@
 //! ```text
 //!   not said   connections to the addresses of --connect in turn; any key over any of them
 //!   first      connections to the first of them only
-//!   random     connections to all members; any key over any of them: the node that is met stores the key or does not
-//!   ring       connections to all members; over each go the keys that its node owns: nothing needs to be passed on
+//!   random     connections to all members; any key over any of them: the node that is met stores
+//!              the key or does not
+//!   ring       connections to all members; over each go the keys that its node owns: nothing needs
+//!              to be passed on
 //! ```
 //!
 //! The members, and who owns what, are learned once before the load begins, as a `Router` learns

@@ -1,10 +1,11 @@
 //! How a node ends when it is told to: without losing a request.
 //!
 //! ```text
-//!   signal ──▶ /health says 503, all is served      limits.stop_notice_ms
-//!          ──▶ no new connections; what is under way is answered; clients that rest get a second to ask once more
+//!   signal ──▶ /health says 503 for limits.stop_notice_ms; all is served
+//!          ──▶ no new connections; what is under way is answered;
+//!              idle clients get a second to ask once more
 //!          ──▶ the same for other nodes
-//!          ──▶ the end                              after limits.stop_timeout_ms at the latest; at once with a second signal
+//!          ──▶ the end, after limits.stop_timeout_ms at the latest; at once with a second signal
 //! ```
 
 use std::time::Duration;

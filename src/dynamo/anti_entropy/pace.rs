@@ -6,7 +6,7 @@ use crate::dynamo::latency::Latencies;
 /// The least share of its budget that background work keeps: it slows down, and does not stop.
 const LEAST_SHARE: f64 = 1.0 / 16.0;
 
-/// The share that it may have while anybody is served. Above it speed is found by going a little
+/// The share that it may have while clients are served. Above it speed is found by going a little
 /// too fast again and again, and each time requests wait.
 const SERVED_SHARE: f64 = 1.0 / 10.0;
 

@@ -2,10 +2,13 @@
 //! they stand for.
 //!
 //! ```text
-//!  tree/log/GENERATION/SHARD/SLOT    the leaves that one batch has changed, as they are after it; one such write per batch, not per record
-//!  tree/page/PARTITION          all leaves of a partition, as they are after the batch with this number
-//!  tree/whole  (GENERATION)          since this life a partition without a page is one without records
-//!  tree/off    (GENERATION)          up to this life records were written without their trees: nothing older counts
+//!  tree/log/GENERATION/SHARD/SLOT   the leaves that one batch has changed, as they are after it;
+//!                                   one such write per batch, not per record
+//!  tree/page/PARTITION              all leaves of a partition, as they are after the batch with
+//!                                   this number
+//!  tree/whole  (GENERATION)         since this life a partition without a page has no records
+//!  tree/off    (GENERATION)         up to this life records were written without their trees,
+//!                                   so nothing older counts
 //! ```
 //!
 //! A write of its own for each leaf would cost every put one more insertion into the engine. So a

@@ -2,9 +2,9 @@
 //! rows make a matrix.
 //!
 //! ```text
-//!            to a      to b      to c           a row is what one node says; `b` does not reach `a`, although `a` reaches `b`:
-//!   from a    -       0.4 ms    0.5 ms          an asymmetric link, of which neither of the two alone could know
-//!   from b   down!     -        0.4 ms
+//!            to a      to b      to c       A row is what one node says. `a` reaches `b`,
+//!   from a    -       0.4 ms    0.5 ms      but `b` does not reach `a`. Neither of the two
+//!   from b   down!     -        0.4 ms      could know of this asymmetric link alone.
 //!   from c   0.5 ms   0.4 ms     -
 //! ```
 

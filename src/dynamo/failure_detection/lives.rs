@@ -3,17 +3,17 @@
 //!
 //! ```text
 //!   original  born_by ├───────────────────────────┤ alive_at
-//!   copy                      born_by ├───────┤ alive_at              the spans overlap: two processes at the same time
+//!   copy                      born_by ├───────┤ alive_at       the spans overlap: two processes
 //!
 //!   before a restart  ├──────────┤
-//!   after it                         ├────────────┤                   they do not: one process after the other
+//!   after it                         ├────────────┤            they do not: one after the other
 //! ```
 //!
-//! A life is one start of a data directory, told apart by its generation. Its span is a proof and no
-//! guess: the life began before `born_by`, and at `alive_at` or later it has answered a question.
-//! So an answer that was delayed by a slow network or a hung machine never makes a double out of a
-//! restart. A life that is connected and does not answer in time only loses its place, and gets it
-//! back unless another life has taken it.
+//! A life is one start of a data directory, told apart by its generation. Its span is a proof and
+//! no guess: the life began before `born_by`, and at `alive_at` or later it has answered a
+//! question. So an answer that was delayed by a slow network or a hung machine never makes a double
+//! out of a restart. A life that is connected and does not answer in time only loses its place, and
+//! gets it back unless another life has taken it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,8 +25,8 @@ use crate::dynamo::node_id::NodeId;
 /// A connected life that has not answered for so long gives way to the next one.
 pub const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Lives that have held the place for about the same time are told apart by their generations: members
-/// measure the time at different instants, and must come to the same answer.
+/// Lives that have held the place for about the same time are told apart by their generations:
+/// members measure the time at different instants, and must come to the same answer.
 const NEAR_MS: i64 = 5_000;
 
 /// What another member has said of a life counts for so long.
@@ -226,8 +226,8 @@ impl Lives {
         &mut lives[at]
     }
 
-    /// A life that was let in has a connection more. Returned are the generations of the lives whose
-    /// place it has taken: they are connected no more.
+    /// A life that was let in has a connection more. Returned are the generations of the lives
+    /// whose place it has taken: they are connected no more.
     pub fn enter(&mut self, node: &NodeId, generation: u64, now: Duration) -> Vec<u64> {
         let life = self.entry(node, generation, now);
         life.connections += 1;

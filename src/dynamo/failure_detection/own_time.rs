@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   real time   |--|--|--|--------- stalled ---------|--|--|--|--|
-//!   own time    |--|--|--|                           ....-|--|--|     stands still, then for a grace, then goes slower for a while
+//!   own time    |--|--|--|                           ....-|--|--|
+//!                        stands still, also for a grace, and then goes slower for a while
 //! ```
 //!
 //! A process that was not running has heard no answers, so the time that it missed does not count

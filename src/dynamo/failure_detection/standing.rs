@@ -3,9 +3,11 @@
 //!
 //! ```text
 //!   what the cluster says    up, suspect ──┐
-//!                            down ─────────┼──▶ reachable, if both         a link that is lost counts at once, for this node only;
-//!   links of every thread    all up ───────┤                               what the cluster says counts for all
+//!                            down ─────────┼──▶ reachable, if both say so
+//!   links of every thread    all up ───────┤
 //!                            one down ─────┘
+//!
+//!   A lost link counts at once, for this node only. What the cluster says counts for all nodes.
 //! ```
 //!
 //! So a node that only this one cannot reach is not picked here and stays a member in good standing
@@ -66,7 +68,7 @@ pub struct Standings {
 }
 
 impl Standings {
-    /// Nothing is known of anybody; each peer has `links_per_peer` links.
+    /// Knows nothing of any peer yet. Each peer has `links_per_peer` links.
     pub fn new(peers: impl IntoIterator<Item = NodeId>, links_per_peer: usize) -> Self {
         let unknown = |node| (node, Peer::unknown(Some(Standing::UNKNOWN)));
         Self { peers: peers.into_iter().map(unknown).collect(), links_per_peer }

@@ -2,10 +2,11 @@
 //! agrees on it.
 //!
 //! ```text
-//!   ping ──▶ no answer in probe_timeout ──▶ three others ping for us ──▶ none hears it until probe_interval is over ───▶ SUSPECT
-//!                                                                                                                          │
-//!            UP  ◀── it hears of that and raises its incarnation ◀── rumours travel with every message ◀──────────────────┤
-//!            DOWN, for this life ◀── suspicion is over and it has not spoken ◀────────────────────────────────────────────┘
+//!   ping ──▶ no answer in probe_timeout ──▶ three others ping for this node
+//!        ──▶ none hears the member until probe_interval is over ──▶ SUSPECT
+//!
+//!   SUSPECT ─┬─ it hears the rumour, which every message carries, and raises its incarnation ─▶ UP
+//!            └─ the suspicion is over and it has not spoken ─▶ DOWN, for this life
 //! ```
 //!
 //! The protocol itself is the crate `foca`. This value adds what a cluster with agreed members
@@ -158,7 +159,7 @@ pub struct Swim {
 }
 
 impl Swim {
-    /// Knows of `members`, and that they are down as far as anybody has said. Its time begins at
+    /// Knows of `members`, and that they are down until it hears otherwise. Its time begins at
     /// zero.
     pub fn new(own: Life, members: BTreeSet<NodeId>, speed: DetectionSpeed, rng: StdRng) -> Self {
         let peers = members.iter().filter(|node| **node != own.node);

@@ -1,12 +1,12 @@
 //! How fast hints may be handed over: as fast as those who are being served do not notice.
 //!
 //! ```text
-//!   p99 of requests      no requests             <= 1.25 x baseline      above, of reads or of writes
-//!   rate                 doubles                 + cap / 200             halves          always within floor..=cap
+//!   p99 of requests   no requests   <= 1.25 x baseline   above, of reads or of writes
+//!   rate              doubles       + cap / 200          halves
 //!
-//!   baseline             one of reads and one of writes: together, slow writes would hide what happens to quick reads;
-//!                        learned while nothing is handed over, or at the floor, where handing over does not count;
-//!                        while more is handed over it only falls: what is measured then is the baseline or more
+//!   The rate stays within floor..=cap. Reads and writes have a baseline each, because slow writes
+//!   would hide what happens to quick reads. A baseline is learned while nothing is handed over, or
+//!   at the floor. While more is handed over it only falls, because latencies are too high then.
 //! ```
 //!
 //! Additive increase, multiplicative decrease (Chiu and Jain, 1989), observed once per tick. The

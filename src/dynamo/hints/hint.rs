@@ -1,10 +1,11 @@
 //! Hints as values: which wait for a node, which are too many or too old, and where each has to go.
 //!
 //! ```text
-//!   a new hint        within max_bytes of its target?   no ──▶ not kept: the range is dirty
-//!   handing over      target still owns the partition?  no ──▶ to its owners of today
-//!                     target up?                        yes ─▶ to the target
-//!                     older than max_age?               yes ─▶ to the other primaries; W of them hold it: given up, the range is dirty
+//!   a new hint     within max_bytes of its target?   no ──▶ not kept: the range is dirty
+//!   handing over   target still owns the partition?  no ──▶ to its owners of today
+//!                  target up?                        yes ─▶ to the target
+//!                  older than max_age?               yes ─▶ to the other primaries; once W hold
+//!                                                           it, given up: the range is dirty
 //! ```
 //!
 //! A hint may be one of the W copies that a client was promised, so one that is kept is never given

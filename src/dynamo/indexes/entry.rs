@@ -1,10 +1,11 @@
 //! An entry of an index: where it is stored, and which record it stands for.
 //!
 //! ```text
-//!  +-------------+-------------+------------------+-----------------+-----------------+-----------------------------+
-//!  | table, BE32 | index, BE64 | key of the index | partition, BE32 | key of the item | length of the former, BE16  |
-//!  +-------------+-------------+------------------+-----------------+-----------------+-----------------------------+
-//!                              └ the place, by which the entries of an index sort ─────────────────────────────────┘
+//!  +-------+-------+------------------+-----------+-----------------+----------------------+
+//!  | table | index | key of the index | partition | key of the item | length of the former |
+//!  | BE32  | BE64  |                  | BE32      |                 | BE16                 |
+//!  +-------+-------+------------------+-----------+-----------------+----------------------+
+//!                  └ the place, by which the entries of an index sort ─────────────────────┘
 //! ```
 //!
 //! An entry lies on the disks of those that hold its record, and is written in the record's batch:

@@ -37,7 +37,7 @@ impl Patience {
         self.outside_since.iter().filter(|(_, since)| is_due(**since)).map(|(node, _)| node.clone()).collect()
     }
 
-    /// Nothing is known of anybody.
+    /// Knows nothing of any node yet.
     pub fn forget(&mut self) {
         self.outside_since.clear();
     }

@@ -4,7 +4,8 @@
 //! ```text
 //!  load of a partition / N  = load of each of its copies
 //!  partition p is owned by b ──▶ b keeps copies of p, p-1 … p-N+1: their load is the *burden* of p
-//!  owners of p and q change places ──▶ a and b change burdens: load(a) -= burden(p) - burden(q), load(b) += the same
+//!  owners of p and q change places ──▶ a and b change burdens:
+//!                                      load(a) -= burden(p) - burden(q), load(b) += the same
 //! ```
 //!
 //! Reads are taken to be spread evenly over the copies, which is what routing strives for. Greedy:
@@ -135,8 +136,7 @@ pub fn objection(before: &Ring, after: &Ring) -> Option<&'static str> {
     before.members().iter().zip(&shares).any(is_off).then_some("a node would own too many partitions, or too few")
 }
 
-/// What each member bears, in the order of their names. Where nothing is asked of anybody, all bear
-/// the same.
+/// What each member bears, in the order of their names. Without any load, all bear the same.
 fn of_mean(ring: &Ring, per_copy: &[f64]) -> Vec<f64> {
     let mut borne = vec![0.0; ring.members().len()];
     for (partition, load) in ring.partition_ids().zip(per_copy) {

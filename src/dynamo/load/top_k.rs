@@ -5,7 +5,8 @@
 //! ```text
 //!   a key that is there     its counter grows
 //!   a new key, room left    it gets a counter
-//!   a new key, no room      it takes over the least counter, and remembers how much of it is not its own
+//!   a new key, no room      it takes over the least counter, and remembers how much of it is not
+//!                           its own
 //! ```
 //!
 //! So a counter is never too low, and too high by no more than what it remembers; and whatever has

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   requests ─ part of all ─┐
-//!   bytes ──── part of all ─┼─ the mean by weight ──▶ part of all that is borne ──▶ · all requests per second
+//!   bytes ──── part of all ─┼─ the mean by weight ──▶ part of all load × all requests per second
 //!   CPU ────── part of all ─┘
 //! ```
 //!

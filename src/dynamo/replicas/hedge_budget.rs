@@ -1,7 +1,7 @@
 //! How many reads may ask one replica more than they need.
 //!
 //! ```text
-//!   each read ── earns a share ──▶ credit (bounded) ── a hedge spends one per read ──▶ granted, or not while nothing is left
+//!   each read ── earns a share ──▶ credit (bounded) ──▶ a hedge spends one per read, or is refused
 //! ```
 //!
 //! Hedges help against one slow replica. When all are slow because there is too much to do, hedges

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!   expected wait = time to answer × (1 + outstanding / usual outstanding)
-//!                        │                  └─ requests of this coordinator that the replica has not answered
-//!                        └─ mean of its recent answers, halved with each second and 64 choices without one;
-//!                           at least as long as it has been silent while something was outstanding
 //!
-//!   choice: two candidates at random, the one with the shorter wait; chance where the waits are about equal
+//!   time to answer   mean of the replica's recent answers, halved with each second and 64 choices
+//!                    without one; at least as long as it has been silent while it owed an answer
+//!   outstanding      requests of this coordinator that the replica has not answered
+//!   choice           of two random candidates the one with the shorter wait;
+//!                    chance where the waits are about equal
 //! ```
 //!
 //! Two choices, and not simply the best: coordinators do not know of each other, and if all of them

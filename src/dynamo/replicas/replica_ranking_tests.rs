@@ -160,7 +160,7 @@ proptest! {
         prop_assert_eq!(place(&order[2]), slow);
     }
 
-    /// Begins and ends in any order, to anybody, also to those who have left meanwhile.
+    /// Begins and ends in any order, to any node, also to those that have left meanwhile.
     #[test]
     fn what_has_begun_and_not_ended_is_outstanding(
         steps in prop::collection::vec((0_usize..4, 1_usize..70, any::<prop::sample::Index>(), 0_u8..4, 0_u64..3_000), 1..200),

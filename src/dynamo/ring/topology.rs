@@ -3,8 +3,11 @@
 //!
 //! ```text
 //!              writes go to      reads go to     goes on when
-//!  Copying     old and new       old             every new replica holds what the old ones held when they began to refuse requests that do not know of it
-//!  Switched    old and new       new             so many old replicas refuse reads of before that no read quorum of them is left
+//!  Copying     old and new       old             every new replica holds what the old ones held
+//!                                                when they began to refuse requests that do not
+//!                                                know of it
+//!  Switched    old and new       new             so many old replicas refuse reads of before that
+//!                                                no read quorum of them is left
 //!  Settled     new               new
 //! ```
 //!
@@ -26,7 +29,8 @@
 //! ```text
 //!  was          becomes      because
 //!  Copying      Settled      no client has read from the new ring
-//!  Switched     Switched     the old ring holds everything, and answers; clients that have read from the new one must be refused first
+//!  Switched     Switched     the old ring holds everything, and answers; clients that have read
+//!                            from the new one must be refused first
 //!  Settled      Copying      the old ring lacks what has been written since
 //! ```
 

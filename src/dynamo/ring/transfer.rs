@@ -2,9 +2,11 @@
 //! it.
 //!
 //! ```text
-//!  Copying  ──▶ "I hold it"    every old replica that can be reached, and n - w + 1 of them at least, has been compared since it refuses who does
-//!                              not know that the partition moves: whatever w old replicas took is there
-//!  Switched ──▶ "let go"       n - r + 1 old replicas refuse clients that would still read there: fewer than r are left to answer
+//!  Copying  ──▶ "I hold it"   every reachable old replica, and n - w + 1 of them at least, has
+//!                             been compared since it began to refuse requests that do not know
+//!                             of the move. So whatever w old replicas took is there
+//!  Switched ──▶ "let go"      n - r + 1 old replicas refuse clients that would still read there,
+//!                             so fewer than r are left to answer
 //! ```
 //!
 //! Both hold for every table's n, r and w. Replicas that are lost are not waited for: what only

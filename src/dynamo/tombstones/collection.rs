@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   candidate   a record without any value, for long enough
-//!   asked       every member of the cluster: what do you hold of this key?   twice, a settling time apart
-//!   collected   each time every primary holds this very record, no node anything else, no node a hint of the key,
-//!               and all members were up in between
+//!   asked       every member of the cluster: what do you hold of this key?
+//!               twice, a settling time apart
+//!   collected   each time every primary holds this very record, no node anything else, and no node
+//!               a hint of the key; all members were up in between
 //! ```
 //!
 //! An older version can come back only from a copy, from a hint, or from a message on its way. The
@@ -108,7 +109,8 @@ pub fn settling_time(request_timeout: Duration) -> Duration {
     2 * UNDER_WAY_MAX + 4 * request_timeout
 }
 
-/// Since when a record holds nothing that anybody can read; `None`: it does hold something, or may.
+/// Since when a record holds nothing that a client can read; `None`: it does hold something, or
+/// may.
 ///
 /// In ms since the Unix epoch. The payload of an expired value must have been dropped.
 pub fn dead_since_ms(siblings: &Siblings) -> Option<u64> {

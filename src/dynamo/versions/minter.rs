@@ -2,9 +2,11 @@
 //! holds.
 //!
 //! ```text
-//!   neither the item nor the hybrid clock is ahead   ──▶ id of the data directory, the next time of the hybrid clock
-//!   one of them is                                   ──▶ id of this record alone, the time, or one more than the item holds
-//!   put in order by a sequencer                      ──▶ as in the first line in any case
+//!   neither the item nor the    ──▶ id of the data directory; the next time of the hybrid clock
+//!   hybrid clock is ahead
+//!   one of them is              ──▶ id of this record alone;
+//!                                   the time, or one more than the item holds
+//!   put in order by a sequencer ──▶ as in the first case
 //! ```
 //!
 //! A clock that was wrong leaves time stamps from the future, in items and in the hybrid clock

@@ -3,8 +3,10 @@
 //! ```text
 //!   rank = (tenure, time, replica)        the greatest stays
 //!
-//!   put a ──▶ acknowledged      put b ──▶ by another node, whose clock is behind: b has the smaller time
-//!                                    ◀── Objection::Time: a replica holds a       b is given a new dot, beyond that time
+//!   put a ──▶ acknowledged
+//!   put b ──▶ by another node, whose clock is behind: b has the smaller time
+//!         ◀── Objection::Time: a replica holds a
+//!         ──▶ b gets a new dot, beyond that time
 //! ```
 //!
 //! Ranks alone would let a write be acknowledged that no client ever sees: an earlier one stays,

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  Dot            replica r, time t                 "the write that r took at t"
-//!  VersionVector  r: [since..until] [since..until]  "of every dot that r minted for this key in these spans, I know"
+//!  VersionVector  r: [since..until] [since..until]  "of every dot that r minted for this key in
+//!                                                   these spans, I know"
 //!                 s: [since..until]
 //! ```
 //!

@@ -1,9 +1,9 @@
 //! The wall clocks of all nodes, as one of them sees them, and the time that it goes by.
 //!
 //! ```text
-//!   a ping is answered with the peer's wall clock; half of the round trip later it shows so much more
+//!   A ping is answered with the peer's wall clock. Half of the round trip is added to it.
 //!
-//!   own clock      ────────●─────────────────────▶   within the tolerance of the middle: it is used as it is
+//!   own clock      ────────●─────────────────────▶   near the middle: it is used as it is
 //!   peers' clocks  ──────●───●────────────────●──▶
 //!                        middle               wrong: its node goes by the middle, too
 //! ```

@@ -3,9 +3,9 @@
 //! ```text
 //!   request ── body::read ── OPTIONS: preflight     GET: health      not POST or not JSON: 404
 //!                 │
-//!                 └ POST ── X-Amz-Target ── signature, or no foreign page ── gunzip ── JSON ── Request ── Api::run
-//!                                                                                        │
-//!   reply <── request id, CORS, crc32, gzip ── Reply or ApiError <───────────────────────┘
+//!                 └ POST ── X-Amz-Target ── signature, or no foreign page ── gunzip ── JSON
+//!                                                                                       │
+//!   reply <── request id, CORS, crc32, gzip ── Reply or ApiError <── Api::run ── Request┘
 //! ```
 //!
 //! The body is read whole before anything is answered, so that a client that is still sending

@@ -1,16 +1,17 @@
 //! The parameters of each operation as types, decoded from a body that has been checked.
 //!
 //! ```text
-//!   body ── Json::parse ──> tree ── Structure::check ──> the same tree ── Decode ──> Request::PutItem(PutItem)
-//!           not JSON           types, constraints           values of attributes
-//!           Serialization      Serialization, Validation    Validation
+//!   body ── Json::parse ──> tree ── Structure::check ──> the same tree ── Decode ──> Request
+//!           not JSON                types, constraints                    values of attributes
+//!           Serialization           Serialization, Validation             Validation
 //! ```
 //!
 //! | file | idea |
 //! |---|---|
 //! | `decode` | how a type is made of JSON, and the words that declare such types |
 //! | `values` | values of attributes, in the service's words where they are wrong |
-//! | `items`, `queries`, `batches`, `transactions`, `tables`, `backups`, `transfers` | the parameters |
+//! | `items`, `queries`, `batches`, `transactions` | the parameters of requests about items |
+//! | `tables`, `backups`, `transfers` | those of the other requests |
 //!
 //! Members that the service knows and this server has no use for are checked and dropped, unless
 //! they promise something (`unsupported`). What depends on more than one member, or on a table, is

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Structure ── Member "TableName": required ── Shape::Text { pattern, lengths, values }
-//!             └─ Member "Key":       required ── Shape::Values              attribute values by name
+//!             └─ Member "Key":       required ── Shape::Values: attribute values by name
 //!
 //!   types        JSON of another type       -> SerializationException, the first
 //!   constraints  missing, too long, ...     -> ValidationException, up to ten at once

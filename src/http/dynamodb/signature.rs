@@ -3,10 +3,10 @@
 //! ```text
 //!   Authorization: AWS4-HMAC-SHA256 Credential=ID/20150830/us-east-1/dynamodb/aws4_request,
 //!                  SignedHeaders=host;x-amz-date;x-amz-target, Signature=5fa0...
-//!        │
-//!        └ Presented ── date ─────> not more than 15 minutes off
-//!             │      └─ scope ────> that date, any region, "dynamodb", "aws4_request"
-//!             └ canonical request ── SHA-256 ── string to sign ── HMAC with the key of the scope ── equal?
+//!    │
+//!    └ Presented ── date ─────> not more than 15 minutes off
+//!       │        └─ scope ────> that date, any region, "dynamodb", "aws4_request"
+//!       └ canonical request ── SHA-256 ── string to sign ── HMAC with the scope's key ── equal?
 //! ```
 //!
 //! | file | idea |

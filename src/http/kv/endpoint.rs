@@ -3,9 +3,9 @@
 //! ```text
 //!   request ── body within bounds ── OPTIONS: preflight
 //!                 │
-//!                 └ signature, where keys are configured; else no foreign page ── the node serves ── context ── method
-//!                                                                                                                  │
-//!   answer <── context, trace, CORS ── body, nothing new or failure <──────────────────────────────────────────────┘
+//!                 └ signature, or without keys no foreign page ── the node serves ── context
+//!                                                                                       │
+//!   answer <── context, trace, CORS ── body, nothing new or failure <── method <────────┘
 //! ```
 //!
 //! Where no keys are configured, foreign pages are refused (`pages`), not only kept from reading

@@ -2,7 +2,7 @@
 //! described in `docs/kv.md`.
 //!
 //! ```text
-//!   GET | PUT | DELETE /kv/{table}/{key}[/{sort}]      X-Slipring-Context: what the client has seen
+//!   GET | PUT | DELETE /kv/{table}/{key}[/{sort}]      X-Slipring-Context: what was seen
 //!   GET /kv/{table}                                    what fulfils a condition
 //!     │
 //!     ├ endpoint    body within bounds, signature or origin, the answer's headers

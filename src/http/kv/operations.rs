@@ -1,12 +1,12 @@
 //! What the methods do: a request becomes a message to the actors, and their answer one of HTTP.
 //!
 //! ```text
-//!   GET     an item         Get, again and again where it waits for news        siblings, context
-//!   GET     a partition key Query                                               items, next
-//!   GET     a table         what `search` sends                                 items, next
-//!   PUT                     Put                                                 how many siblings there are now, context
-//!   DELETE                  Delete                                              the same
-//!   with a precondition     Modify                                              how many siblings there are now
+//!   GET an item           Get, repeated while it waits for news   siblings, context
+//!   GET a partition key   Query                                   items, next
+//!   GET a table           what `search` sends                     items, next
+//!   PUT                   Put                                     number of siblings, context
+//!   DELETE                Delete                                  the same
+//!   with a precondition   Modify                                  number of siblings
 //! ```
 //!
 //! Nothing here knows how items are replicated.

@@ -2,9 +2,9 @@
 //! DynamoDB answers with.
 //!
 //! ```text
-//!   ExpressionError   Invalid { kind, problem }   "Invalid UpdateExpression: Syntax error; token: …"
-//!                     the rest                    about ExpressionAttributeNames and -Values, and which
-//!                                                 parameters may stand together
+//!   ExpressionError   Invalid { kind, problem }   "Invalid UpdateExpression: Syntax error; …"
+//!                     the rest                    about ExpressionAttributeNames and -Values, and
+//!                                                 which parameters may stand together
 //! ```
 //!
 //! All of them are found before any item is read: nothing was read or stored. Correct the request

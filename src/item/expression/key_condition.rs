@@ -3,7 +3,8 @@
 //! ```text
 //!   KeyConditionExpression ── KeyTerms::parse ──┐
 //!   KeyConditions          ── legacy          ──┴─> KeyTerms ── for_keys ──> KeyCondition
-//!                                                   one or two                    a partition, a range of sort keys
+//!                                                   one or two               a partition, and a
+//!                                                                            range of sort keys
 //! ```
 //!
 //! The expression is parsed as a condition, and only then found to be of another shape than a key

@@ -2,9 +2,10 @@
 //! `QueryFilter`, `ScanFilter`, `KeyConditions`, `AttributeUpdates` and `AttributesToGet`.
 //!
 //! ```text
-//!   attribute -> operator, values ── condition_of ──> Test, Not …    EQ NE LE LT GE GT BETWEEN IN NULL NOT_NULL
-//!                                                                    CONTAINS NOT_CONTAINS BEGINS_WITH
-//!   attribute -> action, value    ── update_of ─────> Update         PUT ADD DELETE
+//!   attribute -> operator, values ── condition_of ──> Test, Not …   EQ NE LE LT GE GT BETWEEN IN
+//!                                                                   NULL NOT_NULL CONTAINS
+//!                                                                   NOT_CONTAINS BEGINS_WITH
+//!   attribute -> action, value    ── update_of ─────> Update        PUT ADD DELETE
 //! ```
 //!
 //! They name attributes, never what is within them. DynamoDB developer guide, "Legacy conditional

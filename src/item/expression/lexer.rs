@@ -1,7 +1,8 @@
 //! Expressions as tokens.
 //!
 //! ```text
-//!   word         letter, then letters, digits and underscores; nine of them are keywords in any case
+//!   word         letter, then letters, digits and underscores; nine of them are keywords in any
+//!                case
 //!   #name :value the mark, then at least one letter, digit or underscore
 //!   index        0, or digits that do not begin with 0
 //!   symbol       = <> < <= > >= ( ) [ ] , . + -

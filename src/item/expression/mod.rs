@@ -12,8 +12,8 @@
 //! |---|---|
 //! | `lexer`, `syntax`, `parser`, `condition_parser` | text to a raw tree, and syntax errors |
 //! | `survey`, `reserved` | what can be said of a raw tree before its placeholders |
-//! | `placeholders` | what `#names` and `:values` stand for, shared by the expressions of a request |
-//! | `resolve`, `resolve_update` | raw trees to expressions as values, with the checks of operands |
+//! | `placeholders` | what `#names` and `:values` stand for, in all expressions of a request |
+//! | `resolve`, `resolve_update` | raw trees to expressions as values, with checks of operands |
 //! | `ast`, `document_path` | expressions as values |
 //! | `condition`, `projection`, `update` | what they say of an item, or make of it |
 //! | `key_condition`, `index_condition`, `key_span` | which items a query reads |

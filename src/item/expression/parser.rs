@@ -5,7 +5,8 @@
 //!   term        path | :value | function ( term , … ) | ( term )
 //!   path        name (. name | [ index ])*          name: word | #name
 //!
-//!   update      (SET path = value , … | REMOVE path , … | ADD path :value , … | DELETE path :value , …)+
+//!   update      (SET path = value , … | REMOVE path , … | ADD path :value , …
+//!                | DELETE path :value , …)+
 //!   value       term [+ term | - term] | ( value )
 //!
 //!   projection  path , …

@@ -2,7 +2,7 @@
 //! expression.
 //!
 //! ```text
-//!   Condition ── print ──> Printed { text: "a.#n0 = :v0", names: {#n0: "my name"}, values: {:v0: …} }
+//!   Condition ── print ──> Printed { text: "a.#n0 = :v0", names: {#n0: "my name"}, values: … }
 //! ```
 //!
 //! A name is written as it is where the language allows that. Each other name has one placeholder,

@@ -2,9 +2,11 @@
 //! at all.
 //!
 //! ```text
-//!   city = "Oslo" and age > 30     by-city-and-age   the stretch of both     chosen: most attributes
-//!                                  by-city           the stretch of one
-//!                                  the table's key   its partition key is not compared for equality
+//!   city = "Oslo" and age > 30
+//!
+//!   by-city-and-age   the stretch of both     chosen: most attributes
+//!   by-city           the stretch of one
+//!   the table's key   its partition key is not compared for equality
 //! ```
 //!
 //! The condition itself is asked of each item that is read. So a plan decides how many items are

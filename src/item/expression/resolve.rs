@@ -3,7 +3,7 @@
 //! value.
 //!
 //! ```text
-//!   text ── parser ──> raw ── survey ──> raw, well used ── resolve ──> Condition, Update, Projection
+//!   text ── parser ──> raw ── survey ──> well used ── resolve ──> Condition, Update, Projection
 //! ```
 //!
 //! Where an expression has several faults, the one reported is the one that DynamoDB would report,

@@ -1,7 +1,8 @@
 //! Expressions as they are written: what the parser reads and the resolver gives meaning.
 //!
 //! ```text
-//!   RawCondition ── RawTerm ── RawPath ── RawStep     names, placeholders, functions and indexes as texts
+//!   RawCondition ── RawTerm ── RawPath ── RawStep
+//!   names, placeholders, functions and indexes are still texts
 //! ```
 //!
 //! Parentheses are gone. What is left of the nesting that they made has an operator on each level.

@@ -6,7 +6,8 @@
 //!   negative   0x40 | the rest of the positive form, each bit inverted
 //!
 //!   magnitude  the power of ten of the first digit, -130..=125, plus 130: exactly one byte
-//!   pair       two digits, first pair first: 2 × pair + 1 when another follows, 2 × pair when it is the last
+//!   pair       two digits, first pair first: 2 × pair + 1 when another follows, 2 × pair when it
+//!              is the last
 //! ```
 //!
 //! The pairs hold `d.ddd…` without its dot, the last one filled with a zero. A number that ends

@@ -58,8 +58,8 @@ impl Cluster {
         });
     }
 
-    /// Sets the disk of a node that does not run back to its copy. Its generation goes back, too, but
-    /// for the part that is drawn.
+    /// Sets the disk of a node that does not run back to its copy. Its generation goes back, too,
+    /// but for the part that is drawn.
     pub fn set_back(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         if let Some(DiskCopy { storage, cluster_file, life, damaged }) = node.copy.take() {

@@ -2,8 +2,10 @@
 //! [`claim`] makes them.
 //!
 //! ```text
-//!   efficiency   mean share of a node / share of the busiest          1 is perfect; rings, and random tokens beside them
-//!   imbalance    share of the nodes whose requests in an interval are further from the mean than a band
+//!   efficiency   mean share of a node / share of the busiest: 1 is perfect;
+//!                of rings, and of random tokens beside them
+//!   imbalance    share of the nodes whose requests in an interval are outside a band
+//!                around the mean
 //! ```
 //!
 //! A request goes to one of the N primaries of its key, whichever. "Even" is the imbalance that is

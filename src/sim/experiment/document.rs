@@ -3,7 +3,7 @@
 //! ```text
 //!   Reading ── section("cluster") ──▶ Part ── whole("nodes", 1..=64, 3) ──▶ 4
 //!      ▲                                │
-//!      └── problems ◀── wrong type, out of range; what has not been asked for by the time of `finish` is unknown
+//!      └── problems ◀── wrong type, out of range; unknown: not asked for before `finish`
 //! ```
 //!
 //! A key that is missing has the value that the caller gives, and so has one that is wrong: reading

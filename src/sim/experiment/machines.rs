@@ -1,7 +1,7 @@
 //! What links and processors cost in an experiment.
 //!
 //! ```text
-//!   bytes are sent ──▶ link: least + a drawn part ──▶ arrive ──▶ queue of the node's processor ──▶ are read
+//!   bytes are sent ──▶ link: least + a drawn part ──▶ queue of the node's processor ──▶ are read
 //! ```
 //!
 //! Delays are whole milliseconds, as virtual timers are, and rounded to the nearest, so that

@@ -2,10 +2,12 @@
 //! that its topology allows.
 //!
 //! ```text
-//!   FILE.toml ─▶ read ─▶ Experiment ─▶ per case: trial ──┬─▶ Machines: links and processors with the stated costs
-//!                                                       ├─▶ Load: clients, keys, batches ─▶ latencies, floors
-//!                                                       └─▶ Schedule: faults
-//!                                  └─▶ balance, movement: rings only      all ─▶ Outcome ─▶ table, JSON, SVG
+//!   FILE.toml ─▶ read ─▶ Experiment
+//!     ├─▶ per case: trial ─┬─▶ Machines: links and processors with the stated costs
+//!     │                    ├─▶ Load: clients, keys, batches ─▶ latencies, floors
+//!     │                    └─▶ Schedule: faults
+//!     └─▶ balance, movement: rings only
+//!   all ─▶ Outcome ─▶ table, JSON, SVG
 //! ```
 //!
 //! The nodes are those of every other simulation. Every case of a file runs with the same seed; the

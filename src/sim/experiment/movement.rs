@@ -1,8 +1,8 @@
 //! What moves when nodes join and leave, on rings as [`claim`] makes them.
 //!
 //! ```text
-//!   nodes = [3, 30, 3]     3 ─▶ 4 ─▶ ... ─▶ 30 ─▶ 29 ─▶ ... ─▶ 3      one change after another, the leaver drawn at random
-//!   each change            partitions with another owner, copies to be fetched; and the least of both
+//!   nodes = [3, 30, 3]   3 ─▶ 4 ─▶ ... ─▶ 30 ─▶ 29 ─▶ ... ─▶ 3; the leaver is drawn at random
+//!   each change          partitions with another owner, copies to be fetched; the least of both
 //! ```
 
 use rand::RngExt as _;

@@ -326,7 +326,7 @@ async fn a_frame_cut_anywhere_does_nothing() {
     victim.is_unharmed("cut frames").await;
 }
 
-/// Who says nothing, or half a word, takes nothing from anybody else, and is sent away.
+/// A connection that sends nothing, or half a frame, delays no other one and is closed.
 #[tokio::test]
 async fn silent_connections_block_nobody() {
     let victim = Victim::start(1, &[]).await;
@@ -444,8 +444,8 @@ async fn nobody_comes_in_under_a_false_name() {
     victim.cluster.wait_until_connected();
 }
 
-/// A connection under a member's name that has fallen silent, as when its machine lost power, keeps
-/// nobody out for ever.
+/// A connection under a member's name that has fallen silent, as when its machine lost power, does
+/// not keep that member out for ever.
 #[tokio::test]
 async fn a_silent_connection_does_not_hold_a_members_name() {
     let mut victim = Victim::start(3, &[]).await;

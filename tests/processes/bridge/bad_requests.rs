@@ -1,5 +1,5 @@
 //! What a client asks for wrongly is refused with an error that says what is wrong, changes
-//! nothing, and disturbs nobody.
+//! nothing, and disturbs no other client.
 
 use bytes::Bytes;
 use futures_util::future::join_all;

@@ -140,7 +140,7 @@ impl Cluster {
         self.nodes.len() - 1
     }
 
-    /// More addresses of this machine that nobody else has while the cluster lives.
+    /// More addresses of this machine that no other test has while the cluster lives.
     pub fn lease_addresses(&mut self, count: usize) -> Vec<String> {
         let leases = lease_ports(count);
         let addresses = leases.iter().map(|lease| format!("127.0.0.1:{}", lease.port)).collect();

@@ -1,9 +1,9 @@
-//! Ports for nodes that are killed and started again: the same ones in every life, and nobody
-//! else's in between.
+//! Ports for nodes that are killed and started again: the same ones in every life, and no other
+//! test's in between.
 //!
-//! The system hands out ephemeral ports to whoever connects, so a port from that range may be gone
-//! when its node comes back. These lie below it, and a locked file per port keeps other test
-//! processes away for as long as the lease lives.
+//! The system hands out ephemeral ports to any process that connects, so a port from that range may
+//! be gone when its node comes back. These lie below it, and a locked file per port keeps other
+//! test processes away for as long as the lease lives.
 
 use std::fs::{File, OpenOptions};
 use std::net::TcpListener;
@@ -20,7 +20,7 @@ pub struct PortLease {
     _lock: File,
 }
 
-/// `count` different ports that nobody listens on.
+/// `count` different ports that no process listens on.
 pub fn lease_ports(count: usize) -> Vec<PortLease> {
     let mut rng = StdRng::seed_from_u64(super::fresh_seed());
     let mut leases: Vec<PortLease> = Vec::new();

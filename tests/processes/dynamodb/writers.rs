@@ -22,7 +22,8 @@ pub struct Client {
 /// What became of a request.
 pub enum Outcome {
     Answered(Answer),
-    /// There was no answer, or one that says that nobody knows: it may have been done, also later.
+    /// There was no answer, or one that says that the outcome is unknown. The write may have been
+    /// done, also later.
     Unknown,
     /// Nothing was sent: no node was there.
     NotSent,

@@ -1,8 +1,8 @@
 //! Changes of one item through all nodes: a counter counts each increment once, and a lock has one
 //! holder.
 //!
-//! Nodes are killed and come back, also the one that puts the changes of an item in order, without
-//! anybody noticing more than requests without an answer.
+//! Nodes are killed and come back, also the one that puts the changes of an item in order. Clients
+//! notice no more than requests without an answer.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -158,8 +158,8 @@ fn what_was_acknowledged_is_counted_while_nodes_are_killed() {
     assert!(acknowledged > kills);
 }
 
-/// What the clients of a lock share: who is inside, and the names under which nobody will ever be
-/// inside.
+/// What the clients of a lock share: who is inside, and the names under which no client will ever
+/// be inside.
 #[derive(Default)]
 struct Lock {
     inside: AtomicU64,
@@ -181,8 +181,8 @@ impl Lock {
                 return false;
             }
             Outcome::Unknown => {
-                // It may be taken, or become so later: whoever finds this name in the lock lets it
-                // go.
+                // It may be taken, or become so later. A client that finds this name in the lock
+                // lets it go.
                 self.given_up.lock().expect("no panic").insert(name.to_owned());
                 return false;
             }
@@ -228,7 +228,7 @@ impl Lock {
         let found = answer.json();
         let Some(holder) = found["Item"]["holder"]["S"].as_str() else { return };
         if self.given_up.lock().expect("no panic").contains(holder) {
-            // Whatever becomes of this, somebody will look again.
+            // Whatever becomes of this, a client will look again.
             let _ = self.try_release(holder, client);
         }
     }

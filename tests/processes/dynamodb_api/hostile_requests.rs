@@ -1,4 +1,4 @@
-//! Whatever is sent to the HTTP port: no answer is a 5xx, nobody is left hanging, and the node
+//! Whatever is sent to the HTTP port: no answer is a 5xx, no client is left hanging, and the node
 //! lives on.
 //!
 //! The requests are valid ones of every operation, with values, bytes or headers exchanged, cut,
@@ -6,7 +6,8 @@
 //! sent alone. The long form, against a release build:
 //!
 //! ```sh
-//! SLIPRING_TEST_NODE=target/release/slipring-node SLIPRING_TEST_REQUESTS=1000000 cargo test --test processes hostile_requests
+//! SLIPRING_TEST_NODE=target/release/slipring-node SLIPRING_TEST_REQUESTS=1000000 \
+//!   cargo test --test processes hostile_requests
 //! ```
 
 use std::collections::BTreeMap;

@@ -1,14 +1,15 @@
 //! A TCP proxy in front of every node of a real cluster, which can harm each directed link.
 //!
 //! ```text
-//!   n0 ──dials──▶ proxy of n1 ──▶ n1        founders and bridge.advertise name the proxies, bridge.listen the nodes
-//!                     │
-//!                     └ the first message of a connection says who dials: bytes from the dialler are on the link n0 ▶ n1,
-//!                       those that come back are on n1 ▶ n0, so a cut of one direction harms both sides' connections
+//!   n0 ──dials──▶ proxy of n1 ──▶ n1
+//!
+//!   Founders and bridge.advertise name the proxies, and bridge.listen names the nodes.
+//!   The first message of a connection says which node dials. Its bytes are on the link n0 ▶ n1,
+//!   and the answers on n1 ▶ n0. So a cut of one direction harms the connections of both sides.
 //! ```
 //!
 //! Clients and admins connect to the nodes themselves. A cut link does what a network does: bytes,
-//! and ends of connections, stay where they are until it is healed; nobody is told.
+//! and ends of connections, stay where they are until it is healed. Neither side is told.
 
 use std::collections::BTreeMap;
 use std::io;

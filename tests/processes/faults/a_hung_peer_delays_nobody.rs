@@ -1,5 +1,5 @@
 //! A process that hangs with its connections open is worse than a dead one: nothing refuses,
-//! nothing answers. Requests go on through the others, reads ask somebody else, the peer is soon
+//! nothing answers. Requests go on through the others, reads ask another replica, the peer is soon
 //! counted as down, and gets what it missed once it goes on.
 
 use crate::cluster::{Cluster, PATIENCE, do_get, do_put, get, put, values, wait_until_every_primary_holds};
@@ -36,8 +36,8 @@ async fn requests_go_on_while_a_peer_hangs_and_it_catches_up_afterwards() {
         for found in join_all(gets.iter().map(|get| do_get(&client, get))).await {
             assert_eq!(values(&found.unwrap()), ["old"], "answered although the second replica hangs");
         }
-        // Nobody has asked it, or, on a machine so slow that it has been given up meanwhile, nobody
-        // else was asked in its place: once more.
+        // Try again, because no read has asked it. On a slow machine it may also have been given
+        // up, so that no other replica was asked in its place.
         let more = healthy.metric_sum("slipring_hedged_reads_total") - hedged;
         if healthy.sees(&hung.name) == Some(true) && more > 0.0 {
             break;

@@ -1,5 +1,5 @@
-//! A machine that is held up, or starved, stops all nodes for some seconds. Nobody was away: when
-//! they go on, they go on as if nothing had been.
+//! A machine that is held up, or starved, stops all nodes for some seconds. No node was away, so
+//! all go on as if nothing had happened.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,8 @@ use crate::machine;
 /// Longer than a link bears the silence of a peer.
 const HELD_UP: Duration = Duration::from_secs(4);
 
-/// For so long it is looked whether requests are served; whoever gives up a link does so with the
-/// next ping.
+/// The test checks for this long that requests are served. A node that gives up a link does so with
+/// the next ping.
 const AWAKE: Duration = Duration::from_secs(2);
 
 #[tokio::test]

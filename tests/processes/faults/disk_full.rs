@@ -22,7 +22,7 @@ const MIB: u64 = 1 << 20;
 /// The size of the disk.
 const DISK_BYTES: u64 = 256 * MIB;
 
-/// What somebody else keeps on it.
+/// What another program keeps on it.
 const FILLER_BYTES: u64 = 96 * MIB;
 
 /// `storage.reserve_bytes`.
@@ -173,8 +173,8 @@ async fn story() {
     let held = small.kept.len();
     assert!(held > 10, "only {held} values fit");
 
-    // Full: reads go on, and whoever looks is told. Flushing may make a little room once more, so
-    // each look follows a refusal.
+    // Full: reads go on, and the node says that it is full. Flushing may make a little room once
+    // more, so each look follows a refusal.
     small.everything_kept_is_there(&client).await;
     let mut told = status(small.node()).await;
     eventually("status says that writes are refused", async || {

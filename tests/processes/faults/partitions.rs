@@ -22,8 +22,8 @@ fn repairs(cluster: &Cluster) -> f64 {
     cluster.metric_sum("slipring_read_repairs_total")
 }
 
-/// All nodes hold the same, and owe nobody anything; reads have repaired so much before. Asks
-/// without repairing anything.
+/// All nodes hold the same, and keep no hints; reads have repaired so much before. Asks without
+/// repairing anything.
 async fn all_hold(cluster: &Cluster, expected: &[&str], repaired: f64) {
     for node in &cluster.nodes {
         node.wait_until("has no hints", || node.metric_sum("slipring_hints_pending_keys") == 0.0);

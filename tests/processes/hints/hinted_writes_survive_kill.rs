@@ -1,6 +1,6 @@
 //! With stand-ins a read may miss a write for a while. Once all nodes are back and all hints are
-//! handed over, every acknowledged write is there, whoever stood in for whom and was killed
-//! meanwhile; and what was superseded never comes back.
+//! handed over, every acknowledged write is there, whichever stand-ins were killed meanwhile. What
+//! was superseded never comes back.
 
 use crate::cluster::Cluster;
 use crate::history::load::{Load, settings};

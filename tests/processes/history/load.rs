@@ -92,8 +92,8 @@ impl Load {
         killed
     }
 
-    /// From now on the writers write other keys: those so far stay as they are, whoever missed
-    /// their last writes.
+    /// From now on the writers write other keys: those so far stay as they are, whichever nodes
+    /// missed their last writes.
     pub fn leave_the_keys(&self) {
         self.generation.fetch_add(1, Ordering::SeqCst);
     }

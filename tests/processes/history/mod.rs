@@ -5,7 +5,7 @@
 //!  read       the values it showed, when it was begun
 //!
 //!  a write supersedes what its context covers, and what that superseded
-//!  1  every write acknowledged before a read began is shown by it or superseded by something it shows
+//!  1  every write acknowledged before a read began is shown by it, or superseded by what it shows
 //!  2  nothing that is shown is superseded by something else that is shown
 //!  3  nothing is shown that was never written, or that was refused with "nothing was written"
 //! ```
@@ -24,7 +24,7 @@ use std::sync::{Mutex, PoisonError};
 pub enum Outcome {
     /// It must never be lost.
     Acknowledged { at: u64 },
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
     /// The answer was that nothing was written.
     NotApplied,

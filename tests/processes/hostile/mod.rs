@@ -1,8 +1,7 @@
-//! Requests that somebody might send who means no good, or whose program is wrong. Each is made of
-//! a number.
+//! Requests of an attacker, or of a faulty program. Each is made of a number.
 //!
 //! ```text
-//!   a valid request of some operation ── its JSON changed ── its bytes changed ── sent in a wrong way
+//!   a valid request ── its JSON changed ── its bytes changed ── sent in a wrong way
 //! ```
 
 use std::io::Write as _;
@@ -95,7 +94,7 @@ fn wrong_headers(operation: &str, body: &[u8], rng: &mut StdRng) -> Hostile {
     let method = ["POST", "POST", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"].choose(rng).unwrap_or(&"POST");
     let path = ["/", "/", "/", "//", "/?a=%ff", "/health", "/metrics", "/nowhere", "/%00"].choose(rng).unwrap_or(&"/");
     let hostile = whole(format!("{method} {path} HTTP/1.1\r\nHost: a\r\n{line}{length}\r\n"), body);
-    // Elsewhere nobody reads bodies: the connection may be closed while one is on its way.
+    // Other paths read no bodies, so the connection may be closed while one is on its way.
     Hostile { is_http: *path == "/", ..hostile }
 }
 
@@ -348,7 +347,7 @@ fn places(json: &Value) -> Vec<String> {
 }
 
 // --- right requests
-// -----------------------------------------------------------------------------------------------------
+// -------------------------------------------------------------------------------------------------
 
 /// The table that most requests are about.
 pub const TABLE: &str = "hostile";

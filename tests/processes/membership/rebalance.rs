@@ -171,7 +171,7 @@ fn assert_nothing_lost(cluster: &Cluster, written: &BTreeMap<String, String>) {
     }
 }
 
-/// Nobody's number of partitions is more than one off its share.
+/// No node's number of partitions is more than one off its share.
 fn assert_fair(node: &Node) {
     let nodes = ask(node, &["nodes"]);
     for row in nodes.as_array().expect("a list") {

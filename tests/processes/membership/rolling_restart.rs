@@ -1,5 +1,5 @@
-//! All nodes are stopped and started again, one after the other, while clients write and read:
-//! whoever tries a failed request again is served. Real processes, N = 3, R = W = 2.
+//! All nodes are stopped and started again, one after the other, while clients write and read. A
+//! client that tries a failed request again is served. Real processes, N = 3, R = W = 2.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

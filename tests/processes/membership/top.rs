@@ -64,7 +64,7 @@ fn key(rng: &mut StdRng) -> String {
     format!("user:{}", if hot { rng.random_range(0..HOT_KEYS) } else { rng.random_range(HOT_KEYS..KEYS) })
 }
 
-/// Reads, and a write now and then, until nobody waits for it any more.
+/// Reads, and a write now and then, until the test no longer needs it.
 async fn load(client: Client, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     loop {

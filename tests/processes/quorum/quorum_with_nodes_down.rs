@@ -1,6 +1,6 @@
 //! A quorum that the live nodes can form is served, one that they cannot is refused in words, and
-//! nothing hangs. The nodes that were away hold everything once they are back, without anybody
-//! having read it.
+//! nothing hangs. The nodes that were away hold everything once they are back, although no client
+//! has read it.
 
 use crate::cluster::{Cluster, do_get, do_put, get, put, values, wait_until_every_primary_holds};
 use slipring::client::CallError;

@@ -1,5 +1,5 @@
-//! Real processes: a node whose disk is lost is made equal to the others again by itself, with
-//! nobody reading anything; and a node that is killed has no tree of digests to rebuild.
+//! Real processes: a node whose disk is lost is made equal to the others again by itself, although
+//! no client reads anything. A node that is killed has no tree of digests to rebuild.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,8 +17,8 @@ use slipring::storage::{EngineOptions, FjallStorage, ScanRange, Space, Storage};
 
 const KEYS: usize = 400;
 
-/// Every replica holds every key when this returns: whoever is killed then has missed nothing that
-/// a hint would bring.
+/// Every replica holds every key when this returns. So a node that is killed then has missed
+/// nothing that a hint would bring.
 async fn fill(cluster: &Cluster, keys: usize, value: &str) {
     let client = cluster.nodes[0].client().await;
     for at in 0..keys {

@@ -533,13 +533,13 @@ impl VirtualCluster {
         topology
     }
 
-    /// One coordinator learns of it, and nobody else.
+    /// One coordinator learns of it, and no other actor.
     pub async fn tell(&self, at: usize, topology: Topology) {
         let view = View { local: self.names[at].clone(), topology: Arc::new(topology), ..self.view.clone() };
         self.coordinators[at].send(ViewChanged(Arc::new(view))).await.expect("the coordinator lives");
     }
 
-    /// Everybody learns of another ring.
+    /// All nodes learn of another ring.
     pub async fn change_ring(&mut self, ring: Ring) {
         let reachable = (0..self.names.len()).filter(|at| self.view.reachable.contains(&self.names[*at])).collect();
         self.view.topology = Arc::new(Topology::settled(ring));

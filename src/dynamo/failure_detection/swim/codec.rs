@@ -20,8 +20,8 @@ use crate::dynamo::node_id::NodeId;
 pub struct Life {
     /// The member.
     pub node: NodeId,
-    /// Rises with each life: the data directory's generation, plus one for each time that the cluster
-    /// gave up on this process too early.
+    /// Rises with each life: the data directory's generation, plus one for each time that the
+    /// cluster gave up on this process too early.
     pub generation: u64,
 }
 

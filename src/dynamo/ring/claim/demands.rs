@@ -2,8 +2,8 @@
 //! choice, lanes.
 //!
 //! ```text
-//!  slot         0  1  2  3  4  5  6  7  8  9 ...        N = 3, zones x, y and z
-//!  lane         x  y  z  x  y  z  x  y  z  x            exactly N zones: each N-th slot is of the same zone
+//!  slot   0  1  2  3  4  5  6  7  8  9 ...   N = 3, zones x, y and z
+//!  lane   x  y  z  x  y  z  x  y  z  x       exactly N zones: each N-th slot is of the same zone
 //! ```
 
 use super::shares::{ONE, Share, ZoneLimit, shares};
@@ -12,7 +12,7 @@ use crate::dynamo::ring::{Member, zone_numbers};
 /// Whom a slot is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Anybody.
+    /// Any member.
     Open,
     /// The members of one zone.
     Zone(usize),

@@ -1,9 +1,9 @@
 //! The nearest sequence of zones that keeps the spacing, where few zones leave little choice.
 //!
 //! ```text
-//!  slot           0  1  2  3  4  5  6  7 ...
-//!  zone before    x  y  z  x  w  y  x  z         w grows: one more w may push all that follows by one
-//!  zone now       x  y  w  x  z  y  x  w         state = the last N - 1 zones; a step = the zone of the next slot
+//!  slot          0  1  2  3  4  5  6  7 ...
+//!  zone before   x  y  z  x  w  y  x  z     w grows: one more w may push all that follows by one
+//!  zone now      x  y  w  x  z  y  x  w     state = the last N - 1 zones; step = the next zone
 //! ```
 //!
 //! Exchanges one by one do not get over such a push, for every slot of it alone makes things worse.

@@ -2,7 +2,8 @@
 //! replies.
 //!
 //! ```text
-//!   Request ── check what needs the table ──▶ Get, Put, Delete, Query, Scan, Modify, ChangeTables ──▶ Reply
+//!   Request ── check what needs the table
+//!           ──▶ Get, Put, Delete, Query, Scan, Modify, ChangeTables ──▶ Reply
 //! ```
 //!
 //! | file | idea |

@@ -14,7 +14,7 @@ enumeration! {
         "SYSTEM" => System,
         /// By another service.
         "AWS_BACKUP" => AwsBackup,
-        /// By anybody.
+        /// Of any type.
         "ALL" => All,
     }
 }

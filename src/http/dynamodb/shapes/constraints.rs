@@ -1,9 +1,11 @@
 //! Whether a request, whose types are right, has what its shape asks for.
 //!
 //! ```text
-//!   first    the table of a request on tables, where it is not named or its name is too short or long
+//!   first    the table of a request on tables, where it is not named or its name is too short or
+//!            long
 //!   then     the numbers of a Query or Scan that are out of range, unless something is null
-//!   then     whatever is null, too long, too small, none of a set: "3 validation errors detected: ..."
+//!   then     whatever is null, too long, too small, none of a set:
+//!            "3 validation errors detected: ..."
 //!   last     the names of tables in a BatchWriteItem
 //! ```
 //!

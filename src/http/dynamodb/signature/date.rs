@@ -1,7 +1,8 @@
 //! When a request was signed.
 //!
 //! ```text
-//!   20150830T123600Z                  ISO 8601 in its basic format: X-Amz-Date, and the string to sign
+//!   20150830T123600Z                  ISO 8601 in its basic format: X-Amz-Date, and the string to
+//!                                     sign
 //!   Sun, 30 Aug 2015 12:36:00 GMT     the header Date, of clients that send no X-Amz-Date
 //! ```
 
