@@ -80,7 +80,8 @@ pub struct TreeLog {
     write_whole_marker: bool,
     seq: u64,
     settled: u64,
-    changed: BTreeSet<(PartitionId, u8)>,
+    /// The leaves for the next batch, in any order and with repetitions.
+    changed: Vec<(PartitionId, u8)>,
     /// The first batch that has changed a partition since its last page.
     unpaged: BTreeMap<PartitionId, u64>,
     /// The same, by age. May name a partition that has got its page since.
@@ -107,7 +108,7 @@ impl TreeLog {
             write_whole_marker,
             seq: 0,
             settled: 0,
-            changed: BTreeSet::new(),
+            changed: Vec::new(),
             unpaged: BTreeMap::new(),
             by_age: VecDeque::new(),
             wanted_pages: leftover,
@@ -123,7 +124,7 @@ impl TreeLog {
     pub fn replace(&mut self, key: &[u8], partition: PartitionId, before: Digest, after: Digest) {
         let leaf = leaf_of(key);
         self.trees.entry(partition).or_default().replace(leaf, before, after);
-        self.changed.insert((partition, leaf));
+        self.changed.push((partition, leaf));
     }
 
     /// The partition's digest.
@@ -154,7 +155,7 @@ impl TreeLog {
         let wrong: Vec<u8> = (0..=u8::MAX).filter(|leaf| tree.leaf(*leaf) != leaves[usize::from(*leaf)]).collect();
         for leaf in &wrong {
             tree.set_leaf(*leaf, leaves[usize::from(*leaf)]);
-            self.changed.insert((partition, *leaf));
+            self.changed.push((partition, *leaf));
         }
         let was_trusted = self.trusts(partition);
         self.distrusted.remove(&partition);
@@ -179,8 +180,11 @@ impl TreeLog {
             return Vec::new();
         }
         self.seq += 1;
-        let leaves: Vec<(PartitionId, u8)> = std::mem::take(&mut self.changed).into_iter().collect();
-        let changed: BTreeSet<PartitionId> = leaves.iter().map(|(partition, _)| *partition).collect();
+        let mut leaves = std::mem::take(&mut self.changed);
+        leaves.sort_unstable();
+        leaves.dedup();
+        let mut changed: Vec<PartitionId> = leaves.iter().map(|(partition, _)| *partition).collect();
+        changed.dedup();
         for partition in &changed {
             let (seq, by_age) = (self.seq, &mut self.by_age);
             self.unpaged.entry(*partition).or_insert_with(|| {
@@ -204,9 +208,9 @@ impl TreeLog {
     }
 
     /// The pages that say whether their partition is believed: where it is again, or where it is
-    /// not and this batch changes it.
-    fn take_pages_of_trust(&mut self, changed: &BTreeSet<PartitionId>) -> Vec<(PartitionId, u64)> {
-        let is_due = |partition: &&PartitionId| changed.contains(*partition) || self.trusts(**partition);
+    /// not and this batch changes it. `changed` is sorted.
+    fn take_pages_of_trust(&mut self, changed: &[PartitionId]) -> Vec<(PartitionId, u64)> {
+        let is_due = |partition: &&PartitionId| changed.binary_search(partition).is_ok() || self.trusts(**partition);
         let news: Vec<PartitionId> = self.trust_unwritten.iter().filter(is_due).copied().collect();
         let mut pages = Vec::with_capacity(news.len());
         for partition in news {

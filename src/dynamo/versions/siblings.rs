@@ -94,7 +94,7 @@ pub struct Mint {
 }
 
 /// The unsuperseded versions of one key. See the module.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Siblings {
     clock: VersionVector,
     versions: Versions,
@@ -102,6 +102,17 @@ pub struct Siblings {
 
 /// Nearly every key has one version: it takes no memory of its own.
 pub type Versions = SmallVec<[Version; 1]>;
+
+/// Not derived, because `SmallVec` clones even a single version through an iterator.
+impl Clone for Siblings {
+    fn clone(&self) -> Self {
+        let versions = match self.versions.as_slice() {
+            [only] => Versions::from_buf([only.clone()]),
+            _ => self.versions.clone(),
+        };
+        Self { clock: self.clock.clone(), versions }
+    }
+}
 
 /// Stands for the state of one copy of a key: equal copies have equal fingerprints, and others have
 /// not (but for one chance in 2^64).
