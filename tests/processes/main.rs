@@ -75,6 +75,7 @@ mod bridge {
 
 /// The DynamoDB API.
 mod dynamodb_api {
+    mod backups_at_once;
     mod changes_in_turn;
     mod clients;
     mod compatibility;

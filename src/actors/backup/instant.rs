@@ -73,8 +73,14 @@ pub(super) async fn take_instant(backups: &Backups) -> Result<TakenInstant, Inst
         release(backups, number);
         let Some(pause) = pauses.next() else { return Err(failed) };
         debug!(%failed, "the members have not kept an instant: they are asked again");
-        sleep(pause).await;
+        sleep(jittered(pause, number)).await;
     }
+}
+
+/// Between three and five quarters of `pause`. Nodes that begin backups together refuse each other,
+/// and with equal pauses they would meet again at every try.
+fn jittered(pause: Duration, drawn: u64) -> Duration {
+    pause.mul_f64(0.75 + (drawn % 1_000) as f64 / 2_000.0)
 }
 
 async fn try_to_take(backups: &Backups, number: u64) -> Result<TakenInstant, InstantError> {
