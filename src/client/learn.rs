@@ -2,8 +2,10 @@
 //! to.
 //!
 //! ```text
-//!   reasons   the interval · a connection was lost · a node that says hello names a member whom
-//!             the map does not have · an unknown table
+//!   reasons   the interval is over
+//!             a connection was lost
+//!             a node's handshake names a member that the map does not have
+//!             a request names an unknown table
 //!   asked     members that are connected, in random order, then the others, then the seeds, until
 //!             one knows a map that is not older
 //! ```

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!  Quorum       the three numbers, checked
-//!  WriteTally   record(who, outcome) -> Pending | Reached | Failed   until W acknowledgements
-//!               replace(who, spares) -> who is asked instead         where a stand-in has no room
-//!  ReadTally    ask() -> whom to ask next; record(who, outcome)      until R answers
+//!  WriteTally   record(replica, outcome) -> Pending | Reached | Failed   until W acknowledgements
+//!               replace(replica, spares) -> the spare to ask instead     where a stand-in is full
+//!  ReadTally    ask() -> the next replica to ask                         until R answers
+//!               record(replica, outcome)
 //!               merged(), stale_replicas()
 //! ```
 //!

@@ -1,5 +1,5 @@
-//! One turn of a key: read the item once, take one after the other, write the last result, answer
-//! all.
+//! One turn of a key: read the item once, take the waiting steps in order, write the last result,
+//! and answer all clients.
 //!
 //! No client is told of a step before W replicas hold the result of the whole turn. Where that
 //! write fails, it fails for all clients whose step is in it, or who was refused because of what is

@@ -158,8 +158,8 @@ fn what_was_acknowledged_is_counted_while_nodes_are_killed() {
     assert!(acknowledged > kills);
 }
 
-/// What the clients of a lock share: who is inside, and the names under which no client will ever
-/// be inside.
+/// What the clients of a lock share: the client that holds it, and the names under which no client
+/// will ever hold it.
 #[derive(Default)]
 struct Lock {
     inside: AtomicU64,
