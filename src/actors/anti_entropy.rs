@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture};
+use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
@@ -44,7 +44,7 @@ use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// How often is looked for ranges that are due.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -428,7 +428,7 @@ impl Handler<SeeToTries> for AntiEntropy {
 }
 
 impl Handler<MarkDirty> for AntiEntropy {
-    type Result = ResponseFuture<Result<(), MarkDirtyError>>;
+    type Result = Later<Result<(), MarkDirtyError>>;
 
     fn handle(&mut self, MarkDirty { partition, peer }: MarkDirty, _: &mut Self::Context) -> Self::Result {
         if !self.0.schedule.borrow_mut().mark_dirty(&peer, partition, self.0.now_ms()) {
@@ -462,7 +462,7 @@ impl Handler<DescribeRepair> for AntiEntropy {
 }
 
 impl Handler<ControlRepair> for AntiEntropy {
-    type Result = ResponseFuture<Result<RepairStatus, ControlRepairError>>;
+    type Result = Later<Result<RepairStatus, ControlRepairError>>;
 
     fn handle(&mut self, ControlRepair { action }: ControlRepair, _: &mut Self::Context) -> Self::Result {
         let (state, written) = (Rc::clone(&self.0), self.0.control(action));

@@ -173,7 +173,7 @@ impl TableBackup {
         parts: &[Vec<Layer>],
         packs: &mut PackWriter,
     ) -> Result<Self, rmp_serde::encode::Error> {
-        let parts = Compressed::add(&rmp_serde::to_vec(parts)?, packs);
+        let parts = Compressed::add(&message_pack::encode(parts)?, packs);
         Ok(Self { schema, keys, digest, parts })
     }
 

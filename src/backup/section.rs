@@ -1,12 +1,13 @@
 //! Some entries of one partition as two pieces: a listing with the digests of all keys, and the
 //! entries themselves. A further backup reads the listings only.
 
+use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
 
 use super::compressed::Compressed;
 use super::entry::{Entry, KeyDigest, StateDigest};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
-use crate::message_pack::Decoder;
+use crate::message_pack::{self, Decoder};
 
 /// A section is closed once its entries have as many bytes, so that a reader needs little memory.
 const SECTION_BYTES: usize = 4 * 1024 * 1024;
@@ -30,7 +31,7 @@ pub type Listing = Vec<(KeyDigest, Option<StateDigest>)>;
 #[derive(Debug, Default)]
 pub struct SectionWriter {
     listing: Vec<u8>,
-    entries: Vec<u8>,
+    entries: BytesMut,
     closed: Vec<Section>,
 }
 
@@ -41,7 +42,7 @@ impl SectionWriter {
     ///
     /// [`rmp_serde::encode::Error`] never comes: memory takes all.
     pub fn add(&mut self, entry: &Entry, packs: &mut PackWriter) -> Result<(), rmp_serde::encode::Error> {
-        rmp_serde::encode::write(&mut self.entries, entry)?;
+        message_pack::append(&mut self.entries, entry)?;
         self.list(entry.key_digest(), Some(entry.state_digest()));
         if self.entries.len() >= SECTION_BYTES {
             self.close(packs);

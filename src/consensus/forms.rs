@@ -87,7 +87,7 @@ impl MemberChange {
     /// What travels in an entry of the log.
     pub(super) fn to_bytes(self) -> Vec<u8> {
         // A plain value: serialising it into memory cannot fail.
-        rmp_serde::to_vec(&self).unwrap_or_default()
+        message_pack::encode(&self).unwrap_or_default()
     }
 }
 

@@ -12,7 +12,7 @@
 //! A replica message travels unchanged to the local `Node` or through a `Peer`.
 
 use actix::Message;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -304,11 +304,11 @@ impl StoredRecord {
     /// The bytes that are stored.
     pub fn to_bytes(&self) -> Bytes {
         // One allocation of about the right size, instead of a buffer that grows its way there.
-        let mut bytes = Vec::with_capacity(self.siblings.payload_bytes() + STORED_OVERHEAD_BYTES);
+        let mut bytes = BytesMut::with_capacity(self.siblings.payload_bytes() + STORED_OVERHEAD_BYTES);
         // Serialising plain values into memory cannot fail: there is no map with odd keys and no
         // writer that refuses.
-        let _ = rmp_serde::encode::write(&mut bytes, self);
-        Bytes::from(bytes)
+        let _ = message_pack::append(&mut bytes, self);
+        bytes.freeze()
     }
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not a record.

@@ -542,7 +542,7 @@ impl Metadata {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         // A plain value: serialising it into memory cannot fail.
-        Bytes::from(rmp_serde::to_vec(self).unwrap_or_default())
+        Bytes::from(message_pack::encode(self).unwrap_or_default())
     }
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not metadata.

@@ -85,6 +85,7 @@ pub struct Report {
 /// # Errors
 ///
 /// The run could not be made, which says nothing about the product.
+#[cfg_attr(not(debug_assertions), inline)]
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
     if let Some(defect) = defect {
@@ -98,6 +99,7 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
 /// # Errors
 ///
 /// The run could not be made, which says nothing about the product.
+#[cfg_attr(not(debug_assertions), inline)]
 pub fn run_plan(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, plan))

@@ -226,6 +226,7 @@ impl Scene {
     }
 
     /// Clients begin to do what the plan says, until the end.
+    #[cfg_attr(not(debug_assertions), inline)]
     pub fn employ(&mut self) {
         for at in 0..self.plan.clients {
             let session = Session::new(self.stage.clone(), format!("c{at}"), part_of(&mut self.rng));

@@ -9,14 +9,12 @@
 //!
 //! The length is checked before anything is allocated for it.
 
-use std::io;
-
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::message_pack::Decoder;
+use crate::message_pack::{self, Decoder};
 
 const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
@@ -32,27 +30,7 @@ pub(crate) trait Payload {
 
 impl<T: Serialize> Payload for T {
     fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
-        rmp_serde::encode::write(&mut Appender(buffer), self)
-    }
-}
-
-/// Unlike the writer of `bytes`, it has no loop and no error in `write_all`, which is called for
-/// every marker and number.
-struct Appender<'a>(&'a mut BytesMut);
-
-impl io::Write for Appender<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_all(bytes).map(|()| bytes.len())
-    }
-
-    #[inline]
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        message_pack::append(buffer, self)
     }
 }
 
@@ -226,10 +204,9 @@ pub(super) fn encode_payload(
     max: usize,
 ) -> Result<(), PayloadError> {
     let start = buffer.len();
-    buffer.put_u32_le(0);
-    buffer.put_u8(kind as u8);
-    buffer.put_u16_le(operation);
-    buffer.put_u64_le(id);
+    buffer.extend_from_slice(&[0, 0, 0, 0, kind as u8]);
+    buffer.extend_from_slice(&operation.to_le_bytes());
+    buffer.extend_from_slice(&id.to_le_bytes());
     let written = payload.append_to(buffer);
     let length = buffer.len() - start - LENGTH_BYTES;
     if let Err(error) = written {

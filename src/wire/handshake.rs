@@ -30,6 +30,7 @@ use uuid::Uuid;
 use super::transport::ByteStream;
 use crate::dynamo::failure_detection::lives::Claim;
 use crate::dynamo::node_id::NodeId;
+use crate::message_pack;
 use crate::messages::cluster::{FoundedCluster, MemberAddress};
 
 const MAGIC: [u8; 4] = *b"SLIP";
@@ -351,7 +352,7 @@ fn append_with<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Cl
     bytes.extend([0; 4]);
     // Writing plain values into memory cannot fail; were it to, the other side refuses the empty
     // message.
-    let _ = rmp_serde::encode::write(bytes, message);
+    bytes.extend(message_pack::encode(message).unwrap_or_default());
     if let Some(claim) = claim {
         let _ = rmp_serde::encode::write_named(bytes, claim);
     }

@@ -13,7 +13,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 
 pub use super::backup_peer::BackupPeer;
 use super::carry_out::{carry_out, list, show};
@@ -34,7 +34,7 @@ use crate::messages::backup::{
 use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// So many tasks are remembered.
 const TASKS_MAX: usize = 32;
@@ -191,7 +191,7 @@ impl Handler<StartBackupTask> for BackupManager {
 
 /// Of a task of another node it is known that it is not over, and no more.
 impl Handler<DescribeBackupTask> for BackupManager {
-    type Result = ResponseFuture<Result<Option<BackupProgress>, AdminError>>;
+    type Result = Later<Result<Option<BackupProgress>, AdminError>>;
 
     fn handle(&mut self, DescribeBackupTask { number }: DescribeBackupTask, _: &mut Self::Context) -> Self::Result {
         let own = self.0.tasks.borrow().get(&number).map(|(_, progress)| progress.now());
@@ -207,7 +207,7 @@ impl Handler<DescribeBackupTask> for BackupManager {
 }
 
 impl Handler<ShowBackup> for BackupManager {
-    type Result = ResponseFuture<Result<Option<ShownBackup>, AdminError>>;
+    type Result = Later<Result<Option<ShownBackup>, AdminError>>;
 
     fn handle(&mut self, ShowBackup { name }: ShowBackup, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -216,7 +216,7 @@ impl Handler<ShowBackup> for BackupManager {
 }
 
 impl Handler<ListBackups> for BackupManager {
-    type Result = ResponseFuture<Result<Vec<BackupSummary>, AdminError>>;
+    type Result = Later<Result<Vec<BackupSummary>, AdminError>>;
 
     fn handle(&mut self, _: ListBackups, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -249,7 +249,7 @@ impl Handler<Together<ReadBase>> for BackupManager {
 }
 
 impl Handler<ListArchives> for BackupManager {
-    type Result = ResponseFuture<Result<Result<Vec<ArchiveSummary>, String>, AdminError>>;
+    type Result = Later<Result<Result<Vec<ArchiveSummary>, String>, AdminError>>;
 
     fn handle(&mut self, asked: ListArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -258,7 +258,7 @@ impl Handler<ListArchives> for BackupManager {
 }
 
 impl Handler<AskTransfers> for BackupManager {
-    type Result = ResponseFuture<Result<Result<Vec<Transfer>, String>, AdminError>>;
+    type Result = Later<Result<Result<Vec<Transfer>, String>, AdminError>>;
 
     fn handle(&mut self, asked: AskTransfers, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use actix::{Actor, Context, Handler, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::io::AsyncWriteExt as _;
@@ -33,7 +33,7 @@ use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeL
 use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept, accept_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_batches};
 use crate::wire::transport::{Acceptor, ByteStream};
@@ -163,7 +163,7 @@ impl Handler<MetadataChanged> for BridgeListener {
 }
 
 impl Handler<TakeLeave> for BridgeListener {
-    type Result = ResponseFuture<()>;
+    type Result = Later<()>;
 
     fn handle(&mut self, TakeLeave { of_peers }: TakeLeave, _: &mut Self::Context) -> Self::Result {
         let state = Rc::clone(&self.state);

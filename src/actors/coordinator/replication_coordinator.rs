@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, MessageResult, Recipient, ResponseFuture};
+use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -57,6 +57,7 @@ use crate::messages::replica::StaleEpoch;
 use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::{Metrics, Outcome};
+use crate::system::tasks::Later;
 
 /// A read asks one replica more after this quantile of the time that replicas take to answer.
 const HEDGE_QUANTILE: f64 = 0.95;
@@ -337,7 +338,7 @@ impl Handler<Together<Put>> for ReplicationCoordinator {
 }
 
 impl Handler<Delete> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<PutReply, PutError>>;
+    type Result = Later<Result<PutReply, PutError>>;
 
     fn handle(&mut self, delete: Delete, _: &mut Self::Context) -> Self::Result {
         let (checked, measured) = (self.check_delete(&delete), self.metrics.request("delete"));
@@ -360,7 +361,7 @@ impl Handler<Delete> for ReplicationCoordinator {
 }
 
 impl Handler<WriteSequenced> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<PutReply, PutError>>;
+    type Result = Later<Result<PutReply, PutError>>;
 
     fn handle(&mut self, write: WriteSequenced, _: &mut Self::Context) -> Self::Result {
         let checked = self.check_sequenced(&write);
@@ -375,7 +376,7 @@ impl Handler<WriteSequenced> for ReplicationCoordinator {
 }
 
 impl Handler<ReadSurely> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<GetReply, GetError>>;
+    type Result = Later<Result<GetReply, GetError>>;
 
     fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
         let ReadSurely { least_epoch, as_stored, puts_back, .. } = read;
@@ -479,7 +480,7 @@ impl Handler<Together<Get>> for ReplicationCoordinator {
 }
 
 impl Handler<Scan> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+    type Result = Later<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
         let begun = self.begin(1, scan.timeout_ms);
@@ -497,7 +498,7 @@ impl Handler<Scan> for ReplicationCoordinator {
 
 /// No client has asked for it.
 impl Handler<ReadRecords> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+    type Result = Later<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
         let begun = self.begin(1, scan.timeout_ms);
@@ -506,7 +507,7 @@ impl Handler<ReadRecords> for ReplicationCoordinator {
 }
 
 impl Handler<Query> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryReply, GetError>>;
+    type Result = Later<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
         let begun = self.begin(1, query.timeout_ms);
@@ -523,7 +524,7 @@ impl Handler<Query> for ReplicationCoordinator {
 }
 
 impl Handler<QueryIndex> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
+    type Result = Later<Result<QueryIndexReply, QueryIndexError>>;
 
     fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
         let begun = self.begin(1, query.timeout_ms);
@@ -540,7 +541,7 @@ impl Handler<QueryIndex> for ReplicationCoordinator {
 }
 
 impl Handler<Where> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<WhereReply, GetError>>;
+    type Result = Later<Result<WhereReply, GetError>>;
 
     fn handle(&mut self, at: Where, _: &mut Self::Context) -> Self::Result {
         let get = Get { trace: at.trace, table: at.table, key: at.key, r: None, timeout_ms: None };

@@ -14,8 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt as _, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture, ResponseFuture,
-    WrapFuture as _,
+    Actor, ActorFutureExt as _, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture, WrapFuture as _,
 };
 use futures_util::future::join_all;
 use tokio::time::Instant;
@@ -39,7 +38,7 @@ use crate::messages::repair::MarkDirty;
 use crate::messages::replica::WriteReplica;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// How often it looks for hints, and at how the requests fare. A hand-over that failed is tried
 /// again after this time.
@@ -364,7 +363,7 @@ impl Handler<HandoverEnded> for HintedHandoff {
 
 /// The sum over all shards.
 impl Handler<CountHints> for HintedHandoff {
-    type Result = ResponseFuture<Vec<HintsPending>>;
+    type Result = Later<Vec<HintsPending>>;
 
     fn handle(&mut self, _: CountHints, _: &mut Self::Context) -> Self::Result {
         let shards = Rc::clone(&self.shards);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::dev::ToEnvelope;
-use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient, ResponseFuture};
+use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -39,7 +39,7 @@ use crate::messages::index::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// Records that are looked at together: they keep a shard from everything else for about a
 /// millisecond.
@@ -405,7 +405,7 @@ impl Handler<Together<CheckOwnIndex>> for GsiIndexer {
 }
 
 impl Handler<DescribeIndexes> for GsiIndexer {
-    type Result = ResponseFuture<Result<Vec<IndexRow>, AdminError>>;
+    type Result = Later<Result<Vec<IndexRow>, AdminError>>;
 
     fn handle(&mut self, asked: DescribeIndexes, _: &mut Self::Context) -> Self::Result {
         let indexer = Rc::clone(&self.0);
@@ -414,7 +414,7 @@ impl Handler<DescribeIndexes> for GsiIndexer {
 }
 
 impl Handler<CheckIndex> for GsiIndexer {
-    type Result = ResponseFuture<Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError>>;
+    type Result = Later<Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError>>;
 
     fn handle(&mut self, asked: CheckIndex, _: &mut Self::Context) -> Self::Result {
         let indexer = Rc::clone(&self.0);

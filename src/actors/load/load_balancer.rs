@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use actix::{Actor, Context, Handler, Recipient};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -30,7 +30,7 @@ use crate::messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// How often it looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -336,7 +336,7 @@ impl Handler<MetadataChanged> for LoadBalancer {
 }
 
 impl Handler<Rebalance> for LoadBalancer {
-    type Result = ResponseFuture<Result<Rebalancing, RebalanceError>>;
+    type Result = Later<Result<Rebalancing, RebalanceError>>;
 
     fn handle(&mut self, Rebalance { stage }: Rebalance, _: &mut Self::Context) -> Self::Result {
         let state = Rc::clone(&self.0);

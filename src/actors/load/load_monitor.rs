@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture};
+use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -35,7 +35,7 @@ use crate::messages::load::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// What was asked this long ago counts half: short enough to see a hot spot within seconds, long
 /// enough to smooth bursts.
@@ -342,7 +342,7 @@ impl Handler<Together<ReadLoad>> for LoadMonitor {
 }
 
 impl Handler<DescribeLoad> for LoadMonitor {
-    type Result = ResponseFuture<Result<ClusterLoad, AdminError>>;
+    type Result = Later<Result<ClusterLoad, AdminError>>;
 
     fn handle(&mut self, asked: DescribeLoad, _: &mut Self::Context) -> Self::Result {
         let watch = Rc::clone(&self.0);

@@ -10,9 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{
-    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
-};
+use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
 use futures_util::future::{join, join_all};
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -33,7 +31,7 @@ use crate::messages::ring::{
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// How often is looked for partitions that may take a step. What has come together until then is
 /// said at once.
@@ -443,7 +441,7 @@ impl Handler<Together<TendMove>> for PartitionTransfer {
 }
 
 impl Handler<DescribeTasks> for PartitionTransfer {
-    type Result = ResponseFuture<Result<Vec<TaskRow>, AdminError>>;
+    type Result = Later<Result<Vec<TaskRow>, AdminError>>;
 
     fn handle(&mut self, DescribeTasks { retry }: DescribeTasks, _: &mut Self::Context) -> Self::Result {
         self.measure();

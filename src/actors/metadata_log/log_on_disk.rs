@@ -281,7 +281,7 @@ fn read_or_note<T: DeserializeOwned>(
 
 fn bytes_of<T: Serialize>(value: &T) -> Bytes {
     // Plain values: serialising them into memory cannot fail.
-    Bytes::from(rmp_serde::to_vec(value).unwrap_or_default())
+    Bytes::from(message_pack::encode(value).unwrap_or_default())
 }
 
 fn entry_key(index: u64) -> Bytes {

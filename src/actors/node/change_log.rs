@@ -3,7 +3,7 @@
 //! A full log refuses no write. It notes that changes are missing, and the archive takes a new
 //! base.
 
-use actix::{Handler, ResponseFuture};
+use actix::Handler;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,7 @@ use crate::messages::archive::ConfirmLogging;
 use crate::messages::together::Answers;
 use crate::metadata::Metadata;
 use crate::storage::{Space, Storage};
+use crate::system::tasks::Later;
 
 /// Where [`Logged`] is kept, because a shard that starts may take writes before it hears of tables.
 const LOGGED_KEY: &[u8] = b"logged-tables";
@@ -64,7 +65,7 @@ impl Node {
             self.log.logged = Logged { revision: metadata.revision(), tables };
             self.put_meta(
                 Bytes::from_static(LOGGED_KEY),
-                rmp_serde::to_vec(&self.log.logged).unwrap_or_default().into(),
+                message_pack::encode(&self.log.logged).unwrap_or_default().into(),
             );
         }
     }
@@ -104,7 +105,7 @@ impl Node {
 }
 
 impl Handler<ConfirmLogging> for Node {
-    type Result = ResponseFuture<bool>;
+    type Result = Later<bool>;
 
     fn handle(&mut self, ConfirmLogging(archive): ConfirmLogging, _: &mut Self::Context) -> Self::Result {
         let is_logging = self.log.logged.tables.iter().any(|(_, known)| *known == archive);

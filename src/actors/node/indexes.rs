@@ -170,7 +170,7 @@ impl ShardIndex {
     fn to_mark(&self, shards: usize) -> Bytes {
         let (keys, table, next) = (self.keys.clone(), self.table.clone(), self.next.clone());
         // A plain value: serialising it into memory cannot fail.
-        Bytes::from(rmp_serde::to_vec(&Mark { keys, table, shards, next }).unwrap_or_default())
+        Bytes::from(message_pack::encode(&Mark { keys, table, shards, next }).unwrap_or_default())
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient};
 use tokio::time::Instant;
 
 use super::modify_in_turn::{Answer, Queued, TurnContext, modify_in_turn};
@@ -28,7 +28,7 @@ use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, Sequenc
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::Together;
 use crate::metrics::{Metrics, Outcome};
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// So many changes of one key share a read and a write.
 const TURN_MAX: usize = 128;
@@ -247,7 +247,7 @@ impl Handler<Attach> for WriteSequencer {
 }
 
 impl Handler<Modify> for WriteSequencer {
-    type Result = ResponseFuture<Result<Modified, ModifyError>>;
+    type Result = Later<Result<Modified, ModifyError>>;
 
     fn handle(&mut self, modify: Modify, _: &mut Self::Context) -> Self::Result {
         let paths = self.paths(self.overdue_at(&modify));

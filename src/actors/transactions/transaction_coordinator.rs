@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use actix::{Actor, Context, Handler, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::oneshot;
@@ -24,7 +24,7 @@ use crate::messages::Overloaded;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use crate::metrics::Metrics;
-use crate::system::tasks;
+use crate::system::tasks::{self, Later};
 
 /// What a [`TransactionCoordinator`] is told.
 pub struct TransactionParts {
@@ -105,7 +105,7 @@ impl Actor for TransactionCoordinator {
 }
 
 impl Handler<TransactWrite> for TransactionCoordinator {
-    type Result = ResponseFuture<Result<Transacted, TransactError>>;
+    type Result = Later<Result<Transacted, TransactError>>;
 
     fn handle(&mut self, request: TransactWrite, _: &mut Self::Context) -> Self::Result {
         let admitted = check(&request).and_then(|()| Ok(self.admit(request.writes.len())?));
@@ -125,7 +125,7 @@ impl Handler<TransactWrite> for TransactionCoordinator {
 }
 
 impl Handler<TransactGet> for TransactionCoordinator {
-    type Result = ResponseFuture<Result<Vec<Option<bytes::Bytes>>, TransactGetError>>;
+    type Result = Later<Result<Vec<Option<bytes::Bytes>>, TransactGetError>>;
 
     fn handle(&mut self, request: TransactGet, _: &mut Self::Context) -> Self::Result {
         let admitted = self.admit(request.keys.len());

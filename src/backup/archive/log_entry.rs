@@ -42,7 +42,7 @@ pub fn of_change(
     record: (&RecordKey, &Siblings),
 ) -> [Bytes; 2] {
     // Writing to memory cannot fail, and an empty value would say that the change is missing.
-    let value = rmp_serde::to_vec(&record).unwrap_or_default();
+    let value = message_pack::encode(&record).unwrap_or_default();
     [key_of(&[archive, at_ms, life, shard, count, KEY_BYTES + value.len() as u64]), value.into()]
 }
 

@@ -47,7 +47,7 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn to_file(&self) -> io::Result<(Vec<u8>, Hash)> {
-        let body = rmp_serde::to_vec(self).map_err(io::Error::other)?;
+        let body = message_pack::encode(self).map_err(io::Error::other)?;
         if body.len() as u64 > MAX_SEGMENT_BYTES / 8 * 7 {
             return Err(io::Error::other(format!("{} bytes of changes are too many for a segment", body.len())));
         }

@@ -58,7 +58,7 @@ impl Spill {
             none => none.insert(tempfile::tempfile_in(&self.folder)?),
         };
         for bin in self.bins.iter_mut().filter(|bin| !bin.held.is_empty()) {
-            let part = rmp_serde::to_vec(&std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
+            let part = message_pack::encode(&std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
             file.write_all_at(&part, self.file_bytes)?;
             bin.written.push((self.file_bytes, part.len()));
             self.file_bytes += part.len() as u64;

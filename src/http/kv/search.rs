@@ -94,7 +94,7 @@ struct Resumed {
 
 impl Resumed {
     fn to_bytes(&self) -> Result<Vec<u8>, KvError> {
-        rmp_serde::to_vec(self).map_err(|_| KvError::Damaged)
+        message_pack::encode(self).map_err(|_| KvError::Damaged)
     }
 
     fn read(bytes: &[u8], view: &View) -> Option<Self> {

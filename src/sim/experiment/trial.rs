@@ -41,6 +41,7 @@ const HINTS_MAX_AGE_S: u64 = 86_400;
 /// # Errors
 ///
 /// The run could not be made.
+#[cfg_attr(not(debug_assertions), inline)]
 pub(super) fn run_case(seed: u64, case: &Case) -> Result<Trial, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, case))

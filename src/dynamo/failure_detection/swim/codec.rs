@@ -10,9 +10,11 @@ use std::rc::Rc;
 
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Identity, Member, Message};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::dynamo::node_id::NodeId;
+use crate::message_pack::Decoder;
 
 /// A member in one of its lives. SWIM's verdict "down" is final for a life; a process that hears it
 /// of itself begins another.
@@ -80,6 +82,14 @@ impl MemberCodec {
     }
 }
 
+/// The value at the start of a datagram, which `foca` has in one piece.
+fn take<T: DeserializeOwned>(mut datagram: impl Buf) -> Result<T, rmp_serde::decode::Error> {
+    let mut decoder = Decoder::new(datagram.chunk());
+    let value = decoder.read()?;
+    datagram.advance(datagram.chunk().len() - decoder.remaining());
+    Ok(value)
+}
+
 impl Codec<Life> for MemberCodec {
     type Error = RumourError;
 
@@ -88,7 +98,7 @@ impl Codec<Life> for MemberCodec {
     }
 
     fn decode_header(&mut self, buf: impl Buf) -> Result<Header<Life>, RumourError> {
-        let header: Header<Life> = rmp_serde::decode::from_read(buf.reader())?;
+        let header: Header<Life> = take(buf)?;
         self.known(&header.src)?;
         match &header.message {
             Message::PingReq { target: third, .. }
@@ -106,7 +116,7 @@ impl Codec<Life> for MemberCodec {
     }
 
     fn decode_member(&mut self, buf: impl Buf) -> Result<Member<Life>, RumourError> {
-        let member: Member<Life> = rmp_serde::decode::from_read(buf.reader())?;
+        let member: Member<Life> = take(buf)?;
         match self.speaker.clone() {
             _ if self.is_known(member.id()) => Ok(member),
             // Something has to stand in its place, and refusing it would lose the whole message,

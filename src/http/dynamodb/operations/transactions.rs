@@ -19,6 +19,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
 use crate::item::{Action, Item, Key, MAX_ITEM_BYTES, Modification, Token};
+use crate::message_pack;
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
 
 /// Whatever a transaction does costs twice as much as without one.
@@ -286,7 +287,7 @@ fn check_items(writes: &[TransactedWrite]) -> Result<(), ApiError> {
 /// Stands for what is asked: another request under the same token is refused.
 fn fingerprint(writes: &[TransactedWrite]) -> Bytes {
     // What is checked can be encoded: nothing of it is beyond the limits of items.
-    let encoded = rmp_serde::to_vec(writes).unwrap_or_default();
+    let encoded = message_pack::encode(writes).unwrap_or_default();
     Bytes::copy_from_slice(&Sha256::digest(&encoded))
 }
 

@@ -1,17 +1,26 @@
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
-use super::{Decoder, decode};
+use super::{Decoder, append, decode, encode};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Unit;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Wrapped(u16);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Pair(i64, u64);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Fields {
+    pair: Pair,
+    bytes: Vec<u8>,
+}
 
 /// Every shape that serde has.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,6 +31,7 @@ enum Shape {
     Signed((i8, i16, i32, i64, i128)),
     Rare(f32, f64, char),
     Binary(Bytes),
+    Fields(Fields),
     Named { text: String, maybe: Option<bool> },
     List(Vec<Shape>),
     Map(BTreeMap<String, Shape>),
@@ -35,6 +45,9 @@ fn shape() -> impl Strategy<Value = Shape> {
         any::<(i8, i16, i32, i64, i128)>().prop_map(Shape::Signed),
         any::<(f32, f64, char)>().prop_map(|(a, b, c)| Shape::Rare(a, b, c)),
         vec(any::<u8>(), 0..300).prop_map(|bytes| Shape::Binary(bytes.into())),
+        // Shifted, so that numbers of every width are drawn.
+        (any::<(i64, u64, Vec<u8>)>(), 0..64_u32)
+            .prop_map(|((a, b, bytes), shift)| { Shape::Fields(Fields { pair: Pair(a >> shift, b >> shift), bytes }) }),
         (vec(any::<char>(), 0..120), any::<Option<bool>>())
             .prop_map(|(text, maybe)| Shape::Named { text: text.into_iter().collect(), maybe }),
     ];
@@ -44,7 +57,31 @@ fn shape() -> impl Strategy<Value = Shape> {
     })
 }
 
+/// A list and a map that do not tell their lengths beforehand.
+struct Filtered(Vec<Shape>, bool);
+
+impl Serialize for Filtered {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(shapes, as_map) = self;
+        let kept = shapes.iter().filter(|shape| **shape != Shape::Bare);
+        if *as_map { serializer.collect_map(kept.enumerate()) } else { serializer.collect_seq(kept) }
+    }
+}
+
 proptest! {
+    #[test]
+    fn what_is_written_equals_what_the_library_writes(shape in shape()) {
+        prop_assert_eq!(encode(&shape).unwrap(), rmp_serde::to_vec(&shape).unwrap());
+    }
+
+    #[test]
+    fn a_length_that_is_known_late_stands_in_front(shapes in vec(shape(), 0..20), as_map: bool) {
+        let value = (7, Filtered(shapes, as_map), 8);
+        let mut buffer = BytesMut::from("before");
+        append(&mut buffer, &value).unwrap();
+        prop_assert_eq!(buffer, [b"before", &rmp_serde::to_vec(&value).unwrap()[..]].concat());
+    }
+
     #[test]
     fn what_the_library_writes_is_read_and_no_part_of_it_is(shape in shape(), cut in any::<prop::sample::Index>()) {
         let (plain, named) = (rmp_serde::to_vec(&shape).unwrap(), rmp_serde::to_vec_named(&shape).unwrap());
@@ -101,7 +138,15 @@ fn lengths_of_four_bytes_are_read_and_not_believed() {
     let count = 1 << 16;
     let map: BTreeMap<u32, ()> = (0..1 << 16).map(|key| (key, ())).collect();
     let long = ("x".repeat(count), Bytes::from(vec![1; count]), vec![2_u8; count], map);
+    assert!(encode(&long).unwrap() == rmp_serde::to_vec(&long).unwrap());
     assert!(decode(&rmp_serde::to_vec(&long).unwrap()).ok() == Some(long));
     assert!(decode::<Bytes>(b"\xc6\xff\xff\xff\xff.").is_err());
     assert!(decode::<Vec<u64>>(b"\xdd\xff\xff\xff\xff.").is_err());
+}
+
+#[test]
+fn a_type_that_refuses_to_be_written_is_an_error() {
+    let cell = std::cell::RefCell::new(1);
+    let _borrowed = cell.borrow_mut();
+    assert!(encode(&[&cell]).unwrap_err().to_string().contains("borrowed"));
 }

@@ -1,4 +1,4 @@
-//! LAYER 0. Reads the MessagePack that `rmp_serde` writes.
+//! Reads the MessagePack that `rmp_serde` writes.
 //!
 //! The reader of `rmp_serde` is compiled for every pair of a type and a marker, also where the pair
 //! can only be an error. For our hundreds of types that makes the build much slower. This
@@ -9,16 +9,27 @@
 
 use std::fmt::Display;
 use std::io::ErrorKind;
+use std::ops::Range;
 
 use rmp::Marker;
 use rmp::decode::{read_array_len, read_bin_len, read_bool, read_int, read_map_len, read_nil, read_str_len};
 use rmp_serde::decode::{Error as Cause, ReadReader};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
+const NIL: u8 = Marker::Null.to_u8();
+const SMALL_NUMBERS: Range<u8> = 0x00..0x80;
+const SMALL_ARRAYS: Range<u8> = 0x90..0xa0;
+
 /// The bytes are no value of the type. The cause is boxed, because every field returns a result.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct DecodeError(Box<Cause>);
+
+impl From<DecodeError> for Cause {
+    fn from(error: DecodeError) -> Self {
+        *error.0
+    }
+}
 
 impl serde::de::Error for DecodeError {
     #[inline(never)]
@@ -68,6 +79,11 @@ impl<'a> Decoder<'a> {
         self.rest.is_empty()
     }
 
+    /// How many bytes have not been read.
+    pub fn remaining(&self) -> usize {
+        self.rest.len()
+    }
+
     fn marker(&self) -> Marker {
         self.rest.first().map_or(Marker::Reserved, |byte| Marker::from_u8(*byte))
     }
@@ -86,8 +102,16 @@ impl<'a> Decoder<'a> {
         matches!(self.marker(), Marker::Bin8 | Marker::Bin16 | Marker::Bin32)
     }
 
-    fn skip(&mut self, marker: Marker) -> bool {
-        self.rest.strip_prefix(&[marker.to_u8()]).map(|rest| self.rest = rest).is_some()
+    /// Takes a marker that holds a number itself, and returns how far it lies above the first of
+    /// `markers`. Most numbers and lengths are that small, and `rmp` would look up each marker.
+    fn small(&mut self, markers: Range<u8>) -> Option<u8> {
+        let (marker, rest) = self.rest.split_first().filter(|(marker, _)| markers.contains(marker))?;
+        self.rest = rest;
+        Some(marker - markers.start)
+    }
+
+    fn skip(&mut self, marker: u8) -> bool {
+        self.rest.strip_prefix(&[marker]).map(|rest| self.rest = rest).is_some()
     }
 
     #[inline(never)]
@@ -97,7 +121,10 @@ impl<'a> Decoder<'a> {
 
     #[inline(never)]
     fn unsigned(&mut self) -> Decoded<u64> {
-        read_int(&mut self.rest).map_err(failed)
+        match self.small(SMALL_NUMBERS) {
+            Some(number) => Ok(number.into()),
+            None => read_int(&mut self.rest).map_err(failed),
+        }
     }
 
     /// The bytes of a string or of binary data.
@@ -110,7 +137,10 @@ impl<'a> Decoder<'a> {
 
     #[inline(never)]
     fn open_array(&mut self) -> Decoded<Elements<'_, 'a>> {
-        let length = read_array_len(&mut self.rest).map_err(failed)?;
+        let length = match self.small(SMALL_ARRAYS) {
+            Some(length) => length.into(),
+            None => read_array_len(&mut self.rest).map_err(failed)?,
+        };
         self.open(length)
     }
 
@@ -205,7 +235,7 @@ impl<'a> Deserializer<'a> for &mut Decoder<'a> {
     }
 
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        if self.skip(Marker::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
+        if self.skip(NIL) { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_unit<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
@@ -214,7 +244,7 @@ impl<'a> Deserializer<'a> for &mut Decoder<'a> {
     }
 
     fn deserialize_unit_struct<V: Visitor<'a>>(self, _: &'static str, visitor: V) -> Decoded<V::Value> {
-        if self.skip(Marker::FixArray(0)) { visitor.visit_unit() } else { self.deserialize_unit(visitor) }
+        if self.skip(SMALL_ARRAYS.start) { visitor.visit_unit() } else { self.deserialize_unit(visitor) }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &'static str, visitor: V) -> Decoded<V::Value> {
@@ -328,7 +358,3 @@ impl<'a> VariantAccess<'a> for Variant<'_, 'a> {
         self.content()?.deserialize_struct("", fields, visitor)
     }
 }
-
-#[cfg(test)]
-#[path = "message_pack_tests.rs"]
-mod tests;
