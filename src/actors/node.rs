@@ -20,7 +20,6 @@ mod ring;
 mod standstill;
 mod sweep;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -130,8 +129,8 @@ pub struct Node {
     /// No record and no hint is deleted now.
     keeps_all: bool,
     limits: NodeLimits,
-    /// What its copies were asked for since this was taken last.
-    asked: BTreeMap<PartitionId, LoadCount>,
+    /// What its copies were asked for since this was taken last, by the number of the partition.
+    asked: Vec<LoadCount>,
     metrics: Metrics,
     storage_failed: Recipient<StorageFailed>,
 }
@@ -201,7 +200,7 @@ impl Node {
             sweep: None,
             keeps_all: false,
             limits: parts.limits,
-            asked: BTreeMap::new(),
+            asked: Vec::new(),
             metrics: parts.metrics,
             storage_failed: parts.storage_failed,
         })

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use smallvec::SmallVec;
 
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -39,12 +40,15 @@ impl Acknowledgement {
     }
 }
 
+/// Most writes have one.
+type Waiting = SmallVec<[Acknowledgement; 1]>;
+
 /// A write the disk has not reported yet.
 pub(in crate::actors) struct Written {
     pub(in crate::actors) at: StorageKey,
     /// What the key holds once it is there; `None`: nothing.
     pub(in crate::actors) record: Option<Rc<StoredRecord>>,
-    pub(in crate::actors) waiting: Vec<Acknowledgement>,
+    pub(in crate::actors) waiting: Waiting,
     /// Whether a later write of the same key is on its way.
     pub(in crate::actors) superseded: bool,
 }
@@ -57,14 +61,14 @@ type LatestWrite = (u64, Option<Rc<StoredRecord>>);
 pub(in crate::actors) struct Pending {
     last_ticket: u64,
     latest: BTreeMap<StorageKey, LatestWrite>,
-    in_order: VecDeque<(u64, StorageKey, Vec<Acknowledgement>)>,
+    in_order: VecDeque<(u64, StorageKey, Waiting)>,
 }
 
 impl Pending {
     pub(in crate::actors) fn add(&mut self, at: StorageKey, record: Option<Rc<StoredRecord>>) -> u64 {
         self.last_ticket += 1;
         self.latest.insert(at.clone(), (self.last_ticket, record));
-        self.in_order.push_back((self.last_ticket, at, Vec::new()));
+        self.in_order.push_back((self.last_ticket, at, Waiting::new()));
         self.last_ticket
     }
 
@@ -118,8 +122,13 @@ impl Pending {
             return None;
         }
         let (ticket, at, waiting) = self.in_order.pop_front()?;
-        let superseded = self.latest.get(&at).is_some_and(|(latest, _)| *latest != ticket);
-        let record = if superseded { None } else { self.latest.remove(&at).and_then(|(_, record)| record) };
+        let (record, superseded) = match self.latest.remove_entry(&at) {
+            Some((at, later)) if later.0 != ticket => {
+                self.latest.insert(at, later);
+                (None, true)
+            }
+            latest => (latest.and_then(|(_, (_, record))| record), false),
+        };
         Some(Written { at, record, waiting, superseded })
     }
 }

@@ -43,7 +43,7 @@ impl Digest {
         if siblings.is_empty() {
             return Self::EMPTY;
         }
-        let mut bytes = siblings.converging_bytes();
+        let mut bytes = siblings.converging_words();
         bytes.extend_from_slice(key);
         Self(xxh3_128(&bytes))
     }

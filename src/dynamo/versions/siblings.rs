@@ -14,12 +14,15 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;
 use super::version::{Dot, Span, VersionVector};
 use crate::dynamo::words::Words as _;
+
+/// The bytes by which states are compared. Those of one version and its key fit on the stack.
+type Compared = SmallVec<[u8; 256]>;
 
 /// One write: its dot and what it left behind.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
@@ -222,6 +225,11 @@ impl Siblings {
     /// What replicas agree on once they have merged: everything but the payload, and whether a
     /// value that expires is still there, for each replica reaps it when it comes round to it.
     pub fn converging_bytes(&self) -> Vec<u8> {
+        self.converging_words().into_vec()
+    }
+
+    /// The same without an allocation, unless there are many versions.
+    pub(in crate::dynamo) fn converging_words(&self) -> Compared {
         self.words(|version| version.value.is_some() || version.expires_at_ms.is_some())
     }
 
@@ -230,9 +238,11 @@ impl Siblings {
         self.clock.is_empty() && self.versions.is_empty()
     }
 
-    fn words(&self, has_value: impl Fn(&Version) -> bool) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(32 * self.clock.spans().len() + 8 + 40 * self.versions.len());
-        let mut add = |words: &[u64]| words.iter().for_each(|word| bytes.extend_from_slice(&word.to_le_bytes()));
+    fn words(&self, has_value: impl Fn(&Version) -> bool) -> Compared {
+        let mut bytes: Compared = smallvec![0; 32 * self.clock.spans().len() + 8 + 40 * self.versions.len()];
+        let mut places = bytes.as_chunks_mut().0.iter_mut();
+        let mut add =
+            |words: &[u64]| words.iter().zip(&mut places).for_each(|(word, place)| *place = word.to_le_bytes());
         self.clock.spans().iter().for_each(|span| add(&span.to_words()));
         add(&[self.versions.len() as u64]);
         for version in &self.versions {

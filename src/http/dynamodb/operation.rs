@@ -24,6 +24,13 @@ macro_rules! operations {
                 }
             }
 
+            fn from_name(name: &str) -> Option<Self> {
+                match name {
+                    $(stringify!($name) => Some(Self::$name),)+
+                    _ => None,
+                }
+            }
+
             /// What its parameters look like.
             pub(super) fn shape(self) -> &'static Structure {
                 match self {
@@ -124,14 +131,6 @@ impl Operation {
         }
         let message = UNSUPPORTED.contains(&name).then(|| format!("{name} is not supported by this server.").into());
         Err(ApiError::UnknownOperation { message })
-    }
-
-    fn from_name(name: &str) -> Option<Self> {
-        // `ALL` is sorted by name, as the variants are.
-        Self::ALL
-            .binary_search_by(|operation| operation.name().cmp(name))
-            .ok()
-            .and_then(|at| Self::ALL.get(at).copied())
     }
 }
 

@@ -92,7 +92,7 @@ impl Answer {
             Kind::Preflight if !allowed => return HttpResponse::Forbidden().finish(),
             Kind::Preflight => allow_what_is_asked(request, &mut response),
             Kind::Json => {
-                response.insert_header((header::CONTENT_TYPE, HeaderValue::from_static(json_type(request))));
+                response.insert_header((header::CONTENT_TYPE, json_type(request)));
             }
             Kind::Plain => {
                 response.insert_header((header::CONTENT_TYPE, "text/plain; charset=utf-8"));
@@ -118,10 +118,10 @@ impl Answer {
 }
 
 /// The reply is called what the request was called.
-fn json_type(request: &HttpRequest) -> &'static str {
+fn json_type(request: &HttpRequest) -> HeaderValue {
     match body::content_type(request) {
-        b"application/x-amz-json-1.0" => "application/x-amz-json-1.0",
-        _ => "application/json",
+        b"application/x-amz-json-1.0" => const { HeaderValue::from_static("application/x-amz-json-1.0") },
+        _ => const { HeaderValue::from_static("application/json") },
     }
 }
 
@@ -156,11 +156,11 @@ fn takes_gzip(request: &HttpRequest) -> bool {
 
 /// 260 bits of chance, five to a letter.
 fn request_id(ids: &mut impl Rng) -> HeaderValue {
-    const LETTERS: &[u8; 32] = b"0123456789ABCDEFGHIJKLMNOPQRSTUV";
     let mut id = [0; 52];
     ids.fill_bytes(&mut id);
     for byte in &mut id {
-        *byte = LETTERS[usize::from(*byte & 31)];
+        let digit = *byte & 31;
+        *byte = digit + if digit < 10 { b'0' } else { b'A' - 10 };
     }
     // Letters and digits can be sent.
     HeaderValue::from_bytes(&id).unwrap_or(HeaderValue::from_static(""))

@@ -82,7 +82,7 @@ impl Store {
             Returned { old: None, new: None }
         } else {
             let shows = shows_item(put.return_values_on_condition_check_failure);
-            self.modify(&table, &key, condition, Action::Put(put.item), shows).await?
+            Box::pin(self.modify(&table, &key, condition, Action::Put(put.item), shows)).await?
         };
         let cost = returned.cost(&table, put.return_consumed_capacity);
         Ok(Reply::object(|out| {

@@ -56,41 +56,41 @@ impl Api for Store {
         match request {
             Request::PutItem(put) => self.put_item(*put).await,
             Request::GetItem(get) => self.get_item(*get).await,
-            Request::UpdateItem(update) => self.update_item(*update).await,
-            Request::DeleteItem(delete) => self.delete_item(*delete).await,
-            Request::Query(query) => self.run_query(*query).await,
-            Request::Scan(scan) => self.run_scan(*scan).await,
-            Request::BatchGetItem(batch) => self.batch_get(*batch).await,
-            Request::BatchWriteItem(batch) => self.batch_write(*batch).await,
-            Request::CreateTable(create) => self.create_table(*create, caller).await,
-            Request::UpdateTable(update) => self.update_table(*update, caller).await,
-            Request::DeleteTable(delete) => self.delete_table(*delete, caller).await,
-            Request::DescribeTable(describe) => self.describe_table(*describe, caller).await,
+            // The others are boxed, because every request would take the room of the largest.
+            Request::UpdateItem(update) => Box::pin(self.update_item(*update)).await,
+            Request::DeleteItem(delete) => Box::pin(self.delete_item(*delete)).await,
+            Request::Query(query) => Box::pin(self.run_query(*query)).await,
+            Request::Scan(scan) => Box::pin(self.run_scan(*scan)).await,
+            Request::BatchGetItem(batch) => Box::pin(self.batch_get(*batch)).await,
+            Request::BatchWriteItem(batch) => Box::pin(self.batch_write(*batch)).await,
+            Request::CreateTable(create) => Box::pin(self.create_table(*create, caller)).await,
+            Request::UpdateTable(update) => Box::pin(self.update_table(*update, caller)).await,
+            Request::DeleteTable(delete) => Box::pin(self.delete_table(*delete, caller)).await,
+            Request::DescribeTable(describe) => Box::pin(self.describe_table(*describe, caller)).await,
             Request::ListTables(list) => Ok(self.list_tables(&list)),
-            Request::CreateBackup(create) => self.create_backup(*create, caller).await,
-            Request::DescribeBackup(describe) => self.describe_backup(*describe, caller).await,
-            Request::DeleteBackup(delete) => self.delete_backup(*delete, caller).await,
-            Request::ListBackups(list) => self.list_backups(*list, caller).await,
-            Request::RestoreTableFromBackup(restore) => self.restore_table(*restore, caller).await,
-            Request::UpdateContinuousBackups(update) => self.update_continuous_backups(*update).await,
-            Request::DescribeContinuousBackups(describe) => self.describe_continuous_backups(*describe).await,
-            // These are large, and every request would take their room.
+            Request::CreateBackup(create) => Box::pin(self.create_backup(*create, caller)).await,
+            Request::DescribeBackup(describe) => Box::pin(self.describe_backup(*describe, caller)).await,
+            Request::DeleteBackup(delete) => Box::pin(self.delete_backup(*delete, caller)).await,
+            Request::ListBackups(list) => Box::pin(self.list_backups(*list, caller)).await,
+            Request::RestoreTableFromBackup(restore) => Box::pin(self.restore_table(*restore, caller)).await,
+            Request::UpdateContinuousBackups(update) => Box::pin(self.update_continuous_backups(*update)).await,
+            Request::DescribeContinuousBackups(describe) => Box::pin(self.describe_continuous_backups(*describe)).await,
             Request::RestoreTableToPointInTime(restore) => Box::pin(self.restore_time(*restore, caller)).await,
             Request::ExportTableToPointInTime(export) => Box::pin(self.export_table(*export, caller)).await,
             Request::ImportTable(import) => Box::pin(self.import_table(*import, caller)).await,
-            Request::DescribeExport(describe) => self.describe_export(*describe, caller).await,
-            Request::DescribeImport(describe) => self.describe_import(*describe, caller).await,
-            Request::ListExports(list) => self.list_exports(*list).await,
-            Request::ListImports(list) => self.list_imports(*list).await,
-            Request::TagResource(tag) => self.tag(*tag).await,
-            Request::UntagResource(untag) => self.untag(*untag).await,
-            Request::ListTagsOfResource(list) => self.list_tags(*list).await,
-            Request::DescribeTimeToLive(describe) => self.describe_ttl(*describe).await,
-            Request::UpdateTimeToLive(update) => self.update_ttl(*update).await,
+            Request::DescribeExport(describe) => Box::pin(self.describe_export(*describe, caller)).await,
+            Request::DescribeImport(describe) => Box::pin(self.describe_import(*describe, caller)).await,
+            Request::ListExports(list) => Box::pin(self.list_exports(*list)).await,
+            Request::ListImports(list) => Box::pin(self.list_imports(*list)).await,
+            Request::TagResource(tag) => Box::pin(self.tag(*tag)).await,
+            Request::UntagResource(untag) => Box::pin(self.untag(*untag)).await,
+            Request::ListTagsOfResource(list) => Box::pin(self.list_tags(*list)).await,
+            Request::DescribeTimeToLive(describe) => Box::pin(self.describe_ttl(*describe)).await,
+            Request::UpdateTimeToLive(update) => Box::pin(self.update_ttl(*update)).await,
             Request::DescribeLimits(_) => Ok(settings::limits()),
             Request::DescribeEndpoints(_) => Ok(settings::endpoints(caller)),
-            Request::TransactGetItems(get) => self.transact_get(*get).await,
-            Request::TransactWriteItems(write) => self.transact_write(*write).await,
+            Request::TransactGetItems(get) => Box::pin(self.transact_get(*get)).await,
+            Request::TransactWriteItems(write) => Box::pin(self.transact_write(*write)).await,
         }
     }
 }
@@ -105,7 +105,7 @@ impl Store {
     async fn table(&self, name: &str) -> Result<Table, ApiError> {
         let mut table = self.any_table(name).await?;
         if table.settings.later.is_restoring {
-            table = Table::find(self.view_with_restored(name).await, name)?;
+            table = Table::find(Box::pin(self.view_with_restored(name)).await, name)?;
         }
         if table.settings.later.is_restoring { Err(ApiError::table_not_found()) } else { Ok(table) }
     }

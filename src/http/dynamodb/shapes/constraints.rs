@@ -301,8 +301,9 @@ fn check_names(
 
 fn check_last(body: &Json<'_>, structure: &Structure, faults: &mut Faults) {
     for member in structure.members {
-        if let (Shape::Map(map), Some(json @ Json::Object(fields))) = (member.shape, body.get(member.name))
+        if let Shape::Map(map) = member.shape
             && map.names == Names::OfTablesLast
+            && let Some(json @ Json::Object(fields)) = body.get(member.name)
         {
             check_names(json, fields, member.shape, &Place::BODY.member(member.name), faults);
         }
