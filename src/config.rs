@@ -37,8 +37,10 @@ pub use keys::{
     GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection, ReplicationSection,
     RingSection, RoutingSection, SECTIONS, StorageSection,
 };
-pub(crate) use load::Document;
-pub(crate) use nearest::nearest;
+#[doc(hidden)]
+pub use load::Document;
+#[doc(hidden)]
+pub use nearest::nearest;
 pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};
 pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};

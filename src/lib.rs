@@ -9,7 +9,7 @@
 //! | 0 | [`metadata`] | what the whole cluster agrees on, as a value |
 //! | 0 | [`chart`] | lines in panels, as SVG |
 //! | 0 | [`calendar`] | dates |
-//! | 0 | [`message_pack`] | the reader of MessagePack |
+//! | 0 | [`message_pack`] | the reader and the writer of MessagePack |
 //! | 1 | [`messages`] | what actors say to each other, one file per conversation |
 //! | 2 | [`storage`] | the `Storage` trait, the embedded engine, the disk that simulation crashes |
 //! | 2 | [`wire`] | frames, operations, handshake: bytes to messages and back |
@@ -26,19 +26,13 @@
 pub mod actors;
 pub mod admin;
 pub mod backup;
-pub mod calendar;
 pub mod chart;
 pub mod client;
-pub mod config;
-pub mod consensus;
-pub mod dynamo;
-pub mod http;
-pub mod item;
-pub mod message_pack;
-pub mod messages;
-pub mod metadata;
-pub mod metrics;
 pub mod sim;
 pub mod storage;
-pub mod system;
 pub mod wire;
+
+#[doc(inline)]
+pub use slipring_base::{
+    calendar, config, consensus, dynamo, http, item, message_pack, messages, metadata, metrics, system,
+};

@@ -30,16 +30,16 @@ pub(super) struct Loading {
 }
 
 /// A TOML file: what spans point into.
-pub(crate) struct Document<'a> {
+pub struct Document<'a> {
     /// As it was named.
-    pub(crate) path: &'a Path,
+    pub path: &'a Path,
     /// All of it.
-    pub(crate) text: &'a str,
+    pub text: &'a str,
 }
 
 impl<'a> Document<'a> {
     /// All of it as a table, or why it is not TOML.
-    pub(crate) fn parse(&self) -> Result<DeTable<'a>, Vec<Problem>> {
+    pub fn parse(&self) -> Result<DeTable<'a>, Vec<Problem>> {
         let (table, errors) = DeTable::parse_recoverable(self.text);
         if errors.is_empty() {
             return Ok(table.into_inner());
@@ -65,13 +65,13 @@ impl<'a> Document<'a> {
     }
 
     /// The line of this byte.
-    pub(crate) fn origin(&self, offset: usize) -> Origin {
+    pub fn origin(&self, offset: usize) -> Origin {
         let before = self.text.as_bytes().iter().take(offset);
         Origin::Line { path: self.path.to_owned(), line: 1 + before.filter(|byte| **byte == b'\n').count() }
     }
 
     /// The value as it is written.
-    pub(crate) fn quote(&self, value: &Spanned<DeValue<'_>>) -> String {
+    pub fn quote(&self, value: &Spanned<DeValue<'_>>) -> String {
         match value.get_ref() {
             // The span of a [section] is its header.
             DeValue::Table(_) => "{...}".to_owned(),

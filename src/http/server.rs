@@ -40,6 +40,8 @@ use super::{Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
 
+const LOG_TARGET: &str = "slipring::http::server";
+
 /// A connection on which nothing is asked for this long is closed. Client libraries keep theirs for
 /// a while; the sooner a server closes them, the more often a request meets one that is just being
 /// closed.
@@ -229,7 +231,7 @@ impl Acceptor {
     async fn accept_from(mut self, listener: TcpListener) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
-            Err(error) => return error!(%error, "HTTP connections cannot be waited for"),
+            Err(error) => return error!(target: LOG_TARGET, %error, "HTTP connections cannot be waited for"),
         };
         let traffic = Arc::clone(&self.traffic);
         let mut closing = pin!(traffic.reaches(Phase::Closing));
@@ -249,7 +251,7 @@ impl Acceptor {
                 Err(error) => {
                     // It fails again and again until there is a file free, and is worth one line.
                     if !std::mem::replace(&mut is_failing, true) {
-                        warn!(%error, "an HTTP connection could not be accepted");
+                        warn!(target: LOG_TARGET, %error, "an HTTP connection could not be accepted");
                     }
                     sleep(ACCEPT_RETRY).await;
                 }
@@ -257,7 +259,7 @@ impl Acceptor {
         }
         if let Ok(listener) = listener.into_std() {
             if let Err(error) = ignore_attempts(&listener) {
-                warn!(%error, "a connection that begins now may be broken off");
+                warn!(target: LOG_TARGET, %error, "a connection that begins now may be broken off");
             }
             sleep(HANDSHAKE_MAX).await;
             // The system has accepted these, and their clients may have asked already.
@@ -291,7 +293,9 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     let limit = Overloaded { limit: "limits.connections".to_owned(), max: traffic.max as u64 };
     let served = dispatcher(&site, door, KeepAlive::Timeout(IDLE_MAX), &traffic).await;
     let refused = dispatcher(&site, Door::full(limit), KeepAlive::Disabled, &traffic).await;
-    let (Ok(served), Ok(refused)) = (served, refused) else { return error!("an HTTP worker did not start") };
+    let (Ok(served), Ok(refused)) = (served, refused) else {
+        return error!(target: LOG_TARGET, "an HTTP worker did not start");
+    };
     let (served, refused) = (Rc::new(served), Rc::new(refused));
     while let Some(Arrival { stream, place }) = arriving.recv().await {
         let service = Rc::clone(if place.is_spare { &refused } else { &served });

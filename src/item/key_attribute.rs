@@ -55,7 +55,12 @@ impl KeyAttribute {
         }
     }
 
-    pub(crate) fn value_from_text(&self, text: &str) -> Result<KeyValue, KeyError> {
+    /// A value of this attribute as people type it.
+    ///
+    /// # Errors
+    ///
+    /// The text is no value of its type.
+    pub fn value_from_text(&self, text: &str) -> Result<KeyValue, KeyError> {
         let attribute = || self.name.clone();
         match self.kind {
             KeyKind::S => Ok(KeyValue::S(text.to_owned())),

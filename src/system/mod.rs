@@ -3,4 +3,4 @@
 
 pub mod log_queue;
 pub mod open_files;
-pub(crate) mod tasks;
+pub mod tasks;

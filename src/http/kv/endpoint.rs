@@ -185,7 +185,12 @@ impl Surface for KvEndpoint {
         let answer = Answer::of(outcome, is_write(request.method()));
         if answer.status >= 500 {
             let trace = trace.unwrap_or_default();
-            tracing::debug!(%trace, status = answer.status, "a request of the KV API was not carried out");
+            tracing::debug!(
+                target: "slipring::http::kv::endpoint",
+                %trace,
+                status = answer.status,
+                "a request of the KV API was not carried out"
+            );
         }
         self.waiters.metrics.answered(label(request.method()), answer.status);
         self.respond(request, answer, trace, unread)

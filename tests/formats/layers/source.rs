@@ -27,7 +27,7 @@ impl Source {
     pub fn module_path(&self) -> Vec<&str> {
         let inside = self.path.strip_prefix("src/").unwrap_or(&self.path).trim_end_matches(".rs");
         let mut parts: Vec<&str> = inside.split('/').collect();
-        if matches!(parts.last(), Some(&"mod" | &"lib")) {
+        if matches!(parts.last(), Some(&"mod" | &"lib" | &"base")) {
             parts.pop();
         }
         parts
