@@ -37,6 +37,9 @@ impl ser::Error for Refusal {
 
 type Encoded<T = ()> = Result<T, Refusal>;
 
+/// Writes the length of an array, or that of a map.
+type WriteLength<'a> = fn(&mut Encoder<'a>, usize);
+
 /// Memory takes all that is written, so the results of `rmp` are not looked at.
 struct Encoder<'a>(&'a mut BytesMut);
 
@@ -124,7 +127,7 @@ impl<'a> Encoder<'a> {
     }
 
     #[inline(never)]
-    fn open<'e>(&'e mut self, write_length: fn(&mut Self, usize), length: Option<usize>) -> Collection<'e, 'a> {
+    fn open<'e>(&'e mut self, write_length: WriteLength<'a>, length: Option<usize>) -> Collection<'e, 'a> {
         let start = self.0.len();
         if let Some(length) = length {
             write_length(self, length);
@@ -291,7 +294,7 @@ struct Collection<'e, 'a> {
     encoder: &'e mut Encoder<'a>,
     count: usize,
     /// Where the length was not known at the start: how it is written, and where it belongs.
-    late_length: Option<(fn(&mut Encoder<'a>, usize), usize)>,
+    late_length: Option<(WriteLength<'a>, usize)>,
 }
 
 impl Collection<'_, '_> {
