@@ -370,6 +370,28 @@ fn backups_are_taken_by_themselves_and_the_oldest_go() {
     assert_eq!(ask(node, &["backup", "verify", "by-hand"])["problems"], json!([]));
 }
 
+/// Items that are older than `--expired hidden` have no expiry of their own. A restore gives them
+/// one.
+#[test]
+fn a_table_that_has_begun_to_hide_expired_items_is_restored() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start_with(1, &[("backup.directory", &format!("{:?}", folder.path()))]);
+    let node = &cluster.nodes[0];
+    let now_s = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_secs();
+    ask(node, &["create", "sessions", "--key", "id", "--conflict", "lww"]);
+    ask(node, &["alter", "sessions", "--ttl-attribute", "until"]);
+    let (lasting, plain) = (json!({"id": "lasting", "until": now_s + 86_400}), json!({"id": "plain"}));
+    for item in [&json!({"id": "over", "until": now_s - 86_400}), &lasting, &plain] {
+        ask(node, &["put", "sessions", item["id"].as_str().expect("a key"), &item.to_string()]);
+    }
+    ask(node, &["alter", "sessions", "--expired", "hidden"]);
+    ask(node, &["backup", "create", "nightly"]);
+    ask(node, &["backup", "restore", "nightly", "--table", "sessions=again"]);
+    assert_eq!(ask(node, &["get", "again", "lasting"])["siblings"], json!([lasting]));
+    assert_eq!(ask(node, &["get", "again", "plain"])["siblings"], json!([plain]));
+    assert_eq!(refusal(node, &["get", "again", "over"]).0, 3);
+}
+
 #[test]
 fn what_cannot_be_done_is_said_and_changes_nothing() {
     let cluster = Cluster::start(1);

@@ -18,6 +18,7 @@ use crate::backup::{
     check,
 };
 use crate::dynamo::node_id::NodeId;
+use crate::item::expiry::hidden_from_ms;
 use crate::item::{Conflict, Item, SettingChange, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::TraceId;
 use crate::messages::backup::{BackupSummary, BackupTask};
@@ -286,13 +287,26 @@ impl Table<'_> {
             let Some(entries) = entries.map_err(text)? else { return Ok((keys, content)) };
             keys += entries.len() as u64;
             for together in entries.chunks(TOGETHER) {
-                together.iter().for_each(|entry| add(&mut content, entry.key.clone(), entry.values().to_vec()));
+                together.iter().for_each(|entry| add(&mut content, entry.key.clone(), self.as_stored(entry)));
                 self.put(together).await?;
                 self.progress.add(together.len() as u64);
             }
             let ([part, parts], share) = (source.parts(), |number: usize| u32::try_from(number).unwrap_or(u32::MAX));
             self.progress.reach(share(done * parts + part), share(tables * parts));
         }
+    }
+
+    /// The values with the expiry that a put gives them. An item has none in the backup if it was
+    /// written before its table began to hide expired items.
+    fn as_stored(&self, entry: &Entry) -> Vec<SavedValue> {
+        let (settings, mut values) = (&self.schema.settings, entry.values().to_vec());
+        if settings.later.hides_expired {
+            for value in values.iter_mut().filter(|value| value.expires_at_ms.is_none()) {
+                let item = Item::from_bytes(&value.item).ok();
+                value.expires_at_ms = item.and_then(|item| hidden_from_ms(&item, settings, self.backups.now_ms()));
+            }
+        }
+        values
     }
 
     /// Puts these, and those again that were not taken.
