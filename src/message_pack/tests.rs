@@ -150,3 +150,20 @@ fn a_type_that_refuses_to_be_written_is_an_error() {
     let _borrowed = cell.borrow_mut();
     assert!(encode(&[&cell]).unwrap_err().to_string().contains("borrowed"));
 }
+
+/// Random values seldom meet the edges between two forms.
+#[test]
+fn numbers_and_lengths_change_their_form_where_the_library_does() {
+    fn check<T: Serialize + serde::de::DeserializeOwned + PartialEq>(value: &T, edge: u64) {
+        let bytes = encode(value).unwrap();
+        assert!(bytes == rmp_serde::to_vec(value).unwrap(), "written at {edge}");
+        assert!(decode::<T>(&bytes).is_ok_and(|read| read == *value), "read at {edge}");
+    }
+    for edge in (0..64).flat_map(|bits| [(1_u64 << bits) - 1, 1 << bits]) {
+        check(&edge, edge);
+        if let Ok(length @ ..=256) = usize::try_from(edge) {
+            let map: BTreeMap<u64, ()> = (0..edge).map(|key| (key, ())).collect();
+            check(&("x".repeat(length), Bytes::from(vec![1; length]), vec![(); length], map), edge);
+        }
+    }
+}

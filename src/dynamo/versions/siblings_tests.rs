@@ -391,3 +391,20 @@ proptest! {
         }
     }
 }
+
+/// Digests of these bytes are on disks, and nodes of other versions compare theirs with them.
+#[test]
+fn the_converging_bytes_have_every_span_and_every_version() {
+    let mut merged = Siblings::default();
+    let (mut spans, mut versions) = (Vec::new(), Vec::new());
+    for directory in 1..=5 {
+        let mut replica = Replica::new(directory);
+        let change = Change { value: Some(Bytes::new()), expires_at_ms: Some(7), tenure: 0 };
+        let time = replica.write(&VersionVector::new(), change).time.as_u64();
+        merged.merge(&replica.siblings);
+        spans.extend([directory, 1 << 32, time, time]);
+        versions.extend([directory, 1 << 32, time, 1, 7]);
+        let words = spans.iter().chain([&directory]).chain(&versions);
+        assert_eq!(merged.converging_bytes(), words.flat_map(|word| word.to_le_bytes()).collect::<Vec<_>>());
+    }
+}
