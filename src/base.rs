@@ -1,7 +1,9 @@
-//! The modules of `slipring` that know no actor and no storage engine. Programs find them there.
+//! The modules of `slipring` that know no actor and no storage engine. Programs import them from
+//! `slipring`.
 //!
-//! They are a crate of their own, because it compiles beside the rest, and in one piece. Its log
-//! lines name their `target`, because filters and collectors know the modules by `slipring::`.
+//! They are a crate of their own, so that a second core can compile them while the first one
+//! compiles the rest. Each log line here names its `target`, because log filters and collectors
+//! expect `slipring::`, not `slipring_base::`.
 
 pub mod calendar;
 pub mod config;
