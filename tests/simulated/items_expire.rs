@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use slipring::item::{
-    Action, AttributeValue, Conflict, Item, Key, KeyValue, LaterSettings, Modification, Step, TableName, TableSchema,
-    TableSettings,
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, LaterSettings, Modification, SettingChange, Step, TableName,
+    TableSchema, TableSettings,
 };
 use slipring::messages::TraceId;
 use slipring::messages::client::{Get, Where};
@@ -48,9 +48,8 @@ fn plan() -> Plan {
     }
 }
 
-async fn create_table(scene: &mut Scene, hides_expired: bool) {
+async fn create_table(scene: &mut Scene, later: LaterSettings) {
     let name = TableName::new(TABLE).expect("a name");
-    let later = LaterSettings { hides_expired, ..LaterSettings::default() };
     let settings = TableSettings { ttl_attribute: Some("until".to_owned()), later, ..TableSettings::default() };
     let schema = TableSchema { name, conflict: Conflict::Lww, settings, ..TableSchema::kv() };
     let change = ChangeTables { change: TableChange::Create(schema) };
@@ -108,7 +107,7 @@ fn what_is_over_is_hidden_at_once_where_a_table_says_so() {
 
 fn what_is_over_goes(hides_expired: bool) {
     let ending = play(&plan(), async |scene: &mut Scene| {
-        create_table(scene, hides_expired).await;
+        create_table(scene, LaterSettings { hides_expired, ..LaterSettings::default() }).await;
         let mut client = scene.client("writer", 0);
         let now_s = now_ms(&mut client).await / 1_000;
         for number in 0..ITEMS {
@@ -151,12 +150,31 @@ fn what_is_over_goes(hides_expired: bool) {
     assert_eq!(ending.violations, [], "{}", lines.join("\n"));
 }
 
+#[test]
+fn nothing_expires_until_its_table_is_restored() {
+    let ending = play(&plan(), async |scene: &mut Scene| {
+        create_table(scene, LaterSettings { is_restoring: true, ..LaterSettings::default() }).await;
+        let mut client = scene.client("restorer", 0);
+        let now_s = now_ms(&mut client).await / 1_000;
+        put(&mut client, "over", Some(now_s - 100)).await;
+        scene.wait(Duration::from_secs(120)).await;
+        assert!(is_there(&mut client, "over").await, "the restore would miss it");
+
+        let table = TableName::new(TABLE).expect("a name");
+        let change = TableChange::Configure { table, changes: vec![SettingChange::Restored] };
+        client.ask(&ChangeTables { change }).await.expect("it is sent").expect("it is changed");
+        scene.wait(Duration::from_secs(40)).await;
+        assert!(!is_there(&mut client, "over").await, "it has expired");
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
 /// Two clocks are as wrong as they may be, and one is wrong by an hour: the others outvote it.
 #[test]
 fn clocks_that_are_apart_end_no_item_before_its_time() {
     for hides_expired in [false, true] {
         let ending = play(&plan(), async |scene: &mut Scene| {
-            create_table(scene, hides_expired).await;
+            create_table(scene, LaterSettings { hides_expired, ..LaterSettings::default() }).await;
             let mut client = scene.client("writer", 0);
             let (now_ms, began) = (now_ms(&mut client).await, Instant::now());
             for (node, ahead_ms) in [450, -450, 3_600_000].into_iter().enumerate() {

@@ -130,12 +130,14 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Whether items still expire by this attribute, and it is this node that deletes them.
+    /// Whether items still expire by this attribute, and it is this node that deletes them. None
+    /// expires during a restore, because the restore ends by comparing the table with its backup.
     fn is_due_here(&self) -> bool {
         let view = self.parts.views.borrow();
         let Some(table) = view.tables.iter().find(|table| table.id == self.table.id) else { return false };
         let n = view.quorum_for(Some(table)).n();
         table.settings.ttl_attribute.as_deref() == Some(self.attribute)
+            && !table.settings.later.is_restoring
             && view.topology.sequencer(self.partition, n) == Some(&view.local)
     }
 
