@@ -372,10 +372,10 @@ impl Cluster {
         &self.broken
     }
 
-    /// The id of a node's data directory.
-    #[must_use]
-    pub fn directory(&self, at: usize) -> u64 {
-        self.nodes[at].directory
+    /// Whether this is the id that a node got at its last start.
+    pub(super) fn is_of_latest_life(&self, at: usize, replica: ReplicaId) -> bool {
+        let node = &self.nodes[at];
+        replica.directory == node.directory && replica.epoch >> 32 == node.life
     }
 
     /// The ring.

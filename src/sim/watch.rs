@@ -4,7 +4,7 @@
 //! ```text
 //!   copy of a key    its clock only grows; a dot that it covers does not come back
 //!   tombstone        goes when nothing of what it has deleted is left on any disk
-//!   data directory   what it mints is later than all that it had on its own disk before
+//!   data directory   what it mints is later than all that it has minted and stored before
 //!   index entries    lie on the disk at each instant at which their record does
 //!   hints            no more bytes for one node than the bound, and none when all is quiet
 //! ```
@@ -156,7 +156,9 @@ impl Watch {
                 );
                 self.history.borrow_mut().report(Some(key), Some(name), what);
             }
-            let is_own = version.dot.replica.directory == cluster.directory(at);
+            // The dot of an earlier life may have come back from another replica. If this disk had
+            // refused it, the node knows nothing of the clock that made it.
+            let is_own = cluster.is_of_latest_life(at, version.dot.replica);
             if is_own && minted.last().is_none_or(|(_, latest)| *latest < version.dot.time) {
                 minted.push((now_ms, version.dot.time));
             }

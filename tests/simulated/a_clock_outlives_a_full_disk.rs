@@ -1,5 +1,7 @@
-//! What a data directory mints is later than all that was ever on its disk, also where the disk has
-//! refused the batch in which the clock's ceiling was.
+//! What a data directory mints is later than all that it has minted and stored, also where the disk
+//! has refused the batch in which the clock's ceiling was.
+
+use slipring::sim::{Plan, Scene, Seen, play};
 
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
@@ -19,4 +21,28 @@ async fn the_next_life_mints_later() {
         assert!(latest(&cluster, "other").expect("it is stored") > before);
     })
     .await;
+}
+
+/// The node cannot know of that dot when it starts, and the simulator must not demand it.
+#[test]
+fn a_dot_that_its_own_disk_refused_binds_no_later_life() {
+    let plan = Plan { nodes: 3, workers: 1, n: 3, r: 1, w: 1, sloppy: false, ..Plan::drawn_from(0).without_moves() };
+    let plan = Plan { faults: Vec::new(), clock_error_max_ms: 0, ..plan };
+    let ending = play(&plan, async |scene: &mut Scene| {
+        scene.fill_disk(0, true);
+        (0..3).for_each(|node| scene.set_clock(node, 600_000));
+        scene.client("early", 0).put("ahead", &Seen::default()).await.expect("the others take it");
+        scene.crash(0).await;
+        (0..3).for_each(|node| scene.set_clock(node, 0));
+        scene.fill_disk(0, false);
+        scene.start(0);
+        scene.settle().await;
+        let mut client = scene.client("late", 0);
+        client.get("ahead", Some(3)).await.expect("an answer");
+        scene.settle().await;
+        assert_eq!(scene.holders("ahead"), 3, "the dot has come back");
+        client.put("other", &Seen::default()).await.expect("acknowledged");
+        scene.settle().await;
+    });
+    assert_eq!(ending.expect("a run").violations, []);
 }
