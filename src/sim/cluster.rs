@@ -33,7 +33,7 @@ use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId, Ring};
 use crate::dynamo::versions::siblings::Siblings;
-use crate::dynamo::versions::version::ReplicaId;
+use crate::dynamo::versions::version::{Dot, ReplicaId};
 use crate::item::{Key, TableSchema};
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use crate::messages::replica::StoredRecord;
@@ -69,6 +69,8 @@ struct SimNode {
     directory: u64,
     clock: NodeClock,
     life: u64,
+    /// The dots that each earlier life had minted and left on the disk.
+    left_dots: BTreeSet<Dot>,
     /// What the process of this life has counted.
     metrics: Metrics,
     process: Option<Process>,
@@ -83,6 +85,26 @@ struct SimNode {
     damaged: BTreeSet<PartitionId>,
     /// A copy of its disk.
     copy: Option<DiskCopy>,
+}
+
+impl SimNode {
+    fn has_minted_in_this_life(&self, dot: Dot) -> bool {
+        dot.replica.directory == self.directory && dot.replica.epoch >> 32 == self.life
+    }
+
+    fn begin_life(&mut self) {
+        let page = self.disk.storage.scan(Space::Records, ScanRange::all(), usize::MAX);
+        for (_, value) in page.map(|page| page.entries).unwrap_or_default() {
+            let Some(record) = StoredRecord::from_bytes(&value) else { continue };
+            for version in record.siblings.versions() {
+                if self.has_minted_in_this_life(version.dot) {
+                    self.left_dots.insert(version.dot);
+                }
+            }
+        }
+        self.life += 1;
+        self.metrics = Metrics::new();
+    }
 }
 
 /// All nodes.
@@ -132,6 +154,7 @@ impl Cluster {
                 rng.random_range(-200..=200),
             ),
             life: 0,
+            left_dots: BTreeSet::new(),
             metrics: Metrics::new(),
             process: None,
             cluster_file: ClusterFile::default(),
@@ -183,12 +206,11 @@ impl Cluster {
         if self.nodes[at].process.is_some() || self.roster.is_retired(at) {
             return;
         }
-        self.nodes[at].life += 1;
-        self.nodes[at].metrics = Metrics::new();
-        let node = &self.nodes[at];
-        self.trace.tell(None, format!("n{at} starts, life {}", node.life));
+        let node = &mut self.nodes[at];
         // The engine is opened again: a device that was to fail, or has failed, is taken as it is.
         node.disk.crash(&mut self.rng);
+        node.begin_life();
+        self.trace.tell(None, format!("n{at} starts, life {}", node.life));
         self.check_trees(at);
         let node = &self.nodes[at];
         let (commit, writer) = node.disk.open(self.rng.random());
@@ -372,10 +394,10 @@ impl Cluster {
         &self.broken
     }
 
-    /// Whether this is the id that a node got at its last start.
-    pub(super) fn is_of_latest_life(&self, at: usize, replica: ReplicaId) -> bool {
+    /// Whether a dot on a node's disk was stored there by the life that minted it.
+    pub(super) fn is_stored_by_its_minter(&self, at: usize, dot: Dot) -> bool {
         let node = &self.nodes[at];
-        replica.directory == node.directory && replica.epoch >> 32 == node.life
+        node.has_minted_in_this_life(dot) || node.left_dots.contains(&dot)
     }
 
     /// The ring.

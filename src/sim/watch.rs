@@ -158,7 +158,7 @@ impl Watch {
             }
             // The dot of an earlier life may have come back from another replica. If this disk had
             // refused it, the node knows nothing of the clock that made it.
-            let is_own = cluster.is_of_latest_life(at, version.dot.replica);
+            let is_own = cluster.is_stored_by_its_minter(at, version.dot);
             if is_own && minted.last().is_none_or(|(_, latest)| *latest < version.dot.time) {
                 minted.push((now_ms, version.dot.time));
             }

@@ -1,7 +1,7 @@
 //! What a data directory mints is later than all that it has minted and stored, also where the disk
 //! has refused the batch in which the clock's ceiling was.
 
-use slipring::sim::{Plan, Scene, Seen, play};
+use slipring::sim::{Defect, Plan, Scene, Seen, play};
 
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
@@ -23,12 +23,36 @@ async fn the_next_life_mints_later() {
     .await;
 }
 
+fn calm(w: u8) -> Plan {
+    let plan = Plan { nodes: 3, workers: 1, n: 3, r: 1, w, sloppy: false, ..Plan::drawn_from(0).without_moves() };
+    Plan { faults: Vec::new(), clock_error_max_ms: 0, ..plan }
+}
+
+/// The node starts again before the simulator has looked at its disk.
+#[test]
+fn a_dot_that_is_stored_just_before_a_crash_binds_the_next_life() {
+    let violations = |defect| {
+        let ending = play(&Plan { defect, ..calm(3) }, async |scene: &mut Scene| {
+            (0..3).for_each(|node| scene.set_clock(node, 600_000));
+            scene.client("early", 0).put("ahead", &Seen::default()).await.expect("all take it");
+            scene.crash(0).await;
+            (0..3).for_each(|node| scene.set_clock(node, 0));
+            scene.start(0);
+            scene.settle().await;
+            scene.client("late", 0).put("other", &Seen::default()).await.expect("acknowledged");
+            scene.settle().await;
+        });
+        ending.expect("a run").violations
+    };
+    assert_eq!(violations(None), []);
+    let found = violations(Some(Defect::ClockNotPersisted));
+    assert!(found.iter().any(|violation| violation.what.contains("was on the same disk")), "{found:?}");
+}
+
 /// The node cannot know of that dot when it starts, and the simulator must not demand it.
 #[test]
 fn a_dot_that_its_own_disk_refused_binds_no_later_life() {
-    let plan = Plan { nodes: 3, workers: 1, n: 3, r: 1, w: 1, sloppy: false, ..Plan::drawn_from(0).without_moves() };
-    let plan = Plan { faults: Vec::new(), clock_error_max_ms: 0, ..plan };
-    let ending = play(&plan, async |scene: &mut Scene| {
+    let ending = play(&calm(1), async |scene: &mut Scene| {
         scene.fill_disk(0, true);
         (0..3).for_each(|node| scene.set_clock(node, 600_000));
         scene.client("early", 0).put("ahead", &Seen::default()).await.expect("the others take it");
