@@ -101,9 +101,9 @@ pub enum ModifyError {
     /// It was not this change's turn before the deadline. Nothing was written.
     #[error("too many changes of the same item: its turn did not come in time; nothing was written")]
     NotItsTurn,
-    /// The receiver is not the sequencer of the key, as far as it knows. Nothing was
-    /// written.
-    #[error("not the first live replica of the key")]
+    /// The receiver is not the sequencer of the key, as far as it knows, or is not ready to be.
+    /// Nothing was written.
+    #[error("no node is ready to put the changes of this key in order; nothing was written")]
     NotFirst,
     /// The sender's ring is too old. Nothing was written.
     #[error(transparent)]

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring::client::CallError;
@@ -47,11 +47,14 @@ fn plan(nodes: usize) -> Plan {
     }
 }
 
-async fn create_table(scene: &mut Scene) {
+fn creation() -> ChangeTables {
     let name = TableName::new(TABLE).expect("a name");
     let schema = TableSchema { name, conflict: Conflict::Lww, ..TableSchema::kv() };
-    let change = ChangeTables { change: TableChange::Create(schema) };
-    scene.client("operator", 0).ask(&change).await.expect("it is sent").expect("it is created");
+    ChangeTables { change: TableChange::Create(schema) }
+}
+
+async fn create_table(scene: &mut Scene) {
+    scene.client("operator", 0).ask(&creation()).await.expect("it is sent").expect("it is created");
     scene.settle().await;
 }
 
@@ -452,4 +455,27 @@ fn recovery_settles_nothing_by_a_decision_that_only_one_disk_holds() {
         assert_eq!(records(&mut client).await, 0, "it is brought to an end");
     });
     holds(&ending.expect("a run"));
+}
+
+#[test]
+fn a_sequencer_that_has_not_heard_of_the_table_is_asked_again() {
+    // The sequencer misses the table in the run in which it is cut off from the leader of the log.
+    for (sequencer, apart, asked) in [(0, 1, 2), (1, 2, 0), (2, 0, 1)] {
+        let ending = play(&plan(3), async |scene: &mut Scene| {
+            scene.settle().await;
+            let name = (0..100).map(account).find(|name| scene.sequencer(name) == Some(sequencer)).expect("a key");
+            scene.part(&[sequencer], &[apart]);
+            let mut client = scene.client("clerk", asked);
+            client.ask(&creation()).await.expect("it is sent").expect("it is created");
+            let writes = vec![write(&name, "SET balance = :n", None, BALANCE)];
+            let opening = TransactWrite { trace: TraceId(2), writes, token: None, timeout_ms: None };
+            let heal = async {
+                scene.wait(Duration::from_millis(100)).await;
+                scene.heal();
+            };
+            let (opened, ()) = join(client.ask(&opening), heal).await;
+            opened.expect("it is sent").expect("it is committed");
+        });
+        holds(&ending.expect("a run"));
+    }
 }

@@ -36,7 +36,7 @@ pub(in crate::actors) struct SequencerPaths {
 }
 
 /// Asks until there is an answer that counts. Asked again is only where it is certain that nothing
-/// was done.
+/// was done. `NoSuchTable` always means that this node does not know the table.
 pub(in crate::actors) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
     loop {
         let view = paths.views.now();
@@ -60,6 +60,12 @@ pub(in crate::actors) async fn pass_on(paths: SequencerPaths, modify: Modify) ->
             ) => {
                 sleep(RETRY_PAUSE).await;
                 again
+            }
+            // This node knows the table. Either the sequencer has not heard of it yet, or this node
+            // will soon hear that it is dropped.
+            Err(ModifyError::NoSuchTable { .. }) => {
+                sleep(RETRY_PAUSE).await;
+                ModifyError::NotFirst
             }
             done => return done,
         };

@@ -8,6 +8,7 @@ use actix::{Actor, Addr, Context, Handler, ResponseFuture};
 use tokio::sync::oneshot::Receiver;
 
 use super::{Attach, SequencerParts, WriteSequencer};
+use crate::actors::bridge::links::LinksChanged;
 use crate::actors::sequencer::pass_on_modify::{record_key, sequencer};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
@@ -99,6 +100,11 @@ fn put() -> Modify {
     Modify { trace: TraceId(1), table: "kv".to_owned(), key: key.to_bytes(), step, timeout_ms: None }
 }
 
+fn start(view: Arc<View>) -> Addr<WriteSequencer> {
+    let (request_timeout, metrics) = (Duration::from_secs(5), Metrics::new());
+    WriteSequencer::new(SequencerParts { view, request_timeout, waiting_max: 3, wall: Arc::new(|| 0), metrics }).start()
+}
+
 /// A sequencer of the key's second replica, whose first one is sidelined.
 struct Stage {
     first: NodeId,
@@ -118,14 +124,7 @@ impl Stage {
         let local = if first == a { b } else { a };
         let (reads, writes) = (Reads::default(), Arc::<Mutex<usize>>::default());
         let heard = Arc::<Mutex<Vec<u64>>>::default();
-        let parts = SequencerParts {
-            view: view(&local, &[(&first, true)]),
-            request_timeout: Duration::from_secs(5),
-            waiting_max: 3,
-            wall: Arc::new(|| 0),
-            metrics: Metrics::new(),
-        };
-        let sequencer = WriteSequencer::new(parts).start();
+        let sequencer = start(view(&local, &[(&first, true)]));
         let coordinator = Coordinator { reads: Arc::clone(&reads), writes: Arc::clone(&writes) }.start();
         sequencer.do_send(Attach {
             read: coordinator.clone().recipient(),
@@ -227,5 +226,25 @@ fn whoever_knows_a_newer_ring_has_it_fetched() {
         assert_eq!(answered(stage.ask_as_of(newer)).await, Err(ModifyError::NotFirst));
         tick().await;
         assert_eq!(*stage.heard.lock().unwrap(), [newer]);
+    });
+}
+
+/// A transaction takes `NoSuchTable` for "nothing is left to settle", and forgets its decision.
+#[test]
+fn a_table_is_gone_only_if_the_node_that_asks_has_heard_so() {
+    play(async {
+        let stage = Stage::set();
+        let without_tables =
+            |view: Arc<View>| ViewChanged(Arc::new(View { tables: Arc::default(), ..View::clone(&view) }));
+        let [asking, asked] = [&stage.first, &stage.local].map(|node| view(node, &[(&stage.first, true)]));
+        stage.sequencer.do_send(without_tables(asked));
+        let other = start(Arc::clone(&asking));
+        other.do_send(LinksChanged([(stage.local.clone(), stage.sequencer.clone().recipient())].into()));
+        assert_eq!(other.send(put()).await.unwrap(), Err(ModifyError::NotFirst));
+
+        let answer = other.send(put());
+        tick().await;
+        other.do_send(without_tables(asking));
+        assert_eq!(answer.await.unwrap(), Err(ModifyError::NoSuchTable { table: "kv".to_owned() }));
     });
 }

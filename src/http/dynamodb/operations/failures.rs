@@ -24,7 +24,7 @@ pub(super) fn damaged<E>(_: E) -> ApiError {
 
 /// A table that was found is unknown to the replicas: it has just been created or deleted, or a
 /// node has just started, and not all have heard of it. The next attempt learns which.
-fn unsettled() -> ApiError {
+pub(super) fn unsettled() -> ApiError {
     ApiError::ServiceUnavailable { message: "the table is not known everywhere yet: ask again".into() }
 }
 

@@ -303,7 +303,7 @@ fn of_write(error: TransactError, asked: &[Asked]) -> ApiError {
             let reasons = reasons.into_iter().zip(asked).map(|(reason, asked)| of_reason(reason, asked)).collect();
             ApiError::TransactionCanceled { reasons }
         }
-        TransactError::NoSuchTable { .. } => ApiError::table_not_found(),
+        TransactError::NoSuchTable { .. } => failures::unsettled(),
         TransactError::Invalid { reason } => ApiError::validation(reason),
         TransactError::InProgress => ApiError::TransactionInProgress,
         TransactError::TokenOfAnother => ApiError::IdempotentParameterMismatch,
