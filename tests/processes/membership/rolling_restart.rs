@@ -3,13 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::cluster::{self, Cluster, PATIENCE, get, put, values};
 use slipring::client::{RouteError, Router, RouterOptions};
 
 const CLIENTS: usize = 4;
+
+/// The clients write so many values between two restarts, however slow the machine is.
+const WRITES_PER_RESTART: usize = 20;
 
 /// What one client has seen.
 #[derive(Default)]
@@ -23,7 +26,7 @@ struct Seen {
 
 /// Writes and reads keys of its own until it is told to stop. Panics where trying again does not
 /// help.
-async fn work(seeds: Vec<String>, number: usize, stop: Arc<AtomicBool>) -> Seen {
+async fn work(seeds: Vec<String>, number: usize, stop: Arc<AtomicBool>, writes: Arc<AtomicUsize>) -> Seen {
     let router = Router::connect(&seeds, RouterOptions::default()).await.expect("the seeds answer");
     let mut seen = Seen::default();
     while !stop.load(Ordering::Relaxed) {
@@ -40,6 +43,7 @@ async fn work(seeds: Vec<String>, number: usize, stop: Arc<AtomicBool>) -> Seen 
             "{key}: {value} was acknowledged, and the next read shows {:?}",
             values(&read)
         );
+        writes.fetch_add(1, Ordering::Relaxed);
     }
     seen
 }
@@ -67,12 +71,15 @@ fn block_on<T>(story: impl Future<Output = T>) -> T {
 fn every_node_is_restarted_and_no_client_is_left_without_an_answer() {
     let mut cluster = Cluster::start_with(3, &[("replication.sloppy", "false")]);
     let stop = Arc::new(AtomicBool::new(false));
+    let writes = Arc::new(AtomicUsize::new(0));
     let client = |number| {
-        let (seeds, stop) = (cluster.addresses(), Arc::clone(&stop));
-        std::thread::spawn(move || block_on(work(seeds, number, stop)))
+        let (seeds, stop, writes) = (cluster.addresses(), Arc::clone(&stop), Arc::clone(&writes));
+        std::thread::spawn(move || block_on(work(seeds, number, stop, writes)))
     };
     let clients: Vec<_> = (0..CLIENTS).map(client).collect();
     for at in [0, 1, 2, 1, 0, 2] {
+        let enough = writes.load(Ordering::Relaxed) + WRITES_PER_RESTART;
+        cluster.nodes[at].wait_until("has clients at work", || writes.load(Ordering::Relaxed) >= enough);
         cluster.nodes[at].restart();
         cluster.wait_until_connected();
     }
