@@ -115,16 +115,18 @@ async fn a_cut_in_one_direction_stops_nobody() {
     mute.wait_until_sees(&deaf.name, false);
     for (at, node) in cluster.nodes.iter().enumerate() {
         let client = node.client().await;
+        // A write waits for all replicas in reach. Otherwise the read could meet one that is behind,
+        // and its repair could be counted after the healing.
+        let in_reach = if node.name == third.name { 3 } else { 2 };
         for number in (at..KEYS).step_by(3) {
-            do_put(&client, &put(&key(number), "cut", None)).await.expect("everybody reaches two of three");
+            do_put(&client, &put_w(&key(number), "cut", in_reach)).await.expect("all in reach acknowledge");
             assert_eq!(values(&do_get(&client, &get(&key(number))).await.expect("two of three")), ["cut"]);
         }
     }
     assert_eq!((third.sees(&deaf.name), third.sees(&mute.name)), (Some(true), Some(true)));
     assert_eq!(cluster.metric_sum("slipring_peers_given_up_total"), 0.0, "a cut between two ejects neither");
 
-    let repaired = repairs(&cluster);
     proxy.heal(&mute.name, &deaf.name);
     cluster.wait_until_connected();
-    all_hold(&cluster, &["cut"], repaired).await;
+    all_hold(&cluster, &["cut"], 0.0).await;
 }
