@@ -47,9 +47,9 @@ async fn an_expired_value_is_hidden_everywhere_and_can_be_written_over() {
     }
 }
 
-/// All values that a scan shows, sorted.
+/// All values that a scan shows, sorted. A slow machine needs more than one slice for them.
 async fn scanned(client: &Client) -> Vec<String> {
-    let scan = Scan {
+    let mut scan = Scan {
         trace: TraceId::default(),
         table: "kv".to_owned(),
         cursor: None,
@@ -58,10 +58,13 @@ async fn scanned(client: &Client) -> Vec<String> {
         r: None,
         timeout_ms: None,
     };
-    let reply = client.request(&scan).await.expect("the scan is answered");
-    assert_eq!(reply.next, None);
-    let mut values: Vec<String> =
-        reply.items.iter().flatten().filter_map(|version| version.value.as_ref()).map(|v| value_of(v)).collect();
+    let mut values = Vec::new();
+    loop {
+        let reply = client.request(&scan).await.expect("the scan is answered");
+        values.extend(reply.items.iter().flatten().filter_map(|version| version.value.as_ref()).map(|v| value_of(v)));
+        let Some(next) = reply.next else { break };
+        assert_ne!(scan.cursor.replace(next.clone()), Some(next), "the scan gets on");
+    }
     values.sort();
     values
 }
