@@ -21,7 +21,7 @@ use slipring::wire::handshake::Role;
 use tempfile::TempDir;
 
 use self::ports::lease_ports;
-pub use self::ports::{PortLease, lease_port_range};
+pub use self::ports::{PortLease, can_be_bound, lease_port_range};
 use crate::machine::{self, Share};
 
 /// Long enough for a slow machine; a test that reaches it has failed.

@@ -6,6 +6,7 @@
 //! test processes away for as long as the lease lives.
 
 use std::fs::{File, OpenOptions};
+use std::process::Command;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -49,28 +50,29 @@ fn lease(port: u16) -> Option<PortLease> {
     let mut options = OpenOptions::new();
     let lock = options.create(true).truncate(false).write(true).open(folder.join(port.to_string()));
     let lock = lock.expect("a lease can be opened");
-    let is_free = lock.try_lock().is_ok() && can_be_bound(port);
+    let is_free = lock.try_lock().is_ok() && can_be_bound(&format!("127.0.0.1:{port}"));
     is_free.then_some(PortLease { port, _lock: lock })
 }
 
 /// The probe does not listen, because a program that another test starts holds a copy of every open
 /// socket for a moment. A copy of a listener would keep the port taken.
-fn can_be_bound(port: u16) -> bool {
+pub fn can_be_bound(address: &str) -> bool {
     let probe = TcpSocket::new_v4().expect("a socket");
     probe.set_reuseaddr(true).expect("an option of every socket");
-    probe.bind(([127, 0, 0, 1], port).into()).is_ok()
+    probe.bind(address.parse().expect("an address")).is_ok()
 }
 
 #[test]
 fn a_leased_port_is_free_while_other_tests_start_programs() {
     std::thread::scope(|scope| {
-        let starts = || (0..200).for_each(|_| drop(std::process::Command::new("true").status()));
+        let starts = || (0..200).for_each(|_| assert!(Command::new("true").status().expect("it starts").success()));
         let others = [scope.spawn(starts), scope.spawn(starts)];
         while !others.iter().all(|other| other.is_finished()) {
             let leases = lease_ports(1);
-            let listener = std::net::TcpListener::bind(("127.0.0.1", leases[0].port));
+            let address = format!("127.0.0.1:{}", leases[0].port);
+            let listener = std::net::TcpListener::bind(&address);
             assert!(listener.is_ok(), "{listener:?}");
-            assert!(!can_be_bound(leases[0].port), "the probe finds a listener");
+            assert!(!can_be_bound(&address), "the probe finds a listener");
         }
     });
 }

@@ -1,6 +1,5 @@
 //! `slipring-node playground`: several nodes that one command starts, finds again and ends.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
-use crate::cluster::{PATIENCE, PortLease, lease_port_range};
+use crate::cluster::{PATIENCE, PortLease, can_be_bound, lease_port_range};
 use crate::machine;
 
 /// Of which all ports follow each other: first those of the bridges.
@@ -116,8 +115,10 @@ fn it_has_its_ports_for_itself_and_its_nodes_end_with_it() {
 
     first.signal(Signal::KILL);
     first.end();
-    let is_free = |address: String| TcpListener::bind(address).is_ok();
-    wait_until(|| is_free(nodes.http(0)) && is_free(nodes.http(1)), || "its nodes go on without it".to_owned());
+    wait_until(
+        || can_be_bound(&nodes.http(0)) && can_be_bound(&nodes.http(1)),
+        || "its nodes go on without it".to_owned(),
+    );
 
     // Its folder knows the ports.
     let second = Playground::start(&here, &["--nodes", "2"]);
