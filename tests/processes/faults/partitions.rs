@@ -115,8 +115,8 @@ async fn a_cut_in_one_direction_stops_nobody() {
     mute.wait_until_sees(&deaf.name, false);
     for (at, node) in cluster.nodes.iter().enumerate() {
         let client = node.client().await;
-        // A write waits for all replicas in reach. Otherwise the read could meet one that is behind,
-        // and its repair could be counted after the healing.
+        // A write waits for all replicas in reach. Otherwise the read could meet one that is
+        // behind, and its repair could be counted after the healing.
         let in_reach = if node.name == third.name { 3 } else { 2 };
         for number in (at..KEYS).step_by(3) {
             do_put(&client, &put_w(&key(number), "cut", in_reach)).await.expect("all in reach acknowledge");

@@ -26,8 +26,8 @@ async fn stand_ins_count_toward_the_quorum_and_hand_over_what_they_kept() {
     let (alive, dead, stand_ins) = kill_two_primaries(&mut cluster).await;
     let client = cluster.nodes[alive].client().await;
 
-    // W = 3, because a stand-in shows its hint a moment before it answers. If it were killed in that
-    // moment, the coordinator would keep a third hint.
+    // W = 3, because a stand-in shows its hint a moment before it answers. If it were killed in
+    // that moment, the coordinator would keep a third hint.
     do_put(&client, &Put { w: Some(3), ..put(KEY, "milk", None) }).await.unwrap();
     for at in [alive, stand_ins[0], stand_ins[1]] {
         let reader = cluster.nodes[at].client().await;

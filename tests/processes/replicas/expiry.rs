@@ -62,8 +62,11 @@ async fn scanned(client: &Client) -> Vec<String> {
     loop {
         let reply = client.request(&scan).await.expect("the scan is answered");
         values.extend(reply.items.iter().flatten().filter_map(|version| version.value.as_ref()).map(|v| value_of(v)));
-        let Some(next) = reply.next else { break };
-        assert_ne!(scan.cursor.replace(next.clone()), Some(next), "the scan gets on");
+        if reply.next.is_none() {
+            break;
+        }
+        assert_ne!(reply.next, scan.cursor, "the scan advances");
+        scan.cursor = reply.next;
     }
     values.sort();
     values
