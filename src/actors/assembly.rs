@@ -36,7 +36,7 @@ use super::node::{Committed, Node, NodeLimits, NodeParts};
 use crate::actors::anti_entropy::repair_marks::MarksWritten;
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::backup::backup_manager::{AttachClients, BackupManager, BackupParts, BackupPeer, RestoreClients};
-use crate::actors::backup::place::Place;
+use crate::actors::backup::location::BackupLocation;
 use crate::actors::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
 use crate::actors::bridge::bridge_session::Surroundings;
 use crate::actors::bridge::links::{FollowLinks, Links, LinksParts};
@@ -71,8 +71,8 @@ use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, Describ
 use crate::messages::archive::{ForgetChanges, ListArchives, ReadChanges};
 use crate::messages::backup::BackupRecipients;
 use crate::messages::backup::{
-    DescribeBackupTask, GoOn, HoldInstant, ListBackups, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, StandStill,
-    StartBackupTask,
+    DescribeBackupTask, HoldInstant, ListBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld,
+    ResumeWrites, StartBackupTask,
 };
 use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, Get, ListTables, Put, Query, Scan, Where};
@@ -558,7 +558,7 @@ pub fn start_worker(
     control.log.do_send(FollowMetadata(listener.clone().recipient()));
     let indexes = control.indexer.clone().recipient();
     let backups = BackupRecipients {
-        is_ready: Place::configured(&blueprint.config).is_some(),
+        is_ready: BackupLocation::configured(&blueprint.config).is_some(),
         start: control.backups.clone().recipient(),
         describe: control.backups.clone().recipient(),
         list: control.backups.clone().recipient(),
@@ -678,9 +678,9 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .together::<TendMove>(transfer.clone())
         .together::<ReadIndexStates>(indexer.clone())
         .together::<CheckOwnIndex>(indexer.clone())
-        .together::<StandStill>(backups.clone())
+        .together::<PauseWrites>(backups.clone())
         .together::<HoldInstant>(backups.clone())
-        .together::<GoOn>(backups.clone())
+        .together::<ResumeWrites>(backups.clone())
         .together::<ReadHeld>(backups.clone())
         .together::<ReleaseHeld>(backups.clone())
         .together::<ReadBackupWork>(backups.clone())

@@ -8,7 +8,7 @@ use actix::Recipient;
 
 use super::cluster_time::ClusterTime;
 use super::node::WallClock;
-use crate::actors::backup::aside::Aside;
+use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::bridge_listener::ConnectedPeers;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::indexes::index_register::IndexRegister;
@@ -56,7 +56,7 @@ pub struct Blueprint {
     /// Where writes of clients begin.
     pub gate: Arc<WriteGate>,
     /// Where work is done that waits for disks.
-    pub aside: Aside,
+    pub aside: Blocking,
     /// How far the shards are with indexes.
     pub indexes: Arc<IndexRegister>,
     /// The metrics of this process.

@@ -2,9 +2,9 @@
 //! instant.
 //!
 //! ```text
-//!  StandStill           node to node: begin no write, and delete nothing, until I say so
+//!  PauseWrites          node to node: begin no write, and delete nothing, until I say so
 //!  HoldInstant          node to node: keep all that you store as it is now
-//!  GoOn                 node to node: go on. Have you stood still until now?
+//!  ResumeWrites         node to node: go on. Have you stood still until now?
 //!  ReadHeld             node to node: the next records of what you have kept
 //!  ReadBase             node to node: the next records that you store, for the base of an archive
 //!  ReleaseHeld          node to node: keep it no longer
@@ -31,11 +31,15 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{TableSchema, TableSettings};
 
+// The names that released versions have.
+#[doc(hidden)]
+pub use {PauseWrites as StandStill, ResumeWrites as GoOn};
+
 /// Begin no write of a client, and delete nothing that is stored. It ends by itself if nothing is
 /// heard of the asker.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), HeldError>")]
-pub struct StandStill {
+pub struct PauseWrites {
     /// Names the instant.
     pub number: u64,
 }
@@ -51,7 +55,7 @@ pub struct HoldInstant {
 /// Go on. The answer says whether this node has stood still until now.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<bool, LinkError>")]
-pub struct GoOn {
+pub struct ResumeWrites {
     /// Names the instant.
     pub number: u64,
 }

@@ -22,7 +22,7 @@ use super::roster::Roster;
 use super::swarm::Plan;
 use super::trace::Trace;
 use super::trees::misfits;
-use crate::actors::backup::aside::Aside;
+use crate::actors::backup::blocking::Blocking;
 use crate::actors::blueprint::{Blueprint, nobody_connected};
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
@@ -277,7 +277,7 @@ impl Cluster {
             time,
             cpu: Arc::new(|| None),
             gate: Arc::default(),
-            aside: Aside::AtOnce,
+            aside: Blocking::AtOnce,
             indexes: Arc::default(),
             metrics,
             storage_failed,

@@ -203,11 +203,11 @@ operations! {
     /// Go on without the voters that are lost.
     RecoverMetadata = 66 for Admin, metadata::RecoverMetadata => metadata::Recovery, metadata::RecoverError;
     /// Begin no write, and delete nothing.
-    StandStill = 67 for Peer, backup::StandStill => (), backup::HeldError;
+    StandStill = 67 for Peer, backup::PauseWrites => (), backup::HeldError;
     /// Keep all as it is now.
     HoldInstant = 68 for Peer, backup::HoldInstant => (), backup::HeldError;
     /// Go on.
-    GoOn = 69 for Peer, backup::GoOn => bool, crate::messages::LinkError;
+    GoOn = 69 for Peer, backup::ResumeWrites => bool, crate::messages::LinkError;
     /// Show some of what it has kept.
     ReadHeld = 70 for Peer, backup::ReadHeld => backup::HeldSlice, backup::HeldError;
     /// Keep it no longer.

@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::backup_peer::BackupPeer;
+use super::context::Backups;
 use super::own_log::{self, PAGE};
-use super::surroundings::Backups;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round};
 use crate::backup::decided;
@@ -24,7 +24,7 @@ use crate::messages::backup::{HeldSlice, ReadBase};
 use crate::messages::together::Together;
 
 /// A member that has not answered by then is missing in this round.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A round takes about so many bytes from all logs together.
 const LOG_BYTES: usize = 24 * 1024 * 1024;
@@ -34,7 +34,7 @@ const BASE_BYTES: usize = 8 * 1024 * 1024;
 const BASE_TIME: Duration = Duration::from_secs(5);
 
 /// What came of a round.
-pub(super) struct Went {
+pub(super) struct RoundOutcome {
     /// The archive's end; `None`: another node has added a segment first.
     pub(super) head: Option<Head>,
     /// The next round should follow at once.
@@ -44,15 +44,15 @@ pub(super) struct Went {
 }
 
 /// Adds a segment with this `heading`, if there is news or a restore `is_waiting`.
-pub(super) async fn go_round(
+pub(super) async fn run_round(
     backups: &Backups,
     (chain, head): (&Arc<Chain>, Head),
     mut heading: Heading,
     is_waiting: bool,
-) -> Result<Went, String> {
+) -> Result<RoundOutcome, String> {
     let table = heading.table.clone();
     let Archiving { id, days } = table.settings.later.archive.ok_or("the table is not archived")?;
-    let asking = Asking { backups, members: backups.members(), table: &table, archive: id };
+    let asking = ArchiveMembers { backups, members: backups.members(), table: &table, archive: id };
     let (mut round, logs, mut problem) = asking.read_logs(&head).await;
     let mut has_more = logs.iter().any(|(_, log)| log.more_from_ms.is_some());
     if let Some(cursor) = heading.timeline.base_due(&round, days).filter(|_| heading.dropped_ms.is_none()) {
@@ -63,12 +63,12 @@ pub(super) async fn go_round(
     let is_news = heading.timeline.is_news(&round)
         || (&heading.table, heading.dropped_ms) != (&head.heading.table, head.heading.dropped_ms);
     if !is_news && !is_waiting {
-        return Ok(Went { head: Some(head), has_more, problem });
+        return Ok(RoundOutcome { head: Some(head), has_more, problem });
     }
     let breaks =
         heading.timeline.is_broken_by(&round) && heading.timeline.latest_ms().is_some() && heading.dropped_ms.is_none();
     let chain = Arc::clone(chain);
-    let added = backups.aside(move || {
+    let added = backups.blocking(move || {
         let changes = heading.timeline.advance(round, days);
         let first = heading.timeline.first_needed();
         let added = chain.append(&head, heading, changes);
@@ -90,18 +90,18 @@ pub(super) async fn go_round(
         // What a member has not forgotten would come again and again.
         has_more &= forgotten.iter().all(Result::is_ok);
     }
-    Ok(Went { has_more: has_more && head.is_some(), head, problem })
+    Ok(RoundOutcome { has_more: has_more && head.is_some(), head, problem })
 }
 
 /// Asks the members about one archive.
-struct Asking<'a> {
+struct ArchiveMembers<'a> {
     backups: &'a Backups,
     members: Vec<NodeId>,
     table: &'a TableSchema,
     archive: u64,
 }
 
-impl Asking<'_> {
+impl ArchiveMembers<'_> {
     /// Also returns what each member is to forget, and why one has not answered.
     async fn read_logs(&self, head: &Head) -> (Round, Vec<(&NodeId, ChangePage)>, Option<String>) {
         let view = self.backups.view();
@@ -215,7 +215,7 @@ impl Asking<'_> {
             let peer = self.backups.peer(node).filter(|_| view.reachable.contains(node)).map(there);
             ask(peer.as_ref(), message).await
         };
-        let told = timeout(PATIENCE, answer).await.unwrap_or(Err(LinkError::TimedOut.into()));
+        let told = timeout(PEER_TIMEOUT, answer).await.unwrap_or(Err(LinkError::TimedOut.into()));
         told.map_err(|error| format!("{node}: {error}"))
     }
 }

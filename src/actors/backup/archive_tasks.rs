@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::archives::{OpenArchive, attend, find, is_on, open, open_place};
+use super::context::Backups;
 use super::restore_backup::restore_tables;
-use super::surroundings::Backups;
 use super::tasks::Progress;
 use crate::backup::Entries;
 use crate::backup::archive::{Chain, Heading, Replay, Timeline};
@@ -20,7 +20,7 @@ use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
 /// The first base is not waited for any longer once it has stood still for this time.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Archives a table for so many days, or no more. It returns once a time can be restored.
 pub(super) async fn set_archive(backups: &Backups, name: &str, days: Option<u16>) -> Result<BackupSummary, String> {
@@ -40,12 +40,12 @@ pub(super) async fn set_archive(backups: &Backups, name: &str, days: Option<u16>
     table.settings.later.archive = archive;
     let change = TableChange::Configure { table: table.name.clone(), changes: vec![SettingChange::Archive(archive)] };
     if let Some(id) = new {
-        let (place, storage) = (backups.place()?, Arc::clone(&backups.parts.storage));
+        let (place, storage) = (backups.location()?, Arc::clone(&backups.parts.storage));
         let (cluster, writer, timeline) = (backups.cluster(), view.local.clone(), Timeline::default());
         let heading = Heading { cluster, table, writer, dropped_ms: None, timeline };
         let create =
             move || Chain::create(&place.open_to_write(&storage)?, id, heading).map_err(|error| error.to_string());
-        backups.aside(create).await??;
+        backups.blocking(create).await??;
     }
     let changed = backups.tables().send(ChangeTables { change }).await.map_err(|error| error.to_string())?;
     changed.map_err(|error| format!("the table `{name}` cannot be changed: {error}"))?;
@@ -59,7 +59,7 @@ pub(super) async fn set_archive(backups: &Backups, name: &str, days: Option<u16>
 
 async fn first_base(backups: &Backups, id: u64) -> Result<(), String> {
     let ((place, _), mut moved) = (open_place(backups).await?, Instant::now());
-    while moved.elapsed() < PATIENCE {
+    while moved.elapsed() < STALL_TIMEOUT {
         if attend(backups, &place, id, false).await? {
             moved = Instant::now();
         }
@@ -76,7 +76,7 @@ pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<Back
     let mut summary = BackupSummary { name: name.to_owned(), ..BackupSummary::default() };
     for OpenArchive { chain, head, .. } in archives_of(backups, name, None).await? {
         summary.taken_at_ms = head.heading.timeline.written_ms;
-        let (bytes, problems) = backups.aside(move || chain.check(&head)).await?;
+        let (bytes, problems) = backups.blocking(move || chain.check(&head)).await?;
         summary.bytes += bytes;
         summary.problems.extend(problems);
     }
@@ -118,7 +118,7 @@ pub(super) async fn holding(backups: &Backups, name: &str, at_ms: Option<u64>) -
 /// Reads all that the time needs.
 pub(super) async fn replay(backups: &Backups, archive: OpenArchive, at_ms: u64) -> Result<Box<dyn Entries>, String> {
     let scratch = backups.parts.scratch.clone();
-    let replay = backups.aside(move || Replay::of(&archive.chain, &archive.head, at_ms, &scratch)).await?;
+    let replay = backups.blocking(move || Replay::of(&archive.chain, &archive.head, at_ms, &scratch)).await?;
     Ok(Box::new(replay.map_err(|error| error.to_string())?))
 }
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::archive_round::go_round;
+use super::archive_round::run_round;
+use super::context::{Backups, KnownArchive};
 use super::own_log;
-use super::surroundings::{Backups, KnownArchive};
 use crate::backup::archive::{Chain, Head, Heading};
 use crate::backup::{Folder, FolderError};
 use crate::item::TableSchema;
@@ -24,7 +24,7 @@ use crate::messages::archive::{ArchiveSummary, ListArchives};
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Another node steps in after so many intervals.
-const INTERVALS_OF_PATIENCE: u32 = 3;
+const TAKEOVER_INTERVALS: u32 = 3;
 
 /// A request waits so long for an archive to reach its time, and longer while long logs are read.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -96,8 +96,8 @@ async fn look(backups: &Backups) -> Result<(), String> {
 
 /// The place, and the archives in it.
 pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u64>), String> {
-    let place = backups.place()?;
-    let opened = backups.aside(move || {
+    let place = backups.location()?;
+    let opened = backups.blocking(move || {
         let place = place.open()?;
         Chain::ids(&place).map(|ids| (Arc::new(place), ids))
     });
@@ -107,7 +107,7 @@ pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u6
 /// Finds out where an archive ends now; `None`: it has no segment.
 pub(super) async fn open(backups: &Backups, place: &Arc<Folder>, id: u64) -> Result<Option<OpenArchive>, String> {
     let (place, known) = (Arc::clone(place), backups.archive(id).head.borrow().clone());
-    let opened = backups.aside(move || {
+    let opened = backups.blocking(move || {
         let chain = Chain::open(&place, id)?;
         Ok::<_, FolderError>(chain.head(known)?.map(|head| OpenArchive { id, chain: Arc::new(chain), head }))
     });
@@ -141,15 +141,15 @@ async fn attend_in_turn(
     let Some(heading) = next_heading(backups, &head.heading) else {
         return delete_if_outlived(backups, place, (id, known), &head.heading).await.map(|()| false);
     };
-    let stands_still = known.moved.get().elapsed() >= backups.parts.archive_interval * INTERVALS_OF_PATIENCE;
+    let stands_still = known.moved.get().elapsed() >= backups.parts.archive_interval * TAKEOVER_INTERVALS;
     if !(is_waiting || stands_still || head.heading.writer == heading.writer) {
         return Ok(false);
     }
     let is_waiting = is_waiting || heading.dropped_ms.is_some();
-    let went = go_round(backups, (&chain, head), heading, is_waiting).await?;
-    known.learn(went.head);
-    known.problem.replace(went.problem);
-    Ok(went.has_more)
+    let outcome = run_round(backups, (&chain, head), heading, is_waiting).await?;
+    known.learn(outcome.head);
+    known.problem.replace(outcome.problem);
+    Ok(outcome.has_more)
 }
 
 /// What the next segment says; `None`: the archive has ended.
@@ -180,7 +180,7 @@ async fn delete_if_outlived(
         return Ok(());
     }
     let place = Arc::clone(place);
-    backups.aside(move || Chain::open(&place, id)?.delete(&place)).await?.map_err(|error| error.to_string())?;
+    backups.blocking(move || Chain::open(&place, id)?.delete(&place)).await?.map_err(|error| error.to_string())?;
     backups.archives.borrow_mut().remove(&id);
     info!(table = %last.table.name, "an archive that has ended is deleted, because its days are over");
     Ok(())

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   operator ── StartBackupTask ──▶ BackupManager
-//!                                     ├─ StandStill, HoldInstant, GoOn, ReadHeld ──▶ all members
+//!                                     ├─ PauseWrites, HoldInstant, ResumeWrites, ReadHeld ──▶ all members
 //!                                     └─ packs, and last a manifest ──▶ backup.directory
 //! ```
 //!
@@ -16,11 +16,11 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 
 pub use super::backup_peer::BackupPeer;
-use super::carry_out::{carry_out, list, show};
-use super::elsewhere::work_elsewhere;
+use super::context::Backups;
+pub use super::context::{AttachClients, BackupParts, RestoreClients};
+use super::peer_tasks::peer_tasks;
+use super::run_task::{list, run_task, show};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
-use super::surroundings::Backups;
-pub use super::surroundings::{AttachClients, BackupParts, RestoreClients};
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, own_log};
@@ -28,8 +28,8 @@ use crate::actors::bridge::links::LinksChanged;
 use crate::messages::admin::AdminError;
 use crate::messages::archive::{ArchiveSummary, ForgetChanges, ListArchives, ReadChanges};
 use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, GoOn, HoldInstant, ListBackups, ReadBackupWork,
-    ReadBase, ReadHeld, ReleaseHeld, ShowBackup, ShownBackup, StandStill, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, PauseWrites,
+    ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShowBackup, ShownBackup, StartBackupTask,
 };
 use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
@@ -74,7 +74,7 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
     let progress = Rc::new(Progress::default());
     tasks.insert(number, (task.clone(), Rc::clone(&progress)));
     let backups = Rc::clone(backups);
-    tasks::spawn(async move { progress.end(carry_out(&backups, task, &progress).await) });
+    tasks::spawn(async move { progress.end(run_task(&backups, task, &progress).await) });
 }
 
 impl Actor for BackupManager {
@@ -82,7 +82,7 @@ impl Actor for BackupManager {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        ctx.run_interval(LOOK_INTERVAL, |manager, _| manager.0.held.release_unread());
+        ctx.run_interval(LOOK_INTERVAL, |manager, _| manager.0.snapshots.release_unread());
         ctx.spawn(archives::keep_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_log(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
@@ -118,13 +118,13 @@ impl Handler<AttachClients> for BackupManager {
     }
 }
 
-impl Handler<Together<StandStill>> for BackupManager {
+impl Handler<Together<PauseWrites>> for BackupManager {
     type Result = ();
 
-    fn handle(&mut self, Together { requests, answers }: Together<StandStill>, _: &mut Self::Context) {
-        for (at, StandStill { number }) in requests.into_iter().enumerate() {
-            let (held, answers) = (Rc::clone(&self.0.held), answers.clone());
-            tasks::spawn(async move { answers.give(at, held.stand_still(number).await) });
+    fn handle(&mut self, Together { requests, answers }: Together<PauseWrites>, _: &mut Self::Context) {
+        for (at, PauseWrites { number }) in requests.into_iter().enumerate() {
+            let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
+            tasks::spawn(async move { answers.give(at, snapshots.pause_writes(number).await) });
         }
     }
 }
@@ -133,16 +133,16 @@ impl Handler<Together<HoldInstant>> for BackupManager {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<HoldInstant>, _: &mut Self::Context) {
-        let held = requests.iter().map(|asked| self.0.held.hold(asked.number));
+        let held = requests.iter().map(|asked| self.0.snapshots.hold(asked.number));
         held.enumerate().for_each(|(at, held)| answers.give(at, held));
     }
 }
 
-impl Handler<Together<GoOn>> for BackupManager {
+impl Handler<Together<ResumeWrites>> for BackupManager {
     type Result = ();
 
-    fn handle(&mut self, Together { requests, answers }: Together<GoOn>, _: &mut Self::Context) {
-        let still = requests.iter().map(|asked| self.0.held.go_on(asked.number));
+    fn handle(&mut self, Together { requests, answers }: Together<ResumeWrites>, _: &mut Self::Context) {
+        let still = requests.iter().map(|asked| self.0.snapshots.resume_writes(asked.number));
         still.enumerate().for_each(|(at, still)| answers.give(at, Ok(still)));
     }
 }
@@ -152,8 +152,8 @@ impl Handler<Together<ReadHeld>> for BackupManager {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadHeld>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
-            let (held, answers) = (Rc::clone(&self.0.held), answers.clone());
-            tasks::spawn(async move { answers.give(at, held.read(asked).await) });
+            let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
+            tasks::spawn(async move { answers.give(at, snapshots.read(asked).await) });
         }
     }
 }
@@ -163,7 +163,7 @@ impl Handler<Together<ReleaseHeld>> for BackupManager {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReleaseHeld>, _: &mut Self::Context) {
         for (at, ReleaseHeld { number }) in requests.into_iter().enumerate() {
-            self.0.held.release(number);
+            self.0.snapshots.release(number);
             answers.give(at, Ok(()));
         }
     }
@@ -200,7 +200,7 @@ impl Handler<DescribeBackupTask> for BackupManager {
             if own.is_some() {
                 return Ok(own);
             }
-            let is_open = work_elsewhere(&backups).await.into_iter().any(|(_, known, _)| known == number);
+            let is_open = peer_tasks(&backups).await.into_iter().any(|(_, known, _)| known == number);
             Ok(is_open.then(BackupProgress::default))
         })
     }

@@ -4,15 +4,17 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 
 use crate::messages::archive::{ForgetChanges, ReadChanges};
-use crate::messages::backup::{GoOn, HoldInstant, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, StandStill};
+use crate::messages::backup::{
+    HoldInstant, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites,
+};
 use crate::messages::together::Together;
 
 /// Where the messages about backups go at another member.
 #[derive(Clone)]
 pub struct BackupPeer {
-    pub(super) still: Recipient<Together<StandStill>>,
+    pub(super) pause_writes: Recipient<Together<PauseWrites>>,
     pub(super) hold: Recipient<Together<HoldInstant>>,
-    pub(super) go_on: Recipient<Together<GoOn>>,
+    pub(super) resume_writes: Recipient<Together<ResumeWrites>>,
     pub(super) read: Recipient<Together<ReadHeld>>,
     pub(super) release: Recipient<Together<ReleaseHeld>>,
     pub(super) changes: Recipient<Together<ReadChanges>>,
@@ -26,18 +28,18 @@ impl BackupPeer {
     pub fn of<A>(peer: &Addr<A>) -> Self
     where
         A: Actor
-            + Handler<Together<StandStill>>
+            + Handler<Together<PauseWrites>>
             + Handler<Together<HoldInstant>>
-            + Handler<Together<GoOn>>
+            + Handler<Together<ResumeWrites>>
             + Handler<Together<ReadHeld>>
             + Handler<Together<ReleaseHeld>>
             + Handler<Together<ReadChanges>>
             + Handler<Together<ForgetChanges>>
             + Handler<Together<ReadBase>>
             + Handler<Together<ReadBackupWork>>,
-        A::Context: ToEnvelope<A, Together<StandStill>>
+        A::Context: ToEnvelope<A, Together<PauseWrites>>
             + ToEnvelope<A, Together<HoldInstant>>
-            + ToEnvelope<A, Together<GoOn>>
+            + ToEnvelope<A, Together<ResumeWrites>>
             + ToEnvelope<A, Together<ReadHeld>>
             + ToEnvelope<A, Together<ReleaseHeld>>
             + ToEnvelope<A, Together<ReadChanges>>
@@ -46,9 +48,9 @@ impl BackupPeer {
             + ToEnvelope<A, Together<ReadBackupWork>>,
     {
         Self {
-            still: peer.clone().recipient(),
+            pause_writes: peer.clone().recipient(),
             hold: peer.clone().recipient(),
-            go_on: peer.clone().recipient(),
+            resume_writes: peer.clone().recipient(),
             read: peer.clone().recipient(),
             release: peer.clone().recipient(),
             changes: peer.clone().recipient(),

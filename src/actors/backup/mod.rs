@@ -3,19 +3,23 @@
 mod archive_round;
 mod archive_tasks;
 mod archives;
-pub mod aside;
 pub mod backup_manager;
 mod backup_peer;
-mod carry_out;
-mod elsewhere;
-mod held;
-mod instant;
+pub mod blocking;
+mod context;
+pub mod location;
 mod own_log;
-pub mod place;
+mod peer_tasks;
 mod restore_backup;
+mod run_task;
 mod scheduled;
-mod surroundings;
+mod snapshot_barrier;
+mod snapshots;
 mod take_backup;
 mod tasks;
 mod throttle;
 mod transfers;
+
+// The paths that released versions have.
+#[doc(hidden)]
+pub use {blocking as aside, location as place};

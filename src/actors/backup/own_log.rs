@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 
-use super::held::read_records;
-use super::surroundings::Backups;
+use super::context::Backups;
+use super::snapshots::read_records;
 use crate::backup::archive::log_entry::{self, LOG_PREFIX};
 use crate::item::TableSchema;
 use crate::messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
@@ -43,7 +43,7 @@ pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Resul
 
 async fn read_page(backups: &Backups, archive: u64, after: Option<Bytes>) -> Result<ChangePage, ChangeLogError> {
     let storage = Arc::clone(&backups.parts.storage);
-    backups.aside(move || page_of(storage.as_ref(), archive, after.as_deref())).await.map_err(failed)?
+    backups.blocking(move || page_of(storage.as_ref(), archive, after.as_deref())).await.map_err(failed)?
 }
 
 fn page_of(storage: &dyn Storage, archive: u64, after: Option<&[u8]>) -> Result<ChangePage, ChangeLogError> {
@@ -96,7 +96,7 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
         return Err(ChangeLogError::NotLogging);
     }
     let (storage, prefix) = (Arc::clone(&backups.parts.storage), held_prefix(asked.partition, Some(&asked.table)));
-    let read = backups.aside(move || read_records(storage.as_ref(), None, &prefix, asked.after.as_ref()));
+    let read = backups.blocking(move || read_records(storage.as_ref(), None, &prefix, asked.after.as_ref()));
     read.await.map_err(failed)?.map_err(failed)
 }
 
@@ -104,7 +104,7 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
 /// of archives that had `ended` at the last call already, and returns those that have ended now.
 pub(super) async fn tidy_up(backups: &Backups, ended: &BTreeSet<u64>) -> Result<BTreeSet<u64>, ChangeLogError> {
     let storage = Arc::clone(&backups.parts.storage);
-    let mut found = backups.aside(move || bytes_by_archive(storage.as_ref())).await.map_err(failed)??;
+    let mut found = backups.blocking(move || bytes_by_archive(storage.as_ref())).await.map_err(failed)??;
     backups.parts.metrics.backups.log_bytes.set(found.values().sum::<u64>().cast_signed());
     for archive in backups.view().tables.iter().filter_map(TableSchema::archive_id) {
         found.remove(&archive);

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
-use super::elsewhere::work_elsewhere;
-use super::surroundings::{Backups, RestoreClients};
+use super::context::{Backups, RestoreClients};
+use super::peer_tasks::peer_tasks;
 use super::tasks::{Progress, summary};
 use crate::backup::{
     BackupName, BackupNameError, ContentDigest, Entries, Entry, Folder, FolderError, Manifest, SavedValue, TableReader,
@@ -55,8 +55,8 @@ pub(super) async fn restore_backup(
     progress: &Progress,
 ) -> Result<BackupSummary, String> {
     let name: BackupName = name.parse().map_err(|error: BackupNameError| error.to_string())?;
-    let place = backups.place()?;
-    let opened = backups.aside(move || {
+    let place = backups.location()?;
+    let opened = backups.blocking(move || {
         let folder = place.open()?;
         let manifest = folder.manifest(&name)?;
         Ok::<_, FolderError>((Arc::new(folder), Arc::new(manifest), name))
@@ -152,7 +152,7 @@ async fn drop_table(backups: &Backups, name: &TableName) {
 /// Reads all of the backup.
 async fn is_whole(backups: &Backups, folder: &Arc<Folder>, name: BackupName) -> Result<(), String> {
     let folder = Arc::clone(folder);
-    let problems = backups.aside(move || check(&folder, &name)).await?.map_err(text)?.problems;
+    let problems = backups.blocking(move || check(&folder, &name)).await?.map_err(text)?.problems;
     if problems.is_empty() {
         return Ok(());
     }
@@ -204,7 +204,7 @@ async fn refuse_if_under_way(backups: &Backups, schemas: &[TableSchema]) -> Resu
     let restores = |(_, _, task): &(NodeId, u64, BackupTask)| {
         matches!(task, BackupTask::Restore { .. } | BackupTask::RestoreTime { .. } | BackupTask::Transfer { .. })
     };
-    match work_elsewhere(backups).await.into_iter().find(restores) {
+    match peer_tasks(backups).await.into_iter().find(restores) {
         Some((node, ..)) => Err(format!(
             "the table `{}` is not whole yet, and {node} is restoring a backup: wait until it is done",
             begun.name
@@ -282,7 +282,7 @@ impl Table<'_> {
     ) -> Result<(u64, Content), String> {
         let (mut keys, mut content) = (0, Content::default());
         loop {
-            let (entries, returned) = self.backups.aside(move || (source.next_entries(), source)).await?;
+            let (entries, returned) = self.backups.blocking(move || (source.next_entries(), source)).await?;
             source = returned;
             let Some(entries) = entries.map_err(text)? else { return Ok((keys, content)) };
             keys += entries.len() as u64;

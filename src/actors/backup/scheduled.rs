@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::carry_out::{carry_out, names};
-use super::surroundings::Backups;
+use super::context::Backups;
+use super::run_task::{names, run_task};
 use super::tasks::Progress;
 use crate::backup::{Schedule, scheduled_at_s, scheduled_name};
 use crate::messages::backup::BackupTask;
@@ -53,9 +53,9 @@ impl Scheduled {
             return Ok(());
         }
         let create = BackupTask::Create { name: scheduled_name(now_s), tables: Vec::new(), title: String::new() };
-        carry_out(backups, create, &Progress::default()).await?;
+        run_task(backups, create, &Progress::default()).await?;
         for outlived in self.schedule.outlived(&names(backups).await?, now_s) {
-            carry_out(backups, BackupTask::Delete { name: outlived.to_string() }, &Progress::default()).await?;
+            run_task(backups, BackupTask::Delete { name: outlived.to_string() }, &Progress::default()).await?;
         }
         Ok(())
     }

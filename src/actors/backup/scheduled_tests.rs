@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use actix::{Actor, Context, Handler};
 
 use super::*;
-use crate::actors::backup::aside::Aside;
-use crate::actors::backup::place::Place;
-use crate::actors::backup::surroundings::BackupParts;
+use crate::actors::backup::blocking::Blocking;
+use crate::actors::backup::context::BackupParts;
+use crate::actors::backup::location::BackupLocation;
 use crate::backup::{Folder, check};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
@@ -58,7 +58,7 @@ pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
     Backups::new(BackupParts {
         view: Arc::new(view),
         cluster: "c".to_owned(),
-        place: Some(Place::Folder(directory.to_owned())),
+        place: Some(BackupLocation::Folder(directory.to_owned())),
         schedule: None,
         shards: Vec::new(),
         logging: Vec::new(),
@@ -69,7 +69,7 @@ pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
         commit: Arc::new(GroupCommit::start(storage.clone(), Durability::Always).unwrap()),
         gate: Arc::default(),
         storage,
-        aside: Aside::AtOnce,
+        aside: Blocking::AtOnce,
         tables: NoTables.start().recipient(),
         wall: Arc::new(move || now_ms.load(Ordering::Relaxed)),
         seed: life,

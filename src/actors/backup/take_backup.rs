@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::instant::{TakenInstant, read_everywhere, release, take_instant};
-use super::surroundings::Backups;
+use super::context::Backups;
+use super::snapshot_barrier::{ClusterSnapshot, read_everywhere, release, take_snapshot};
 use super::tasks::Progress;
 use crate::backup::{BackupName, BackupWriter, Decisions, FolderError, decided, visible_entry};
 use crate::dynamo::record_key::RecordKey;
@@ -22,7 +22,7 @@ pub(super) async fn take_backup(
     progress: &Progress,
 ) -> Result<BackupSummary, String> {
     let name: BackupName = name.parse().map_err(|error: crate::backup::BackupNameError| error.to_string())?;
-    let (place, view) = (backups.place()?, backups.view());
+    let (place, view) = (backups.location()?, backups.view());
     if let Some(unknown) = only.iter().find(|name| view.table(name).is_none()) {
         return Err(format!("there is no table `{unknown}`"));
     }
@@ -31,16 +31,16 @@ pub(super) async fn take_backup(
     }
     let (cluster, partitions, id) = (backups.cluster(), view.ring().partitions(), backups.draw());
     let (storage, title) = (Arc::clone(&backups.parts.storage), title.to_owned());
-    let begun = backups.aside(move || {
+    let begun = backups.blocking(move || {
         let folder = place.open_to_write(&storage)?;
         Ok::<_, String>(BackupWriter::begin(folder, &name, &cluster, partitions, id).map_err(text)?.titled(title))
     });
     let writer = begun.await??;
-    let taken = take_instant(backups).await.map_err(|error| error.to_string())?;
-    let written = Taking { backups, taken: &taken, only, progress }.write(writer, partitions).await;
+    let taken = take_snapshot(backups).await.map_err(|error| error.to_string())?;
+    let written = BackupRun { backups, taken: &taken, only, progress }.write(writer, partitions).await;
     release(backups, taken.number);
     let (mut writer, outcome) = written?;
-    let finished = backups.aside(move || match outcome {
+    let finished = backups.blocking(move || match outcome {
         Ok(()) => writer.finish().map_err(|error| error.to_string()),
         Err(error) => {
             writer.abandon();
@@ -56,14 +56,14 @@ fn is_half_restored(table: &TableSchema) -> bool {
     table.settings.later.is_restoring
 }
 
-struct Taking<'a> {
+struct BackupRun<'a> {
     backups: &'a Backups,
-    taken: &'a TakenInstant,
+    taken: &'a ClusterSnapshot,
     only: &'a [String],
     progress: &'a Progress,
 }
 
-impl Taking<'_> {
+impl BackupRun<'_> {
     /// The writer comes back in any case, so that what it has written can be deleted.
     async fn write(
         &self,
@@ -77,7 +77,7 @@ impl Taking<'_> {
         let (at_ms, listed) = (self.taken.at_ms, Arc::clone(&tables));
         writer = self
             .backups
-            .aside(move || {
+            .blocking(move || {
                 writer.at(at_ms, listed.values().cloned());
                 writer
             })
@@ -108,7 +108,7 @@ impl Taking<'_> {
                 let (tables, decided, is_last) = (Arc::clone(&tables), decisions.clone(), after.is_none());
                 let (returned, outcome) = self
                     .backups
-                    .aside(move || {
+                    .blocking(move || {
                         let outcome = write_slice(&mut writer, slice, &tables, &decided.unwrap_or_default(), at_ms)
                             .and_then(|()| if is_last { writer.end_partition().map_err(text) } else { Ok(()) });
                         (writer, outcome)

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::archive_tasks::{holding, replay};
-use super::elsewhere::is_at_work;
+use super::context::Backups;
+use super::peer_tasks::is_running_on;
 use super::restore_backup::fill_new_table;
-use super::surroundings::Backups;
 use super::tasks::Progress;
 use crate::backup::transfer::{Import, Register, export};
 use crate::backup::{Entries, FolderError};
@@ -16,16 +16,12 @@ pub(super) async fn in_register<T: Send + 'static>(
     backups: &Backups,
     work: impl FnOnce(&Register) -> Result<T, FolderError> + Send + 'static,
 ) -> Result<T, String> {
-    let place = backups.place()?;
-    backups.aside(move || work(&Register::open(&place.open()?)?)).await?.map_err(|error| error.to_string())
+    let place = backups.location()?;
+    backups.blocking(move || work(&Register::open(&place.open()?)?)).await?.map_err(|error| error.to_string())
 }
 
 /// Carries out a transfer that is in the register, and enters its end.
-pub(super) async fn carry_out_transfer(
-    backups: &Backups,
-    id: u64,
-    progress: &Progress,
-) -> Result<BackupSummary, String> {
+pub(super) async fn run_transfer(backups: &Backups, id: u64, progress: &Progress) -> Result<BackupSummary, String> {
     let found = in_register(backups, move |register| register.find(id)).await?;
     let mut transfer = found.filter(|transfer| transfer.end.is_none()).ok_or("no such transfer is open")?;
     let outcome = match &transfer.direction {
@@ -45,7 +41,7 @@ async fn export_table(backups: &Backups, transfer: Transfer, at_ms: u64) -> Resu
     let (buckets, wall) = (backups.buckets()?, Arc::clone(&backups.parts.wall));
     let write =
         move || export(&buckets.open_bucket(&transfer.bucket, true)?, &transfer, (entries.as_mut(), at_ms), &*wall);
-    backups.aside(write).await?.map_err(|error| error.to_string())
+    backups.blocking(write).await?.map_err(|error| error.to_string())
 }
 
 async fn import_table(
@@ -58,7 +54,7 @@ async fn import_table(
     let mut end = TransferEnd::default();
     let entries = async {
         let checked =
-            backups.aside(move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, table, form));
+            backups.blocking(move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, table, form));
         let (import, counted) = checked.await?.map_err(|error| format!("nothing was imported: {error}"))?;
         end = counted;
         Ok(Box::new(import) as Box<dyn Entries>)
@@ -73,7 +69,7 @@ pub(super) async fn show_transfers(backups: &Backups, id: Option<u64>) -> Result
     let mut found = in_register(backups, read).await?;
     for Transfer { id, node, began_ms, end, .. } in found.iter_mut().filter(|transfer| transfer.end.is_none()) {
         let id = *id;
-        if !is_at_work(backups, node, id).await {
+        if !is_running_on(backups, node, id).await {
             // It may have ended between the two questions.
             let ended = in_register(backups, move |register| register.find(id)).await?.and_then(|again| again.end);
             let failure = Some(format!("the node {node} has stopped before the end: begin it again"));

@@ -18,7 +18,7 @@ use rustix::time::{ClockId, clock_gettime};
 use slipring::actors::assembly::{
     Foundation, Sequencer, Shard, WorkerDoors, start_control, start_sequencer, start_shard, start_worker,
 };
-use slipring::actors::backup::aside::Aside;
+use slipring::actors::backup::blocking::Blocking;
 use slipring::actors::blueprint::{Blueprint, ViewError, nobody_connected};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
@@ -278,7 +278,7 @@ impl Opened {
             time,
             cpu: Arc::new(|| Some(cpu_time())),
             gate: Arc::default(),
-            aside: Aside::Threads,
+            aside: Blocking::Threads,
             indexes: Arc::default(),
             metrics: self.metrics.clone(),
             storage_failed: guard.clone().recipient(),

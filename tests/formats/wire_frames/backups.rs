@@ -11,17 +11,17 @@ use slipring::messages::archive::{
     ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, LoggedChange, ReadChanges,
 };
 use slipring::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, GoOn, HeldError, HeldSlice, HoldInstant,
-    ListBackups, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, StandStill, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HeldError, HeldSlice, HoldInstant, ListBackups,
+    PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, StartBackupTask,
 };
 
 use super::Records;
 
 pub fn backup_operations(records: &mut Records) {
     let (number, key) = (0xBEEF, RecordKey::new(PartitionId(7), "orders#3", b"\x01a\x00\x01"));
-    records.operation(&StandStill { number }, &(), &[HeldError::Busy, HeldError::Link(LinkError::Stopped)]);
+    records.operation(&PauseWrites { number }, &(), &[HeldError::Busy, HeldError::Link(LinkError::Stopped)]);
     records.operation(&HoldInstant { number }, &(), &[HeldError::GoneOn]);
-    records.operation(&GoOn { number }, &true, &[LinkError::Stopped]);
+    records.operation(&ResumeWrites { number }, &true, &[LinkError::Stopped]);
     let (partition, table) = (PartitionId(7), Some("orders#3".to_owned()));
     let read = ReadHeld { number, partition, table, after: Some(key.clone()) };
     let slice = HeldSlice {

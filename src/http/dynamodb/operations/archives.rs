@@ -24,7 +24,7 @@ impl Store {
             if present.is_none() {
                 self.needs_place()?;
             }
-            self.carry_out(self.traces.next().0, BackupTask::Archive { table: name.clone(), days }).await?;
+            self.run_task(self.traces.next().0, BackupTask::Archive { table: name.clone(), days }).await?;
             let is_so = |table: &TableSchema| table.settings.later.archive.map(|archive| archive.days) == days;
             self.wait_until(|view| view.table(&name).is_none_or(is_so)).await;
         }

@@ -26,7 +26,7 @@ use crate::messages::backup::{
 };
 
 /// A request does not wait longer for a task: it goes on by itself.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TASK_WAIT: Duration = Duration::from_secs(10);
 
 /// The pause between two looks at a task.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -120,7 +120,7 @@ impl Store {
         let name = format!("{now_ms:014}-{drawn:08x}");
         let (tables, title) = (vec![table.name.to_string()], create.backup_name);
         let task = BackupTask::Create { name: name.clone(), tables, title: title.clone() };
-        let ended = self.carry_out(task_of(&name), task).await?;
+        let ended = self.run_task(task_of(&name), task).await?;
         let begun = BackupSummary { name, title, taken_at_ms: now_ms, ..BackupSummary::default() };
         let summary = ended.unwrap_or(begun);
         Ok(Reply::object(|out| {
@@ -166,7 +166,7 @@ impl Store {
             )));
         }
         let task = BackupTask::Delete { name: summary.name.clone() };
-        self.carry_out(self.traces.next().0, task).await?;
+        self.run_task(self.traces.next().0, task).await?;
         Ok(description(&summary, &table, "DELETED", caller))
     }
 
@@ -263,7 +263,7 @@ impl Store {
                 ended?;
                 break;
             }
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TASK_WAIT {
                 return Err(ApiError::InternalServerError {
                     message: format!("the table {target} is still being created: look for it later").into(),
                 });
@@ -304,7 +304,7 @@ impl Store {
         loop {
             match self.look_for(named).await? {
                 Found::Whole(summary, table) => return Ok(Some((summary, *table))),
-                Found::Begun if began.elapsed() <= PATIENCE => sleep(LOOK_EVERY).await,
+                Found::Begun if began.elapsed() <= TASK_WAIT => sleep(LOOK_EVERY).await,
                 Found::Begun | Found::Nothing => return Ok(None),
             }
         }
@@ -323,10 +323,10 @@ impl Store {
     }
 
     /// Begins a task, and waits for its end for a while; `None`: it goes on.
-    pub(super) async fn carry_out(&self, number: u64, task: BackupTask) -> Result<Option<BackupSummary>, ApiError> {
+    pub(super) async fn run_task(&self, number: u64, task: BackupTask) -> Result<Option<BackupSummary>, ApiError> {
         self.begin(number, task).await?;
         let began = Instant::now();
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < TASK_WAIT {
             if let Some(ended) = self.outcome(number).await? {
                 return ended.map(Some);
             }

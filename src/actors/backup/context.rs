@@ -13,10 +13,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
-use super::aside::Aside;
 use super::backup_peer::BackupPeer;
-use super::held::HeldInstants;
-use super::place::Place;
+use super::blocking::Blocking;
+use super::location::BackupLocation;
+use super::snapshots::Snapshots;
 use super::tasks::Progress;
 use super::throttle::Throttle;
 use crate::actors::blueprint::Blueprint;
@@ -41,7 +41,7 @@ pub struct BackupParts {
     /// Stands for the cluster in backups.
     pub cluster: String,
     /// Where the backups are.
-    pub place: Option<Place>,
+    pub place: Option<BackupLocation>,
     /// The backups that are taken by themselves.
     pub schedule: Option<Schedule>,
     /// This node's shards.
@@ -53,7 +53,7 @@ pub struct BackupParts {
     /// `backup.records_per_s` and `backup.bytes_per_s`.
     pub rates: [u64; 2],
     /// Where the buckets of exports and imports are.
-    pub buckets: Option<Place>,
+    pub buckets: Option<BackupLocation>,
     /// A folder for what does not fit into memory.
     pub scratch: PathBuf,
     /// For writes to this node's storage.
@@ -63,7 +63,7 @@ pub struct BackupParts {
     /// What this node stores.
     pub storage: Arc<dyn Storage>,
     /// Where disks are waited for.
-    pub aside: Aside,
+    pub aside: Blocking,
     /// Creates tables.
     pub tables: Recipient<ChangeTables>,
     /// The wall clock.
@@ -90,13 +90,13 @@ impl BackupParts {
         Self {
             view: Arc::clone(view),
             cluster: blueprint.founded.identity.uuid.to_string(),
-            place: Place::configured(&blueprint.config),
+            place: BackupLocation::configured(&blueprint.config),
             schedule: (settings.interval_s > 0).then_some(schedule),
             shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             logging: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             archive_interval: Duration::from_secs(settings.archive_interval_s),
             rates: [settings.records_per_s, settings.bytes_per_s],
-            buckets: Place::of_buckets(&blueprint.config),
+            buckets: BackupLocation::of_buckets(&blueprint.config),
             scratch: blueprint.config.node.data_dir.clone(),
             commit: Arc::clone(&blueprint.commit),
             gate: Arc::clone(&blueprint.gate),
@@ -133,7 +133,7 @@ pub(super) struct Backups {
     pub(super) view: RefCell<Arc<View>>,
     pub(super) peers: RefCell<BTreeMap<NodeId, BackupPeer>>,
     pub(super) clients: RefCell<Option<RestoreClients>>,
-    pub(super) held: Rc<HeldInstants>,
+    pub(super) snapshots: Rc<Snapshots>,
     pub(super) rng: RefCell<StdRng>,
     pub(super) tasks: RefCell<BTreeMap<u64, (BackupTask, Rc<Progress>)>>,
     /// One task at a time works with the folder.
@@ -180,7 +180,7 @@ impl KnownArchive {
 impl Backups {
     pub(super) fn new(parts: BackupParts) -> Self {
         let (storage, gate) = (Arc::clone(&parts.storage), Arc::clone(&parts.gate));
-        let held = Rc::new(HeldInstants::new(storage, parts.aside, gate, parts.shards.clone()));
+        let snapshots = Rc::new(Snapshots::new(storage, parts.aside, gate, parts.shards.clone()));
         let (told, outcome) = mpsc::unbounded_channel();
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {
@@ -192,7 +192,7 @@ impl Backups {
             clients: RefCell::default(),
             tasks: RefCell::default(),
             turn: Mutex::default(),
-            held,
+            snapshots,
             parts,
         }
     }
@@ -216,8 +216,8 @@ impl Backups {
         Rc::clone(self.archives.borrow_mut().entry(id).or_insert_with(|| Rc::new(unknown())))
     }
 
-    pub(super) fn buckets(&self) -> Result<Place, String> {
-        self.parts.buckets.clone().map_or_else(|| self.place(), Ok)
+    pub(super) fn buckets(&self) -> Result<BackupLocation, String> {
+        self.parts.buckets.clone().map_or_else(|| self.location(), Ok)
     }
 
     /// Writes to this node's storage.
@@ -241,8 +241,8 @@ impl Backups {
         self.peers.borrow().get(node).cloned()
     }
 
-    pub(super) fn held(&self) -> &Rc<HeldInstants> {
-        &self.held
+    pub(super) fn snapshots(&self) -> &Rc<Snapshots> {
+        &self.snapshots
     }
 
     pub(super) fn throttle(&self) -> Throttle<'_> {
@@ -269,14 +269,14 @@ impl Backups {
         self.clients.borrow().clone().ok_or_else(|| "the node is still starting".to_owned())
     }
 
-    pub(super) fn place(&self) -> Result<Place, String> {
+    pub(super) fn location(&self) -> Result<BackupLocation, String> {
         self.parts.place.clone().ok_or_else(|| {
             "backup.directory is not set on this node: set it to a folder, best on another disk, or to a bucket, and start the node anew"
                 .to_owned()
         })
     }
 
-    pub(super) async fn aside<T: Send + 'static>(
+    pub(super) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {

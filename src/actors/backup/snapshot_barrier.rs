@@ -14,19 +14,19 @@ use tokio::time::{sleep, timeout};
 use tracing::debug;
 
 use super::backup_peer::BackupPeer;
-use super::surroundings::Backups;
+use super::context::Backups;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
 use crate::messages::LinkError;
-use crate::messages::backup::{GoOn, HeldError, HeldSlice, HoldInstant, ReadHeld, ReleaseHeld, StandStill};
+use crate::messages::backup::{HeldError, HeldSlice, HoldInstant, PauseWrites, ReadHeld, ReleaseHeld, ResumeWrites};
 use crate::messages::together::Together;
 
 /// A member that has not answered by then does not take part.
-const PATIENCE: Duration = Duration::from_millis(800);
+const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// How long a member may take to read what it keeps.
-const READ_PATIENCE: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pauses between tries: a member may be on its way back, or stand still for another backup.
 const PAUSES: [Duration; 8] = [
@@ -41,7 +41,7 @@ const PAUSES: [Duration; 8] = [
 ];
 
 /// An instant that all members keep.
-pub(super) struct TakenInstant {
+pub(super) struct ClusterSnapshot {
     pub(super) number: u64,
     pub(super) at_ms: u64,
     /// Those that keep it. One that has left the cluster since may have what no other one kept.
@@ -52,7 +52,7 @@ pub(super) struct TakenInstant {
 
 /// Why there is none.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum InstantError {
+pub(super) enum BarrierError {
     #[error("{0} cannot be reached: a backup begins when all members are there")]
     Away(NodeId),
     #[error("{node}: {error}")]
@@ -62,7 +62,7 @@ pub(super) enum InstantError {
 }
 
 /// Has all members keep the same instant, if that succeeds within some thirty seconds.
-pub(super) async fn take_instant(backups: &Backups) -> Result<TakenInstant, InstantError> {
+pub(super) async fn take_snapshot(backups: &Backups) -> Result<ClusterSnapshot, BarrierError> {
     let mut pauses = PAUSES.into_iter();
     loop {
         let number = backups.draw();
@@ -83,37 +83,37 @@ fn jittered(pause: Duration, drawn: u64) -> Duration {
     pause.mul_f64(0.75 + (drawn % 1_000) as f64 / 2_000.0)
 }
 
-async fn try_to_take(backups: &Backups, number: u64) -> Result<TakenInstant, InstantError> {
+async fn try_to_take(backups: &Backups, number: u64) -> Result<ClusterSnapshot, BarrierError> {
     let view = backups.view();
     if let Some(away) = view.members.iter().find(|known| !view.reachable.contains(&known.member.id)) {
-        return Err(InstantError::Away(away.member.id.clone()));
+        return Err(BarrierError::Away(away.member.id.clone()));
     }
     let others = others(backups);
-    let own = (&view.local, backups.held());
+    let own = (&view.local, backups.snapshots());
     let still = async {
-        let still = |peer: BackupPeer| async move { ask(Some(&peer.still), StandStill { number }).await };
-        all(Rc::clone(own.1).stand_still(number), own.0, &others, still).await?;
+        let still = |peer: BackupPeer| async move { ask(Some(&peer.pause_writes), PauseWrites { number }).await };
+        all(Rc::clone(own.1).pause_writes(number), own.0, &others, still).await?;
         let hold = |peer: BackupPeer| async move { ask(Some(&peer.hold), HoldInstant { number }).await };
         all(async { own.1.hold(number) }, own.0, &others, hold).await
     };
     let held = still.await;
     // In any case: also where a member did not answer.
-    let go_on = |peer: BackupPeer| async move {
-        match ask(Some(&peer.go_on), GoOn { number }).await {
+    let resume_writes = |peer: BackupPeer| async move {
+        match ask(Some(&peer.resume_writes), ResumeWrites { number }).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(HeldError::GoneOn),
             Err(error) => Err(LinkError::into(error)),
         }
     };
-    let own_still = async { if own.1.go_on(number) { Ok(()) } else { Err(HeldError::GoneOn) } };
-    let gone_on = all(own_still, own.0, &others, go_on).await;
+    let own_still = async { if own.1.resume_writes(number) { Ok(()) } else { Err(HeldError::GoneOn) } };
+    let gone_on = all(own_still, own.0, &others, resume_writes).await;
     held.and(gone_on)?;
     let (after, at_ms) = (backups.view(), backups.now_ms());
     if after.tables != view.tables || after.members != view.members {
-        return Err(InstantError::TablesChanged);
+        return Err(BarrierError::TablesChanged);
     }
     let members = view.members.iter().map(|known| known.member.id.clone()).collect();
-    Ok(TakenInstant { number, at_ms, members, tables: Arc::clone(&view.tables) })
+    Ok(ClusterSnapshot { number, at_ms, members, tables: Arc::clone(&view.tables) })
 }
 
 fn others(backups: &Backups) -> BTreeMap<NodeId, Option<BackupPeer>> {
@@ -128,19 +128,19 @@ async fn all<F: Future<Output = Result<(), HeldError>>>(
     local: &NodeId,
     others: &BTreeMap<NodeId, Option<BackupPeer>>,
     of_peer: impl Fn(BackupPeer) -> F,
-) -> Result<(), InstantError> {
+) -> Result<(), BarrierError> {
     let asked = others.iter().map(|(node, peer)| {
         let answer = peer.clone().map(&of_peer);
         async move {
             let told = match answer {
-                Some(answer) => timeout(PATIENCE, answer).await.unwrap_or(Err(LinkError::TimedOut.into())),
+                Some(answer) => timeout(PEER_TIMEOUT, answer).await.unwrap_or(Err(LinkError::TimedOut.into())),
                 None => Err(LinkError::Unreachable.into()),
             };
-            told.map_err(|error| InstantError::Member { node: node.clone(), error })
+            told.map_err(|error| BarrierError::Member { node: node.clone(), error })
         }
     });
     let (own, told) = tokio::join!(own, join_all(asked));
-    own.map_err(|error| InstantError::Member { node: local.clone(), error })?;
+    own.map_err(|error| BarrierError::Member { node: local.clone(), error })?;
     told.into_iter().collect()
 }
 
@@ -158,10 +158,10 @@ pub(super) async fn read_everywhere(
     let others = members.iter().filter(|node| **node != local && is_there(node));
     let peers = others.map(|node| (node.clone(), backups.peer(node))).map(|(node, peer)| async move {
         let answer = ask(peer.as_ref().map(|peer| &peer.read), asked.clone());
-        let told = timeout(READ_PATIENCE, answer).await.unwrap_or(Err(LinkError::TimedOut.into()));
+        let told = timeout(READ_TIMEOUT, answer).await.unwrap_or(Err(LinkError::TimedOut.into()));
         (node, told)
     });
-    let own = is_there(&local).then_some(async { (local.clone(), backups.held().read(asked.clone()).await) });
+    let own = is_there(&local).then_some(async { (local.clone(), backups.snapshots().read(asked.clone()).await) });
     let (own, mut told) = tokio::join!(OptionFuture::from(own), join_all(peers));
     told.extend(own);
     let mut slices = Vec::with_capacity(told.len());
@@ -180,7 +180,7 @@ pub(super) async fn read_everywhere(
 
 /// The instant is not needed any more. A member that does not hear this releases it later.
 pub(super) fn release(backups: &Backups, number: u64) {
-    backups.held().release(number);
+    backups.snapshots().release(number);
     for peer in others(backups).into_values().flatten() {
         let (alone, _) = Together::alone(ReleaseHeld { number });
         peer.release.do_send(alone);
@@ -199,10 +199,10 @@ mod tests {
     async fn a_member_that_has_left_since_the_instant_is_missing() {
         let folder = tempfile::tempdir().unwrap();
         let backups = node(folder.path(), &Arc::new(AtomicU64::new(1)), 1);
-        let held = backups.held();
-        Rc::clone(held).stand_still(7).await.unwrap();
+        let held = backups.snapshots();
+        Rc::clone(held).pause_writes(7).await.unwrap();
         held.hold(7).unwrap();
-        assert!(held.go_on(7));
+        assert!(held.resume_writes(7));
         let asked = ReadHeld { number: 7, partition: PartitionId(0), table: None, after: None };
         let [a, b] = ["a", "b"].map(|name| NodeId::new(name).unwrap());
         let mut missing = Vec::new();

@@ -14,14 +14,18 @@ const KNOWN_PREFIX: &[u8] = b"backup-folder/";
 
 /// A folder, or a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BackupLocation {
     /// A folder of this machine.
     Folder(PathBuf),
     /// A bucket, and the file with its access key.
     Bucket(BucketSettings, PathBuf),
 }
 
-impl Place {
+// The name that released versions have.
+#[doc(hidden)]
+pub use BackupLocation as Place;
+
+impl BackupLocation {
     /// The one that the configuration names.
     #[must_use]
     pub fn configured(config: &Config) -> Option<Self> {

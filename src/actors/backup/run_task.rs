@@ -3,16 +3,16 @@
 use tracing::{info, warn};
 
 use super::archive_tasks::{restore_time, set_archive, verify_archive};
+use super::context::Backups;
 use super::restore_backup::restore_backup;
-use super::surroundings::Backups;
 use super::take_backup::take_backup;
 use super::tasks::{Progress, summary};
-use super::transfers::carry_out_transfer;
+use super::transfers::run_transfer;
 use crate::backup::{BackupName, BackupNameError, Folder, FolderError, check, delete_backup, delete_left_over};
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 
 /// Tells people what came of it. Backups and restores go one at a time.
-pub(super) async fn carry_out(
+pub(super) async fn run_task(
     backups: &Backups,
     task: BackupTask,
     progress: &Progress,
@@ -50,7 +50,7 @@ async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> R
         BackupTask::RestoreTime { table, at_ms, target, settings } => {
             restore_time(backups, [table, target], (*at_ms, settings.as_deref()), progress).await
         }
-        BackupTask::Transfer { id } => carry_out_transfer(backups, *id, progress).await,
+        BackupTask::Transfer { id } => run_transfer(backups, *id, progress).await,
         BackupTask::Delete { name } => {
             in_folder(backups, name, |folder, name| Ok(summary(&delete_backup(folder, name)?))).await
         }
@@ -63,15 +63,15 @@ async fn in_folder<T: Send + 'static>(
     work: impl FnOnce(&Folder, &BackupName) -> Result<T, FolderError> + Send + 'static,
 ) -> Result<T, String> {
     let name: BackupName = name.parse().map_err(|error: BackupNameError| error.to_string())?;
-    let place = backups.place()?;
-    let done = backups.aside(move || work(&place.open()?, &name));
+    let place = backups.location()?;
+    let done = backups.blocking(move || work(&place.open()?, &name));
     done.await?.map_err(|error| error.to_string())
 }
 
 /// What was left by a node that was killed. It takes room, and no backup fails because of it.
 async fn clear_up(backups: &Backups) {
-    let Ok(place) = backups.place() else { return };
-    match backups.aside(move || delete_left_over(&place.open()?)).await {
+    let Ok(place) = backups.location() else { return };
+    match backups.blocking(move || delete_left_over(&place.open()?)).await {
         Ok(Ok(0)) => {}
         Ok(Ok(packs)) => info!(packs, "what an unfinished backup has left is deleted"),
         Ok(Err(error)) => warn!(%error, "what unfinished backups may have left stays"),
@@ -81,8 +81,8 @@ async fn clear_up(backups: &Backups) {
 
 /// The names of all backups.
 pub(super) async fn names(backups: &Backups) -> Result<Vec<BackupName>, String> {
-    let place = backups.place()?;
-    let listed = backups.aside(move || place.open()?.contents());
+    let place = backups.location()?;
+    let listed = backups.blocking(move || place.open()?.contents());
     listed.await?.map(|contents| contents.backups).map_err(|error: FolderError| error.to_string())
 }
 
@@ -98,8 +98,8 @@ pub(super) async fn show(backups: &Backups, name: &str) -> Option<ShownBackup> {
 
 /// All backups, in the order of their instants.
 pub(super) async fn list(backups: &Backups) -> Vec<BackupSummary> {
-    let Ok(place) = backups.place() else { return Vec::new() };
-    let listed = backups.aside(move || {
+    let Ok(place) = backups.location() else { return Vec::new() };
+    let listed = backups.blocking(move || {
         let folder = place.open()?;
         let one = |name: BackupName| match folder.manifest(&name) {
             Ok(manifest) => summary(&manifest),

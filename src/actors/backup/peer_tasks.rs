@@ -5,34 +5,34 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::surroundings::Backups;
+use super::context::Backups;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::backup::{BackupTask, ReadBackupWork};
 
 /// A member that has not answered by then is passed over.
-const PATIENCE: Duration = Duration::from_millis(800);
+const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The open tasks of the other members, with their numbers.
-pub(super) async fn work_elsewhere(backups: &Backups) -> Vec<(NodeId, u64, BackupTask)> {
+pub(super) async fn peer_tasks(backups: &Backups) -> Vec<(NodeId, u64, BackupTask)> {
     let peers = backups.peers.borrow().clone();
     let asked = peers.into_iter().map(|(node, peer)| async move {
         let answer = ask(Some(&peer.work), ReadBackupWork);
         let told: Result<Vec<(u64, BackupTask)>, LinkError> =
-            timeout(PATIENCE, answer).await.unwrap_or(Err(LinkError::TimedOut));
+            timeout(PEER_TIMEOUT, answer).await.unwrap_or(Err(LinkError::TimedOut));
         told.unwrap_or_default().into_iter().map(move |(number, task)| (node.clone(), number, task)).collect::<Vec<_>>()
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Whether a node works on this task. One that is up and answers too late may do so.
-pub(super) async fn is_at_work(backups: &Backups, node: &NodeId, number: u64) -> bool {
+pub(super) async fn is_running_on(backups: &Backups, node: &NodeId, number: u64) -> bool {
     if *node == backups.view().local {
         return backups.tasks.borrow().get(&number).is_some_and(|(_, progress)| !progress.is_over());
     }
     let work = backups.peer(node).map(|peer| peer.work);
-    match timeout(PATIENCE, ask(work.as_ref(), ReadBackupWork)).await {
+    match timeout(PEER_TIMEOUT, ask(work.as_ref(), ReadBackupWork)).await {
         Ok(Ok(open)) => open.iter().any(|(known, _)| *known == number),
         _ => backups.view().reachable.contains(node),
     }

@@ -4,14 +4,18 @@ use std::any::Any;
 
 /// A place for such work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aside {
+pub enum Blocking {
     /// On threads that are there for it.
     Threads,
     /// On the thread of the actor that asks, at once: a simulation has no other.
     AtOnce,
 }
 
-impl Aside {
+// The name that released versions have.
+#[doc(hidden)]
+pub use Blocking as Aside;
+
+impl Blocking {
     /// What `work` returns; `None`: it has panicked.
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {

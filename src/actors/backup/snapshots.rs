@@ -1,9 +1,9 @@
 //! What this node keeps for backups that any node takes, and how it stands still for their instant.
 //!
 //! ```text
-//!   StandStill     no write begins, and nothing is deleted
+//!   PauseWrites    no write begins, and nothing is deleted
 //!   HoldInstant    the node keeps its storage as it is now
-//!   GoOn           writes go on
+//!   ResumeWrites   writes go on
 //!   ReadHeld       reads what is kept, until ReleaseHeld
 //! ```
 
@@ -19,7 +19,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::aside::Aside;
+use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
 use crate::dynamo::node_id::NodeId;
@@ -31,7 +31,7 @@ use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 use crate::system::tasks;
 
 /// A node goes on by itself after this time: the node that takes the backup may be gone.
-const STILL_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// An instant that is not read for this time is released: it keeps room on the disk from being
 /// freed.
@@ -44,38 +44,38 @@ const PAGE: usize = 256;
 const SLICE_BYTES: usize = 2 * 1024 * 1024;
 
 /// What this node keeps.
-pub(super) struct HeldInstants {
+pub(super) struct Snapshots {
     storage: Arc<dyn Storage>,
-    aside: Aside,
+    blocking: Blocking,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
     /// The instant that this node stands still for.
-    still_for: Cell<Option<u64>>,
+    paused_for: Cell<Option<u64>>,
     /// When each was read last.
     held: RefCell<BTreeMap<u64, Instant>>,
 }
 
-impl HeldInstants {
+impl Snapshots {
     pub(super) fn new(
         storage: Arc<dyn Storage>,
-        aside: Aside,
+        blocking: Blocking,
         gate: Arc<WriteGate>,
         shards: Vec<Recipient<DeleteNothing>>,
     ) -> Self {
-        Self { storage, aside, gate, shards, still_for: Cell::default(), held: RefCell::default() }
+        Self { storage, blocking, gate, shards, paused_for: Cell::default(), held: RefCell::default() }
     }
 
     /// Answered once it does.
-    pub(super) async fn stand_still(self: Rc<Self>, number: u64) -> Result<(), HeldError> {
-        if self.still_for.get().is_some() {
+    pub(super) async fn pause_writes(self: Rc<Self>, number: u64) -> Result<(), HeldError> {
+        if self.paused_for.get().is_some() {
             return Err(HeldError::Busy);
         }
-        self.still_for.set(Some(number));
+        self.paused_for.set(Some(number));
         self.gate.close();
         let watch = Rc::clone(&self);
         tasks::spawn(async move {
-            sleep(STILL_MAX).await;
-            if watch.go_on(number) {
+            sleep(PAUSE_MAX).await;
+            if watch.resume_writes(number) {
                 warn!("nothing was heard of a backup: writes go on");
             }
         });
@@ -83,11 +83,11 @@ impl HeldInstants {
         for settled in join_all(self.shards.iter().map(|shard| shard.send(DeleteNothing(true)))).await {
             settled.map(|_| ()).map_err(|_| LinkError::Stopped)?;
         }
-        if self.still_for.get() == Some(number) { Ok(()) } else { Err(HeldError::GoneOn) }
+        if self.paused_for.get() == Some(number) { Ok(()) } else { Err(HeldError::GoneOn) }
     }
 
     pub(super) fn hold(&self, number: u64) -> Result<(), HeldError> {
-        if self.still_for.get() != Some(number) {
+        if self.paused_for.get() != Some(number) {
             return Err(HeldError::GoneOn);
         }
         self.storage.hold(number).map_err(unreadable)?;
@@ -96,11 +96,11 @@ impl HeldInstants {
     }
 
     /// Whether it has stood still until now.
-    pub(super) fn go_on(&self, number: u64) -> bool {
-        if self.still_for.get() != Some(number) {
+    pub(super) fn resume_writes(&self, number: u64) -> bool {
+        if self.paused_for.get() != Some(number) {
             return false;
         }
-        self.still_for.set(None);
+        self.paused_for.set(None);
         self.gate.open();
         self.shards.iter().for_each(|shard| shard.do_send(DeleteNothing(false)));
         true
@@ -112,7 +112,7 @@ impl HeldInstants {
             None => return Err(HeldError::Gone),
         }
         let storage = Arc::clone(&self.storage);
-        self.aside.run(move || read_held(storage.as_ref(), &asked)).await.unwrap_or(Err(LinkError::Stopped.into()))
+        self.blocking.run(move || read_held(storage.as_ref(), &asked)).await.unwrap_or(Err(LinkError::Stopped.into()))
     }
 
     pub(super) fn release(&self, number: u64) {
