@@ -13,7 +13,7 @@ use super::usage::UsageError;
 use super::view::backup::{BackupView, BackupsView};
 use super::view::units;
 use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, ListBackups, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, StartBackupTask,
 };
 
 /// How often the node is asked how far it is.
@@ -34,7 +34,9 @@ pub(super) async fn run(session: &Session, command: &BackupCommand, format: Form
             let listed = session.link.ask(&ListBackups).await?;
             let found = listed.into_iter().find(|backup| backup.name == *name);
             let reason = || format!("there is no backup {name} on this node: `backup list` shows which are there");
-            let view = BackupView::from(found.ok_or_else(|| Failure::Backup { reason: reason() })?);
+            let view = BackupView::from(
+                found.ok_or_else(|| Failure::BackupTask { kind: FailureKind::BackupNotFound, reason: reason() })?,
+            );
             return Ok(Answer::of(&view, format));
         }
         BackupCommand::Create { name, table } => {
@@ -52,7 +54,12 @@ pub(super) async fn run(session: &Session, command: &BackupCommand, format: Form
         }
         BackupCommand::Delete { name, .. } => BackupTask::Delete { name: name.clone() },
     };
-    let view = BackupView::from(watch_task(session, task, format).await?);
+    let summary = watch_task(session, task, format).await.map_err(|failure| match (command, failure) {
+        // Scripts tell a backup that cannot be opened (1) from one that fails its check (9).
+        (BackupCommand::Verify { .. }, Failure::BackupTask { reason, .. }) => Failure::Backup { reason },
+        (_, failure) => failure,
+    })?;
+    let view = BackupView::from(summary);
     let exit = if view.problems.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
     Ok(Answer::of(&view, format).exit(exit))
 }
@@ -72,7 +79,8 @@ pub(super) async fn watch_task(session: &Session, task: BackupTask, format: Form
             tokio::time::sleep(LOOK_EVERY).await;
             continue;
         };
-        return outcome.map_err(|reason| Failure::Backup { reason });
+        let kind = progress.failure.unwrap_or(FailureKind::Internal);
+        return outcome.map_err(|reason| Failure::BackupTask { kind, reason });
     }
 }
 
@@ -82,7 +90,7 @@ struct Watcher {
 }
 
 impl Watcher {
-    fn show(&self, BackupProgress { items, percent, ended }: &BackupProgress) {
+    fn show(&self, BackupProgress { items, percent, ended, .. }: &BackupProgress) {
         if !self.shows {
             return;
         }

@@ -12,6 +12,7 @@ use crate::dynamo::versions::context::ContextError;
 use crate::item::CodecError;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
+use crate::messages::backup::FailureKind;
 use crate::messages::balancing::RebalanceError;
 use crate::messages::client::{FailureReason, GetError, PutError, WriteOutcome};
 use crate::messages::index::{CheckIndexError, QueryIndexError};
@@ -106,6 +107,14 @@ pub enum Failure {
         /// What it says.
         reason: String,
     },
+    /// A task of a backup has failed on the node, which has said what kind of failure that is.
+    #[error("{reason}")]
+    BackupTask {
+        /// Decides the exit code.
+        kind: FailureKind,
+        /// The node's explanation.
+        reason: String,
+    },
     /// The bytes of a stored item are not an item.
     #[error("the stored item cannot be read: {0}; `where` shows what each replica holds")]
     BadItem(#[from] CodecError),
@@ -154,6 +163,7 @@ impl Failure {
             Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } => Exit::NotFound,
             Self::NothingWaits { .. } => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,
+            Self::BackupTask { kind, .. } => task_exit(*kind),
             Self::Backup { .. } | Self::File { .. } | Self::OutputClosed | Self::CancelledRead => Exit::Failed,
             Self::Cancelled => Exit::Unknown,
         }
@@ -202,6 +212,21 @@ fn is_secret(error: &ConnectError) -> bool {
             ..
         }
     )
+}
+
+fn task_exit(kind: FailureKind) -> Exit {
+    match kind {
+        FailureKind::Invalid => Exit::Usage,
+        FailureKind::BackupNotFound
+        | FailureKind::TableNotFound
+        | FailureKind::ArchiveNotFound
+        | FailureKind::TimeNotArchived => Exit::NotFound,
+        FailureKind::BackupInUse | FailureKind::TableExists | FailureKind::TableInUse => Exit::Conflict,
+        FailureKind::LimitExceeded => Exit::Throttled,
+        FailureKind::LocationUnavailable | FailureKind::ClusterUnavailable => Exit::Unavailable,
+        FailureKind::Damaged => Exit::VerificationFailed,
+        FailureKind::Internal => Exit::Failed,
+    }
 }
 
 fn write_exit(error: &CallError<PutError>) -> Exit {

@@ -234,6 +234,41 @@ pub struct BackupProgress {
     pub percent: Option<u8>,
     /// It is over: with what it was about, or with why it failed.
     pub ended: Option<Result<BackupSummary, String>>,
+    /// The kind of the failure in `ended`. Released nodes do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<FailureKind>,
+}
+
+/// What kind of failure has ended a task. It decides the exit code of the admin program and the
+/// error type of the DynamoDB API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FailureKind {
+    /// The request or the node's configuration is wrong. Nothing was done.
+    Invalid,
+    /// The location was read, and it has no backup of that name.
+    BackupNotFound,
+    /// The cluster or the backup has no table of that name.
+    TableNotFound,
+    /// The table has no archive that holds any time.
+    ArchiveNotFound,
+    /// The archive does not hold the time that was asked for.
+    TimeNotArchived,
+    /// Another backup has that name.
+    BackupInUse,
+    /// A table has the name that a new one was to get.
+    TableExists,
+    /// Another task or a client is working on the table.
+    TableInUse,
+    /// The cluster takes no more tables or tasks.
+    LimitExceeded,
+    /// The folder or the bucket cannot be used now, so its contents are unknown.
+    LocationUnavailable,
+    /// Too few replicas or voters have answered. A later try may succeed.
+    ClusterUnavailable,
+    /// A backup, an archive or an item was read and failed its check.
+    Damaged,
+    /// The node itself has failed.
+    Internal,
 }
 
 /// A backup, in a few numbers.

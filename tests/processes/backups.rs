@@ -134,7 +134,7 @@ fn a_backup_is_of_one_instant_and_comes_back_in_another_cluster() {
         assert_eq!(restored[&key(write)], [write], "write {write} of {last}");
     }
     let (exit, said) = refusal(node, &["backup", "restore", "first"]);
-    assert!(exit == 1 && said.contains("`kv` is not empty"), "{said}");
+    assert!(exit == 4 && said.contains("`kv` is not empty"), "{said}");
     ask(node, &["backup", "restore", "first", "--table", "kv=earlier"]);
     let earlier = run(all_items(&other.nodes[1], "earlier"));
     assert!(earlier.values().flatten().max() < Some(&last));
@@ -327,7 +327,7 @@ fn a_table_is_restored_by_one_node_at_a_time() {
     let told = run(async { other.admin().await.request(&DescribeBackupTask { number: 1 }).await.expect("an answer") });
     assert_eq!(told.map(|progress| progress.ended), Some(None));
     let (exit, said) = refusal(other, &["backup", "restore", "whole", "--table", "notes=again"]);
-    assert!(exit == 1 && said.contains("is restoring a backup: wait until it is done"), "{exit} {said}");
+    assert!(exit == 4 && said.contains("is restoring a backup: wait until it is done"), "{exit} {said}");
 }
 
 /// How many values each item has.
@@ -402,14 +402,14 @@ fn what_cannot_be_done_is_said_and_changes_nothing() {
     let cluster = Cluster::start_with(1, &[("backup.directory", &directory)]);
     let node = &cluster.nodes[0];
     let cases: [(&[&str], i32, &str); 8] = [
-        (&["backup", "show", "x"], 1, "there is no backup x on this node"),
-        (&["backup", "create", "../x"], 1, "cannot be the name of a backup"),
-        (&["backup", "create", "x", "--table", "none"], 1, "there is no table `none`"),
+        (&["backup", "show", "x"], 3, "there is no backup x on this node"),
+        (&["backup", "create", "../x"], 2, "cannot be the name of a backup"),
+        (&["backup", "create", "x", "--table", "none"], 3, "there is no table `none`"),
         (&["backup", "verify", "x"], 1, "there is no backup x in"),
-        (&["backup", "restore", "x"], 1, "there is no backup x in"),
+        (&["backup", "restore", "x"], 3, "there is no backup x in"),
         (&["backup", "restore", "x", "--table", "=y"], 2, "TABLE=NEW"),
         (&["backup", "delete", "x", "--confirm", "y"], 2, "nothing was deleted"),
-        (&["backup", "delete", "x", "--confirm", "x"], 1, "there is no backup x in"),
+        (&["backup", "delete", "x", "--confirm", "x"], 3, "there is no backup x in"),
     ];
     for (arguments, exit, part) in cases {
         let (code, said) = refusal(node, arguments);
@@ -423,7 +423,7 @@ fn what_cannot_be_done_is_said_and_changes_nothing() {
     std::fs::rename(folder.path(), &away).expect("renamed");
     std::fs::create_dir(folder.path()).expect("a folder");
     let (exit, said) = refusal(node, &["backup", "create", "y"]);
-    assert!(exit == 1 && said.contains("is its disk mounted?"), "{exit} {said}");
+    assert!(exit == 5 && said.contains("is its disk mounted?"), "{exit} {said}");
     std::fs::remove_dir_all(folder.path()).expect("removed");
     std::fs::rename(&away, folder.path()).expect("renamed");
     ask(node, &["backup", "create", "y"]);
@@ -435,6 +435,6 @@ fn what_cannot_be_done_is_said_and_changes_nothing() {
     let packs = files.filter(|path| path.extension().is_some_and(|extension| extension == "pack"));
     packs.for_each(|path| std::fs::write(path, "x").expect("written"));
     let (exit, said) = refusal(node, &["backup", "restore", "z", "--table", "kv=copy"]);
-    assert!(exit == 1 && said.contains("the backup is damaged, and nothing was restored"), "{exit} {said}");
+    assert!(exit == 9 && said.contains("the backup is damaged, and nothing was restored"), "{exit} {said}");
     assert_eq!(ask(node, &["tables"]).as_array().map(Vec::len), Some(1));
 }

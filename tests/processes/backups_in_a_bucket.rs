@@ -100,7 +100,7 @@ fn a_bucket_holds_backups_and_is_missed_when_it_is_gone() {
 
     drop(server);
     let (exit, said) = refusal(node, &["backup", "create", "third"]);
-    assert!(exit == 1 && said.contains("s3://nightly/db") && said.contains("onnect"), "{exit} {said}");
+    assert!(exit == 5 && said.contains("s3://nightly/db") && said.contains("onnect"), "{exit} {said}");
     assert_eq!(ask(node, &["get", "orders", "a"])["siblings"], json!([{"id": "a", "sum": 2}]));
     node.assert_unharmed();
 }

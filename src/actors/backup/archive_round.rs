@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::backup_peer::BackupPeer;
 use super::context::Backups;
+use super::error::{ArchiveError, BackupError};
 use super::own_log::{self, PAGE};
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round};
@@ -40,7 +41,7 @@ pub(super) struct RoundOutcome {
     /// The next round should follow at once.
     pub(super) has_more: bool,
     /// What holds the archive up.
-    pub(super) problem: Option<String>,
+    pub(super) problem: Option<ArchiveError>,
 }
 
 /// Adds a segment with this `heading`, if there is news or a restore `is_waiting`.
@@ -49,9 +50,9 @@ pub(super) async fn run_round(
     (chain, head): (&Arc<Chain>, Head),
     mut heading: Heading,
     is_waiting: bool,
-) -> Result<RoundOutcome, String> {
+) -> Result<RoundOutcome, BackupError> {
     let table = heading.table.clone();
-    let Archiving { id, days } = table.settings.later.archive.ok_or("the table is not archived")?;
+    let Archiving { id, days } = table.settings.later.archive.ok_or(ArchiveError::NotArchived)?;
     let asking = ArchiveMembers { backups, members: backups.members(), table: &table, archive: id };
     let (mut round, logs, mut problem) = asking.read_logs(&head).await;
     let mut has_more = logs.iter().any(|(_, log)| log.more_from_ms.is_some());
@@ -80,7 +81,7 @@ pub(super) async fn run_round(
         }
         added
     });
-    let head = added.await?.map_err(|error| error.to_string())?;
+    let head = added.await??;
     if let Some(segment) = head.as_ref().map(|head| head.heading.timeline.segment) {
         if breaks {
             backups.parts.metrics.backups.gaps.inc();
@@ -103,7 +104,7 @@ struct ArchiveMembers<'a> {
 
 impl ArchiveMembers<'_> {
     /// Also returns what each member is to forget, and why one has not answered.
-    async fn read_logs(&self, head: &Head) -> (Round, Vec<(&NodeId, ChangePage)>, Option<String>) {
+    async fn read_logs(&self, head: &Head) -> (Round, Vec<(&NodeId, ChangePage)>, Option<ArchiveError>) {
         let view = self.backups.view();
         let mut w = view.quorum_for(Some(self.table)).w();
         if self.table.conflict == Conflict::Lww {
@@ -130,13 +131,13 @@ impl ArchiveMembers<'_> {
         (round, logs, problem)
     }
 
-    async fn read_log(&self, node: &NodeId) -> Result<ChangePage, String> {
+    async fn read_log(&self, node: &NodeId) -> Result<ChangePage, ArchiveError> {
         let (mut log, mut bytes) = (ChangePage::default(), 0);
         loop {
             let asked = ReadChanges { archive: self.archive, table: self.table.id, after: log.entries.last().cloned() };
             let mut page = self.ask(node, asked, own_log::read_changes, |peer| peer.changes).await?;
             if page.members != self.members {
-                return Err(format!("{node} knows other members than this node"));
+                return Err(ArchiveError::MembersDiffer { node: node.clone() });
             }
             bytes += page.changes.iter().map(LoggedChange::bytes).sum::<usize>();
             log.changes.append(&mut page.changes);
@@ -149,7 +150,7 @@ impl ArchiveMembers<'_> {
         }
     }
 
-    async fn forget(&self, node: &NodeId, log: &ChangePage, segment: u64) -> Result<(), String> {
+    async fn forget(&self, node: &NodeId, log: &ChangePage, segment: u64) -> Result<(), ArchiveError> {
         // A member that knows a lost segment is told of this one in any case.
         let nothing = (log.last_segment >= segment).then_some(&[][..]);
         for entries in log.entries.chunks(4 * PAGE).chain(nothing) {
@@ -160,7 +161,7 @@ impl ArchiveMembers<'_> {
     }
 
     /// Decisions come first, because a decision is forgotten once no item has its intent any more.
-    async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round) -> Result<(), String> {
+    async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round) -> Result<(), ArchiveError> {
         let (partitions, began, mut bytes) = (self.backups.view().ring().partitions(), Instant::now(), 0);
         if self.table.conflict != Conflict::Lww {
             cursor.step = cursor.step.max(partitions);
@@ -176,7 +177,7 @@ impl ArchiveMembers<'_> {
             let slice = HeldSlice::joined(slices, usize::MAX);
             throttle.pay_for(&slice).await;
             if let Some(key) = slice.damaged.first().filter(|_| is_of_items) {
-                return Err(format!("no replica can read an item of the table ({key:?}): put or delete it"));
+                return Err(ArchiveError::DamagedItem { key: key.clone() });
             }
             for (key, siblings) in
                 slice.records.into_iter().filter(|(_, found)| is_of_items || decided(found).is_some())
@@ -203,7 +204,7 @@ impl ArchiveMembers<'_> {
         message: M,
         here: impl AsyncFnOnce(&Backups, M) -> Result<T, ChangeLogError>,
         there: fn(BackupPeer) -> Recipient<Together<M>>,
-    ) -> Result<T, String>
+    ) -> Result<T, ArchiveError>
     where
         M: Message<Result = Result<T, ChangeLogError>> + Send + 'static,
     {
@@ -216,6 +217,6 @@ impl ArchiveMembers<'_> {
             ask(peer.as_ref(), message).await
         };
         let told = timeout(PEER_TIMEOUT, answer).await.unwrap_or(Err(LinkError::TimedOut.into()));
-        told.map_err(|error| format!("{node}: {error}"))
+        told.map_err(|error| ArchiveError::Member { node: node.clone(), error })
     }
 }

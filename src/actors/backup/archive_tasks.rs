@@ -8,11 +8,11 @@ use tokio::time::{Instant, sleep};
 
 use super::archives::{OpenArchive, attend, find, is_on, open, open_place};
 use super::context::Backups;
+use super::error::{ArchiveError, BackupError, RestoreError};
 use super::restore_backup::restore_tables;
 use super::tasks::Progress;
 use crate::backup::Entries;
 use crate::backup::archive::{Chain, Heading, Replay, Timeline};
-use crate::calendar::utc;
 use crate::item::{Archiving, SettingChange, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::archive::ListArchives;
 use crate::messages::backup::BackupSummary;
@@ -23,12 +23,16 @@ use crate::metadata::TableChange;
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Archives a table for so many days, or no more. It returns once a time can be restored.
-pub(super) async fn set_archive(backups: &Backups, name: &str, days: Option<u16>) -> Result<BackupSummary, String> {
+pub(super) async fn set_archive(
+    backups: &Backups,
+    name: &str,
+    days: Option<u16>,
+) -> Result<BackupSummary, BackupError> {
     let view = backups.view();
     let table = view.tables.iter().find(|table| table.name.as_str() == name);
-    let mut table = table.cloned().ok_or_else(|| format!("there is no table `{name}`"))?;
+    let mut table = table.cloned().ok_or_else(|| BackupError::NoSuchTable { table: name.to_owned() })?;
     if table.settings.later.is_restoring {
-        return Err(format!("the table `{name}` is still being restored"));
+        return Err(BackupError::TableRestoring { table: name.to_owned() });
     }
     let present = table.archive_id();
     if present.is_some() && days.is_none() {
@@ -38,26 +42,26 @@ pub(super) async fn set_archive(backups: &Backups, name: &str, days: Option<u16>
     let archive = days.map(|days| Archiving { id: present.unwrap_or_else(|| backups.draw()), days: days.max(1) });
     let new = archive.map(|archive| archive.id).filter(|_| present.is_none());
     table.settings.later.archive = archive;
-    let change = TableChange::Configure { table: table.name.clone(), changes: vec![SettingChange::Archive(archive)] };
+    let table_name = table.name.clone();
+    let change = TableChange::Configure { table: table_name.clone(), changes: vec![SettingChange::Archive(archive)] };
     if let Some(id) = new {
         let (place, storage) = (backups.location()?, Arc::clone(&backups.parts.storage));
         let (cluster, writer, timeline) = (backups.cluster(), view.local.clone(), Timeline::default());
         let heading = Heading { cluster, table, writer, dropped_ms: None, timeline };
-        let create =
-            move || Chain::create(&place.open_to_write(&storage)?, id, heading).map_err(|error| error.to_string());
+        let create = move || Chain::create(&place.open_to_write(&storage)?, id, heading).map_err(BackupError::from);
         backups.blocking(create).await??;
     }
-    let changed = backups.tables().send(ChangeTables { change }).await.map_err(|error| error.to_string())?;
-    changed.map_err(|error| format!("the table `{name}` cannot be changed: {error}"))?;
+    let changed = backups.tables().send(ChangeTables { change }).await?;
+    changed.map_err(|error| BackupError::TableNotChanged { table: table_name, error })?;
     if let Some(id) = new {
-        first_base(backups, id).await.map_err(|why| {
-            format!("the changes of `{name}` are logged, but no time can be restored before the table is copied, which is tried again: {why}")
-        })?;
+        first_base(backups, id)
+            .await
+            .map_err(|cause| ArchiveError::NoBaseYet { table: name.to_owned(), cause: Box::new(cause) })?;
     }
     Ok(BackupSummary { name: name.to_owned(), taken_at_ms: backups.now_ms(), ..BackupSummary::default() })
 }
 
-async fn first_base(backups: &Backups, id: u64) -> Result<(), String> {
+async fn first_base(backups: &Backups, id: u64) -> Result<(), BackupError> {
     let ((place, _), mut moved) = (open_place(backups).await?, Instant::now());
     while moved.elapsed() < STALL_TIMEOUT {
         if attend(backups, &place, id, false).await? {
@@ -68,11 +72,12 @@ async fn first_base(backups: &Backups, id: u64) -> Result<(), String> {
         }
         sleep(Duration::from_millis(10) + moved.elapsed() / 2).await;
     }
-    Err(backups.archive(id).problem.borrow().clone().unwrap_or_else(|| "another node copies it".to_owned()))
+    let problem = backups.archive(id).problem.borrow().clone();
+    Err(ArchiveError::Stalled { problem }.into())
 }
 
 /// Reads all segments of the archives of this name.
-pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<BackupSummary, String> {
+pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<BackupSummary, BackupError> {
     let mut summary = BackupSummary { name: name.to_owned(), ..BackupSummary::default() };
     for OpenArchive { chain, head, .. } in archives_of(backups, name, None).await? {
         summary.taken_at_ms = head.heading.timeline.written_ms;
@@ -83,66 +88,84 @@ pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<Back
     Ok(summary)
 }
 
-async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Result<Vec<OpenArchive>, String> {
+async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Result<Vec<OpenArchive>, BackupError> {
     let found = find(backups, &ListArchives { table: Some(name.to_owned()), up_to_ms }).await?;
     if found.is_empty() {
-        return Err(format!("backup.directory of this node has no archive of a table `{name}`: see `archive list`"));
+        return Err(ArchiveError::NotFound { table: name.to_owned() }.into());
     }
     Ok(found)
 }
 
 /// The archive that holds this time of a table; without a time, its latest one.
-pub(super) async fn holding(backups: &Backups, name: &str, at_ms: Option<u64>) -> Result<(OpenArchive, u64), String> {
+pub(super) async fn holding(
+    backups: &Backups,
+    name: &str,
+    at_ms: Option<u64>,
+) -> Result<(OpenArchive, u64), BackupError> {
     let mut held = Vec::new();
     for archive in archives_of(backups, name, at_ms.or(Some(backups.now_ms()))).await?.into_iter().rev() {
         if let Some(damage) = archive.head.damage.as_ref().filter(|_| at_ms.is_none()) {
-            return Err(format!("{damage}: name an earlier time, see `archive list`"));
+            return Err(ArchiveError::DamagedEnd { damage: damage.clone() }.into());
         }
         for [from, until] in archive.head.heading.timeline.spans().into_iter().rev() {
             if at_ms.is_none_or(|at_ms| (from..=until).contains(&at_ms)) {
                 return Ok((archive, at_ms.unwrap_or(until)));
             }
-            held.insert(0, format!("{} to {}", utc(from), utc(until)));
+            held.insert(0, [from, until]);
         }
         // An earlier archive has no latest time of this table.
         if at_ms.is_none() && is_on(backups, archive.id) {
             break;
         }
     }
+    let table = name.to_owned();
     Err(match at_ms.filter(|_| !held.is_empty()) {
-        Some(at_ms) => format!("the archive of `{name}` does not hold {}: it holds {}", utc(at_ms), held.join(", ")),
-        None => format!("the archive of `{name}` holds no time yet: see `archive list`"),
+        Some(at_ms) => ArchiveError::TimeNotHeld { table, at_ms, spans: held }.into(),
+        None => ArchiveError::Empty { table }.into(),
     })
 }
 
 /// Reads all that the time needs.
-pub(super) async fn replay(backups: &Backups, archive: OpenArchive, at_ms: u64) -> Result<Box<dyn Entries>, String> {
+pub(super) async fn replay(
+    backups: &Backups,
+    archive: OpenArchive,
+    at_ms: u64,
+) -> Result<Box<dyn Entries>, BackupError> {
     let scratch = backups.parts.scratch.clone();
     let replay = backups.blocking(move || Replay::of(&archive.chain, &archive.head, at_ms, &scratch)).await?;
-    Ok(Box::new(replay.map_err(|error| error.to_string())?))
+    Ok(Box::new(replay?))
 }
 
-/// Makes the table `target` of the table `name` as it was at a time.
+/// Asks for a new table that holds what an archived one held at a time.
+pub(super) struct TimeRestoreRequest<'a> {
+    pub(super) table: &'a str,
+    pub(super) target: &'a str,
+    /// `None` asks for the latest time that the archive holds.
+    pub(super) at_ms: Option<u64>,
+    /// Replaces the settings that the archive has.
+    pub(super) settings: Option<&'a TableSettings>,
+}
+
 pub(super) async fn restore_time(
     backups: &Backups,
-    [name, target]: [&str; 2],
-    (at_ms, settings): (Option<u64>, Option<&TableSettings>),
+    TimeRestoreRequest { table: name, target, at_ms, settings }: TimeRestoreRequest<'_>,
     progress: &Progress,
-) -> Result<BackupSummary, String> {
-    let new = TableName::new(target).map_err(|error| error.to_string())?;
+) -> Result<BackupSummary, BackupError> {
+    let new = TableName::new(target)?;
     if backups
         .view()
         .table(target)
         .is_some_and(|table| !table.settings.later.is_restoring && table.id != TableId::BUILT_IN)
     {
-        return Err(format!("there is a table `{target}` already: name another one with `--as`"));
+        return Err(RestoreError::TargetExists { table: new }.into());
     }
     let (archive, at_ms) = holding(backups, name, at_ms).await?;
     let source = archive.head.heading.table.clone();
     let settings = settings.unwrap_or(&source.settings).clone();
     let schema = TableSchema { name: new, id: TableId::default(), settings, ..source };
     let entries = async {
-        Ok(vec![replay(backups, archive, at_ms).await.map_err(|why| format!("nothing was restored: {why}"))?])
+        let replayed = replay(backups, archive, at_ms).await;
+        Ok(vec![replayed.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)))?])
     };
     let tables = restore_tables(backups, &[schema], entries, progress).await?;
     Ok(BackupSummary { name: name.to_owned(), taken_at_ms: at_ms, tables, ..BackupSummary::default() })

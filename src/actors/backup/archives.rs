@@ -13,6 +13,7 @@ use tracing::{info, warn};
 
 use super::archive_round::run_round;
 use super::context::{Backups, KnownArchive};
+use super::error::BackupError;
 use super::own_log;
 use crate::backup::archive::{Chain, Head, Heading};
 use crate::backup::{Folder, FolderError};
@@ -78,7 +79,7 @@ pub(super) async fn keep_log(backups: Rc<Backups>) {
     }
 }
 
-async fn look(backups: &Backups) -> Result<(), String> {
+async fn look(backups: &Backups) -> Result<(), BackupError> {
     loop {
         let (began, mut has_more) = (Instant::now(), false);
         let (place, ids) = open_place(backups).await?;
@@ -95,32 +96,37 @@ async fn look(backups: &Backups) -> Result<(), String> {
 }
 
 /// The place, and the archives in it.
-pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u64>), String> {
+pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u64>), BackupError> {
     let place = backups.location()?;
     let opened = backups.blocking(move || {
         let place = place.open()?;
         Chain::ids(&place).map(|ids| (Arc::new(place), ids))
     });
-    opened.await?.map_err(|error| error.to_string())
+    opened.await?.map_err(BackupError::from)
 }
 
 /// Finds out where an archive ends now; `None`: it has no segment.
-pub(super) async fn open(backups: &Backups, place: &Arc<Folder>, id: u64) -> Result<Option<OpenArchive>, String> {
+pub(super) async fn open(backups: &Backups, place: &Arc<Folder>, id: u64) -> Result<Option<OpenArchive>, BackupError> {
     let (place, known) = (Arc::clone(place), backups.archive(id).head.borrow().clone());
     let opened = backups.blocking(move || {
         let chain = Chain::open(&place, id)?;
         Ok::<_, FolderError>(chain.head(known)?.map(|head| OpenArchive { id, chain: Arc::new(chain), head }))
     });
-    opened.await?.map_err(|error| error.to_string())
+    opened.await?.map_err(BackupError::from)
 }
 
 /// Does what is due for one archive. Returns whether more is due at once.
-pub(super) async fn attend(backups: &Backups, place: &Arc<Folder>, id: u64, is_waiting: bool) -> Result<bool, String> {
+pub(super) async fn attend(
+    backups: &Backups,
+    place: &Arc<Folder>,
+    id: u64,
+    is_waiting: bool,
+) -> Result<bool, BackupError> {
     let known = backups.archive(id);
     let _turn = known.turn.lock().await;
     let attended = attend_in_turn(backups, place, (id, &known), is_waiting).await;
     if let Err(error) = &attended
-        && known.problem.replace(Some(error.clone())).as_ref() != Some(error)
+        && known.problem.replace(Some(error.to_string())) != Some(error.to_string())
     {
         warn!(%error, "changes cannot be archived: the members keep them meanwhile");
     }
@@ -132,7 +138,7 @@ async fn attend_in_turn(
     place: &Arc<Folder>,
     (id, known): (u64, &KnownArchive),
     is_waiting: bool,
-) -> Result<bool, String> {
+) -> Result<bool, BackupError> {
     let Some(OpenArchive { chain, head, .. }) = open(backups, place, id).await? else { return Ok(false) };
     known.learn(Some(head.clone()));
     if head.heading.cluster != backups.parts.cluster {
@@ -148,7 +154,7 @@ async fn attend_in_turn(
     let is_waiting = is_waiting || heading.dropped_ms.is_some();
     let outcome = run_round(backups, (&chain, head), heading, is_waiting).await?;
     known.learn(outcome.head);
-    known.problem.replace(outcome.problem);
+    known.problem.replace(outcome.problem.map(|problem| problem.to_string()));
     Ok(outcome.has_more)
 }
 
@@ -172,7 +178,7 @@ async fn delete_if_outlived(
     place: &Arc<Folder>,
     (id, known): (u64, &KnownArchive),
     last: &Heading,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let kept_ms = last.table.settings.later.archive.map_or(0, |archive| u64::from(archive.days) * 86_400_000);
     if backups.now_ms().saturating_sub(last.timeline.written_ms) <= kept_ms
         || known.moved.get().elapsed() < TIDY_INTERVAL
@@ -180,7 +186,7 @@ async fn delete_if_outlived(
         return Ok(());
     }
     let place = Arc::clone(place);
-    backups.blocking(move || Chain::open(&place, id)?.delete(&place)).await?.map_err(|error| error.to_string())?;
+    backups.blocking(move || Chain::open(&place, id)?.delete(&place)).await??;
     backups.archives.borrow_mut().remove(&id);
     info!(table = %last.table.name, "an archive that has ended is deleted, because its days are over");
     Ok(())
@@ -188,7 +194,7 @@ async fn delete_if_outlived(
 
 /// The archives that are asked for, those that are on last. One that cannot be read is an error
 /// only where no other one is found.
-pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<OpenArchive>, String> {
+pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<OpenArchive>, BackupError> {
     let (place, ids) = open_place(backups).await?;
     let (mut found, mut failure) = (Vec::new(), None);
     let is_meant = |name: &str| asked.table.as_ref().is_none_or(|table| table == name);
@@ -223,7 +229,7 @@ async fn catch_up(
     place: &Arc<Folder>,
     mut archive: OpenArchive,
     up_to_ms: Option<u64>,
-) -> Result<OpenArchive, String> {
+) -> Result<OpenArchive, BackupError> {
     let (mut began, mut pause) = (Instant::now(), Duration::from_millis(2));
     let is_near = |at_ms: &u64| Duration::from_millis(at_ms.saturating_sub(backups.now_ms())) < CATCH_UP_MAX;
     while let heading = &archive.head.heading
@@ -250,7 +256,7 @@ pub(super) fn is_on(backups: &Backups, id: u64) -> bool {
 }
 
 /// Tables whose archive is not in this node's place are listed too.
-pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<ArchiveSummary>, String> {
+pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<ArchiveSummary>, BackupError> {
     let found = if backups.parts.place.is_some() { find(backups, asked).await? } else { Vec::new() };
     let view = backups.view();
     let is_elsewhere = |table: &&TableSchema| {

@@ -18,6 +18,7 @@ use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _
 pub use super::backup_peer::BackupPeer;
 use super::context::Backups;
 pub use super::context::{AttachClients, BackupParts, RestoreClients};
+use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
 use super::run_task::{list, run_task, show};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
@@ -253,7 +254,7 @@ impl Handler<ListArchives> for BackupManager {
 
     fn handle(&mut self, asked: ListArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
-        Box::pin(async move { Ok(archives::list(&backups, &asked).await) })
+        Box::pin(async move { Ok(archives::list(&backups, &asked).await.map_err(|error| error.to_string())) })
     }
 }
 
@@ -263,16 +264,17 @@ impl Handler<AskTransfers> for BackupManager {
     fn handle(&mut self, asked: AskTransfers, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
         Box::pin(async move {
-            Ok(match asked {
+            let found = match asked {
                 AskTransfers::Begin(transfer) => begin_transfer(&backups, *transfer).await,
                 AskTransfers::Show(id) => show_transfers(&backups, Some(id)).await,
                 AskTransfers::List => show_transfers(&backups, None).await,
-            })
+            };
+            Ok(found.map_err(|error| error.to_string()))
         })
     }
 }
 
-async fn begin_transfer(backups: &Rc<Backups>, transfer: Transfer) -> Result<Vec<Transfer>, String> {
+async fn begin_transfer(backups: &Rc<Backups>, transfer: Transfer) -> Result<Vec<Transfer>, BackupError> {
     let (id, entered) = (transfer.id, transfer.clone());
     if !in_register(backups, move |register| register.enter(&entered)).await? {
         return show_transfers(backups, Some(id)).await;

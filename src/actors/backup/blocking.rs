@@ -1,8 +1,6 @@
-//! Where work is done that waits for disks or takes long, so that it holds up no actor.
+//! Runs work that waits for a disk or takes long, so that it blocks no actor.
 
-use std::any::Any;
-
-/// A place for such work.
+/// Where blocking work runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocking {
     /// On threads that are there for it.
@@ -19,11 +17,7 @@ impl Blocking {
     /// What `work` returns; `None`: it has panicked.
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {
-            Self::Threads => {
-                // With one type for all work, tokio's task is compiled once.
-                let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(|| Box::new(work()));
-                tokio::task::spawn_blocking(work).await.ok()?.downcast().ok().map(|result| *result)
-            }
+            Self::Threads => tokio::task::spawn_blocking(work).await.ok(),
             Self::AtOnce => Some(work()),
         }
     }

@@ -15,10 +15,11 @@ use tokio::time::Instant;
 
 use super::backup_peer::BackupPeer;
 use super::blocking::Blocking;
+use super::error::BackupError;
 use super::location::BackupLocation;
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
-use super::throttle::Throttle;
+use super::throttle::{Rates, Throttle};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::WallClock;
@@ -216,12 +217,12 @@ impl Backups {
         Rc::clone(self.archives.borrow_mut().entry(id).or_insert_with(|| Rc::new(unknown())))
     }
 
-    pub(super) fn buckets(&self) -> Result<BackupLocation, String> {
+    pub(super) fn buckets(&self) -> Result<BackupLocation, BackupError> {
         self.parts.buckets.clone().map_or_else(|| self.location(), Ok)
     }
 
     /// Writes to this node's storage.
-    pub(super) async fn commit(&self, batch: Batch) -> Result<(), String> {
+    pub(super) async fn commit(&self, batch: Batch) -> Result<(), BackupError> {
         if batch.is_empty() {
             return Ok(());
         }
@@ -231,10 +232,10 @@ impl Backups {
         // The outcome of a commit that was given up may come first.
         while let Some(told) = outcome.recv().await {
             if told.last == *ticket {
-                return told.result.map_err(|error| error.to_string());
+                return told.result.map_err(BackupError::from);
             }
         }
-        Err("the node is stopping".to_owned())
+        Err(BackupError::Stopping)
     }
 
     pub(super) fn peer(&self, node: &NodeId) -> Option<BackupPeer> {
@@ -246,7 +247,8 @@ impl Backups {
     }
 
     pub(super) fn throttle(&self) -> Throttle<'_> {
-        Throttle::new(self.parts.rates, &self.parts.metrics)
+        let [records_per_s, bytes_per_s] = self.parts.rates;
+        Throttle::new(Rates { records_per_s, bytes_per_s }, &self.parts.metrics)
     }
 
     pub(super) fn draw(&self) -> u64 {
@@ -265,21 +267,18 @@ impl Backups {
         &self.parts.tables
     }
 
-    pub(super) fn clients(&self) -> Result<RestoreClients, String> {
-        self.clients.borrow().clone().ok_or_else(|| "the node is still starting".to_owned())
+    pub(super) fn clients(&self) -> Result<RestoreClients, BackupError> {
+        self.clients.borrow().clone().ok_or(BackupError::Starting)
     }
 
-    pub(super) fn location(&self) -> Result<BackupLocation, String> {
-        self.parts.place.clone().ok_or_else(|| {
-            "backup.directory is not set on this node: set it to a folder, best on another disk, or to a bucket, and start the node anew"
-                .to_owned()
-        })
+    pub(super) fn location(&self) -> Result<BackupLocation, BackupError> {
+        self.parts.place.clone().ok_or(BackupError::NoLocation)
     }
 
     pub(super) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, String> {
-        self.parts.aside.run(work).await.ok_or_else(|| "the work was given up".to_owned())
+    ) -> Result<T, BackupError> {
+        self.parts.aside.run(work).await.ok_or(BackupError::Interrupted)
     }
 }

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::error::BackupError;
 use crate::backup::{BucketSettings, Folder, FolderError};
 use crate::config::{Config, read_access_keys};
-use crate::storage::{Batch, CommitError, Persist, ReadError, Space, Storage};
+use crate::storage::{Batch, Persist, Space, Storage};
 
 /// Begins what a node remembers of the folders that it has written backups to.
 const KNOWN_PREFIX: &[u8] = b"backup-folder/";
@@ -84,16 +85,16 @@ impl BackupLocation {
 
     /// Opens it for a new backup. A folder that was used before and is empty now is refused: the
     /// disk with it may not be mounted. Buckets have no such day.
-    pub(super) fn open_to_write(&self, storage: &Arc<dyn Storage>) -> Result<Folder, String> {
-        let folder = self.open().map_err(|error| error.to_string())?;
+    pub(super) fn open_to_write(&self, storage: &Arc<dyn Storage>) -> Result<Folder, BackupError> {
+        let folder = self.open()?;
         if let Self::Folder(path) = self {
             let key = [KNOWN_PREFIX, path.as_os_str().as_encoded_bytes()].concat();
-            let known = storage.get(Space::Meta, &key).map_err(|error: ReadError| error.to_string())?;
-            folder.mark(known.is_some()).map_err(|error| error.to_string())?;
+            let known = storage.get(Space::Meta, &key)?;
+            folder.mark(known.is_some())?;
             if known.is_none() {
                 let mut batch = Batch::default();
                 batch.put(Space::Meta, bytes::Bytes::from(key), bytes::Bytes::from_static(b"1"));
-                storage.commit(&batch, Persist::Sync).map_err(|error: CommitError| error.to_string())?;
+                storage.commit(&batch, Persist::Sync)?;
             }
         }
         Ok(folder)

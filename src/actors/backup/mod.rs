@@ -7,6 +7,7 @@ pub mod backup_manager;
 mod backup_peer;
 pub mod blocking;
 mod context;
+mod error;
 pub mod location;
 mod own_log;
 mod peer_tasks;

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::context::{Backups, RestoreClients};
+use super::error::{BackupError, RestoreError};
 use super::peer_tasks::peer_tasks;
 use super::tasks::{Progress, summary};
 use crate::backup::{
-    BackupName, BackupNameError, ContentDigest, Entries, Entry, Folder, FolderError, Manifest, SavedValue, TableReader,
-    check,
+    BackupName, ContentDigest, Entries, Entry, Folder, FolderError, Manifest, SavedValue, TableReader, check,
 };
 use crate::dynamo::node_id::NodeId;
 use crate::item::expiry::hidden_from_ms;
@@ -46,22 +46,29 @@ const KNOWN_MAX: Duration = Duration::from_secs(10);
 /// How many items are read at once to compare them.
 const SLICE: u32 = 1_000;
 
-/// Brings back all tables of a backup, or `only` these, each under the name that stands behind its
-/// own. With `settings` there is one table, and it gets these. Nothing that is there is touched.
+/// Asks for tables of a backup.
+pub(super) struct RestoreRequest<'a> {
+    pub(super) backup: &'a str,
+    /// Each table with its new name. An empty list asks for all tables under their own names.
+    pub(super) tables: &'a [[String; 2]],
+    /// Replaces the settings of the table, if only one is restored.
+    pub(super) settings: Option<&'a TableSettings>,
+}
+
+/// Restores tables from a backup. No existing table is changed.
 pub(super) async fn restore_backup(
     backups: &Backups,
-    name: &str,
-    (only, settings): (&[[String; 2]], Option<&TableSettings>),
+    RestoreRequest { backup: name, tables: only, settings }: RestoreRequest<'_>,
     progress: &Progress,
-) -> Result<BackupSummary, String> {
-    let name: BackupName = name.parse().map_err(|error: BackupNameError| error.to_string())?;
+) -> Result<BackupSummary, BackupError> {
+    let name: BackupName = name.parse()?;
     let place = backups.location()?;
     let opened = backups.blocking(move || {
         let folder = place.open()?;
         let manifest = folder.manifest(&name)?;
         Ok::<_, FolderError>((Arc::new(folder), Arc::new(manifest), name))
     });
-    let (folder, manifest, name) = opened.await?.map_err(text)?;
+    let (folder, manifest, name) = opened.await??;
     let mut plan = plan(&manifest, only)?;
     if let ([(_, schema)], Some(settings)) = (&mut plan[..], settings) {
         schema.settings = settings.clone();
@@ -82,9 +89,9 @@ pub(super) async fn restore_backup(
 pub(super) async fn restore_tables(
     backups: &Backups,
     schemas: &[TableSchema],
-    entries: impl Future<Output = Result<Vec<Box<dyn Entries>>, String>>,
+    entries: impl Future<Output = Result<Vec<Box<dyn Entries>>, BackupError>>,
     progress: &Progress,
-) -> Result<Vec<(String, u64)>, String> {
+) -> Result<Vec<(String, u64)>, BackupError> {
     let clients = backups.clients()?;
     for schema in schemas {
         refuse_if_in_use(backups, &clients, schema).await?;
@@ -112,10 +119,7 @@ pub(super) async fn restore_tables(
         let (keys, expected) = table.put_all(entries, (restored.len(), schemas.len())).await?;
         let found = table.read_all().await?;
         if found != expected {
-            return Err(format!(
-                "the table `{}` has {} items after the restore, and {} were put, or some of them differ: somebody else has written to it",
-                schema.name, found.0, expected.0
-            ));
+            return Err(RestoreError::Differs { table: schema.name.clone(), found: found.0, put: expected.0 }.into());
         }
         if is_restoring != Some(false) {
             conclude(backups, schema).await?;
@@ -129,9 +133,9 @@ pub(super) async fn restore_tables(
 pub(super) async fn fill_new_table(
     backups: &Backups,
     schema: &TableSchema,
-    entries: impl Future<Output = Result<Box<dyn Entries>, String>>,
+    entries: impl Future<Output = Result<Box<dyn Entries>, BackupError>>,
     progress: &Progress,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let table = Table { backups, clients: &backups.clients()?, schema, progress, is_continued: false };
     create(backups, schema.clone()).await?;
     if let Err(why) = async { table.put_all(entries.await?, (0, 1)).await }.await {
@@ -150,26 +154,26 @@ async fn drop_table(backups: &Backups, name: &TableName) {
 }
 
 /// Reads all of the backup.
-async fn is_whole(backups: &Backups, folder: &Arc<Folder>, name: BackupName) -> Result<(), String> {
+async fn is_whole(backups: &Backups, folder: &Arc<Folder>, name: BackupName) -> Result<(), BackupError> {
     let folder = Arc::clone(folder);
-    let problems = backups.blocking(move || check(&folder, &name)).await?.map_err(text)?.problems;
+    let problems = backups.blocking(move || check(&folder, &name)).await??.problems;
     if problems.is_empty() {
         return Ok(());
     }
-    Err(format!("the backup is damaged, and nothing was restored: {}", problems.join("; ")))
+    Err(RestoreError::DamagedBackup { problems }.into())
 }
 
 /// Which tables of the backup are restored, each as it will be.
-fn plan(manifest: &Manifest, only: &[[String; 2]]) -> Result<Vec<(usize, TableSchema)>, String> {
+fn plan(manifest: &Manifest, only: &[[String; 2]]) -> Result<Vec<(usize, TableSchema)>, BackupError> {
     let place = |name: &str| manifest.tables.iter().position(|table| table.schema.name.as_str() == name);
     let wanted: Vec<(usize, TableName)> = if only.is_empty() {
         manifest.tables.iter().map(|table| table.schema.name.clone()).enumerate().collect()
     } else {
         let chosen = only.iter().map(|[from, to]| {
-            let at = place(from).ok_or_else(|| format!("the backup has no table `{from}`"))?;
-            Ok((at, TableName::new(to.as_str()).map_err(|error| error.to_string())?))
+            let at = place(from).ok_or_else(|| RestoreError::NotInBackup { table: from.clone() })?;
+            Ok((at, TableName::new(to.as_str())?))
         });
-        chosen.collect::<Result<_, String>>()?
+        chosen.collect::<Result<_, BackupError>>()?
     };
     let schema = |(at, name): (usize, TableName)| {
         let schema = TableSchema { name, id: TableId::default(), ..manifest.tables[at].schema.clone() };
@@ -180,23 +184,26 @@ fn plan(manifest: &Manifest, only: &[[String; 2]]) -> Result<Vec<(usize, TableSc
 
 /// `kv` is always there: it is restored where it is empty. A restore that was broken off goes on
 /// with its table.
-async fn refuse_if_in_use(backups: &Backups, clients: &RestoreClients, schema: &TableSchema) -> Result<(), String> {
+async fn refuse_if_in_use(
+    backups: &Backups,
+    clients: &RestoreClients,
+    schema: &TableSchema,
+) -> Result<(), BackupError> {
     let name = &schema.name;
     let Some(present) = backups.view().table(name.as_str()).cloned() else { return Ok(()) };
     if present.settings.later.is_restoring {
         return Ok(());
     }
-    let advice = format!("restore it under another name: `--table {name}=NEW`");
     if present.id != TableId::BUILT_IN {
-        return Err(format!("there is a table `{name}` already: {advice}"));
+        return Err(RestoreError::TableExists { table: name.clone() }.into());
     }
-    let reply = clients.scan.send(scan(schema, None, 1)).await.map_err(|error| error.to_string())?;
-    let is_empty = reply.map_err(|error| error.to_string())?.items.is_empty();
-    if is_empty { Ok(()) } else { Err(format!("the table `{name}` is not empty: {advice}")) }
+    let reply = clients.scan.send(scan(schema, None, 1)).await?;
+    let is_empty = reply.map_err(|error| RestoreError::NotRead { table: name.clone(), error })?.items.is_empty();
+    if is_empty { Ok(()) } else { Err(RestoreError::NotEmpty { table: name.clone() }.into()) }
 }
 
 /// A table that is not whole yet may be one that another node is restoring.
-async fn refuse_if_under_way(backups: &Backups, schemas: &[TableSchema]) -> Result<(), String> {
+async fn refuse_if_under_way(backups: &Backups, schemas: &[TableSchema]) -> Result<(), BackupError> {
     let view = backups.view();
     let begun =
         |schema: &&TableSchema| view.table(schema.name.as_str()).is_some_and(|known| known.settings.later.is_restoring);
@@ -205,10 +212,7 @@ async fn refuse_if_under_way(backups: &Backups, schemas: &[TableSchema]) -> Resu
         matches!(task, BackupTask::Restore { .. } | BackupTask::RestoreTime { .. } | BackupTask::Transfer { .. })
     };
     match peer_tasks(backups).await.into_iter().find(restores) {
-        Some((node, ..)) => Err(format!(
-            "the table `{}` is not whole yet, and {node} is restoring a backup: wait until it is done",
-            begun.name
-        )),
+        Some((node, ..)) => Err(RestoreError::UnderWay { table: begun.name.clone(), node }.into()),
         None => Ok(()),
     }
 }
@@ -223,18 +227,15 @@ fn as_another(backups: &Backups, schema: &TableSchema) -> TableSchema {
 }
 
 /// Creates a table that is known to be incomplete.
-async fn create(backups: &Backups, mut schema: TableSchema) -> Result<(), String> {
+async fn create(backups: &Backups, mut schema: TableSchema) -> Result<(), BackupError> {
     schema.settings.later.is_restoring = true;
     let change = TableChange::Create(schema.clone());
-    let created = backups.tables().send(ChangeTables { change }).await.map_err(|error| error.to_string())?;
-    created.map_err(|error| format!("the table `{}` cannot be created: {error}", schema.name))?;
+    let created = backups.tables().send(ChangeTables { change }).await?;
+    created.map_err(|error| RestoreError::NotCreated { table: schema.name.clone(), error })?;
     let began = Instant::now();
     while backups.view().table(schema.name.as_str()).is_none() {
         if began.elapsed() > KNOWN_MAX {
-            return Err(format!(
-                "the table `{}` was created, and this node does not know it yet: try again",
-                schema.name
-            ));
+            return Err(RestoreError::NotKnownYet { table: schema.name }.into());
         }
         sleep(PAUSES[0]).await;
     }
@@ -242,14 +243,14 @@ async fn create(backups: &Backups, mut schema: TableSchema) -> Result<(), String
 }
 
 /// The table has all its items: the cluster is told so.
-async fn conclude(backups: &Backups, schema: &TableSchema) -> Result<(), String> {
+async fn conclude(backups: &Backups, schema: &TableSchema) -> Result<(), BackupError> {
     let change = TableChange::Configure { table: schema.name.clone(), changes: vec![SettingChange::Restored] };
     let mut pauses = PAUSES.into_iter();
     loop {
         let answer = backups.tables().send(ChangeTables { change: change.clone() }).await;
-        let Err(error) = answer.map_err(|error| error.to_string())? else { return Ok(()) };
+        let Err(error) = answer? else { return Ok(()) };
         let Some(pause) = pauses.next() else {
-            return Err(format!("the table `{}` is whole, and the cluster cannot be told so: {error}", schema.name));
+            return Err(RestoreError::NotConcluded { table: schema.name.clone(), error }.into());
         };
         sleep(pause).await;
     }
@@ -279,12 +280,12 @@ impl Table<'_> {
         &self,
         mut source: Box<dyn Entries>,
         (done, tables): (usize, usize),
-    ) -> Result<(u64, Content), String> {
+    ) -> Result<(u64, Content), BackupError> {
         let (mut keys, mut content) = (0, Content::default());
         loop {
             let (entries, returned) = self.backups.blocking(move || (source.next_entries(), source)).await?;
             source = returned;
-            let Some(entries) = entries.map_err(text)? else { return Ok((keys, content)) };
+            let Some(entries) = entries? else { return Ok((keys, content)) };
             keys += entries.len() as u64;
             for together in entries.chunks(TOGETHER) {
                 together.iter().for_each(|entry| add(&mut content, entry.key.clone(), self.as_stored(entry)));
@@ -310,7 +311,7 @@ impl Table<'_> {
     }
 
     /// Puts these, and those again that were not taken.
-    async fn put(&self, entries: &[Entry]) -> Result<(), String> {
+    async fn put(&self, entries: &[Entry]) -> Result<(), BackupError> {
         let now_ms = self.backups.now_ms();
         let put = |value: &SavedValue| -> Option<Put> {
             let ttl_ms = match value.expires_at_ms {
@@ -328,7 +329,7 @@ impl Table<'_> {
         loop {
             let (together, answers) = Together::gathered(open.clone());
             self.clients.put.do_send(together);
-            let answers = answers.await.map_err(|_| "the node is stopping".to_owned())?;
+            let answers = answers.await.map_err(|_| BackupError::Stopping)?;
             let mut failure = None;
             let mut left = Vec::new();
             for (put, answer) in open.into_iter().zip(answers) {
@@ -339,7 +340,7 @@ impl Table<'_> {
             }
             let Some(failure) = failure else { return Ok(()) };
             let Some(pause) = pauses.next() else {
-                return Err(format!("items of the table `{}` cannot be written: {failure}", self.schema.name));
+                return Err(RestoreError::NotWritten { table: self.schema.name.clone(), error: failure }.into());
             };
             sleep(pause).await;
             open = self.missing(left).await?;
@@ -347,7 +348,7 @@ impl Table<'_> {
     }
 
     /// Those of these puts that are yet to be made.
-    async fn missing(&self, puts: Vec<Put>) -> Result<Vec<Put>, String> {
+    async fn missing(&self, puts: Vec<Put>) -> Result<Vec<Put>, BackupError> {
         let mut missing = Vec::with_capacity(puts.len());
         for put in puts {
             if !self.is_there(&put).await? {
@@ -358,30 +359,36 @@ impl Table<'_> {
     }
 
     /// Whether a put that has failed was taken all the same: again it would be a sibling of itself.
-    async fn is_there(&self, put: &Put) -> Result<bool, String> {
+    async fn is_there(&self, put: &Put) -> Result<bool, BackupError> {
         if self.schema.conflict == Conflict::Lww {
             return Ok(false);
         }
-        let item = Item::from_bytes(&put.item).map_err(|error| error.to_string())?;
-        let key = self.schema.key_of(&item).map_err(|error| error.to_string())?.to_bytes();
+        let item = Item::from_bytes(&put.item).map_err(|_| self.not_an_item())?;
+        let key = self.schema.key_of(&item).map_err(|_| self.not_an_item())?.to_bytes();
         let get = Get { trace: TraceId::default(), table: put.table.clone(), key, r: None, timeout_ms: None };
         let (alone, answer) = Together::alone(get);
         self.clients.get.do_send(alone);
-        let found = answer.await.map_err(|_| "the node is stopping".to_owned())?;
+        let found = answer.await.map_err(|_| BackupError::Stopping)?;
         Ok(found.is_ok_and(|found| found.versions.iter().any(|version| version.value.as_ref() == Some(&put.item))))
     }
 
-    async fn read_all(&self) -> Result<Content, String> {
+    fn not_an_item(&self) -> RestoreError {
+        RestoreError::NotAnItem { table: self.schema.name.clone() }
+    }
+
+    async fn read_all(&self) -> Result<Content, BackupError> {
         let (mut content, mut cursor) = (Content::default(), None);
         let mut pauses = PAUSES.into_iter();
         loop {
             // So many replicas that one of them has each item that was put.
             let r = Some(self.backups.view().quorum_for(Some(self.schema)).meeting());
             let reply = self.clients.scan.send(Scan { r, ..scan(self.schema, cursor.clone(), SLICE) }).await;
-            let reply = match reply.map_err(|error| error.to_string())? {
+            let reply = match reply? {
                 Ok(reply) => reply,
                 Err(error) => {
-                    let Some(pause) = pauses.next() else { return Err(error.to_string()) };
+                    let Some(pause) = pauses.next() else {
+                        return Err(RestoreError::NotRead { table: self.schema.name.clone(), error }.into());
+                    };
                     sleep(pause).await;
                     continue;
                 }
@@ -392,7 +399,7 @@ impl Table<'_> {
                 };
                 let values: Vec<SavedValue> = versions.iter().filter_map(saved).collect();
                 let Some(Ok(item)) = values.first().map(|value| Item::from_bytes(&value.item)) else { continue };
-                let key = self.schema.key_of(&item).map_err(|error| error.to_string())?;
+                let key = self.schema.key_of(&item).map_err(|_| self.not_an_item())?;
                 add(&mut content, key.to_bytes(), values);
             }
             cursor = reply.next;
@@ -410,8 +417,4 @@ fn add((keys, digest): &mut Content, key: Bytes, mut values: Vec<SavedValue>) {
         *keys += 1;
         digest.add(&Entry::new(key, values));
     }
-}
-
-fn text(error: FolderError) -> String {
-    error.to_string()
 }

@@ -2,13 +2,14 @@
 
 use tracing::{info, warn};
 
-use super::archive_tasks::{restore_time, set_archive, verify_archive};
+use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify_archive};
 use super::context::Backups;
-use super::restore_backup::restore_backup;
-use super::take_backup::take_backup;
+use super::error::BackupError;
+use super::restore_backup::{RestoreRequest, restore_backup};
+use super::take_backup::{BackupRequest, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
-use crate::backup::{BackupName, BackupNameError, Folder, FolderError, check, delete_backup, delete_left_over};
+use crate::backup::{BackupName, Folder, FolderError, check, delete_backup, delete_left_over};
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 
 /// Tells people what came of it. Backups and restores go one at a time.
@@ -16,7 +17,7 @@ pub(super) async fn run_task(
     backups: &Backups,
     task: BackupTask,
     progress: &Progress,
-) -> Result<BackupSummary, String> {
+) -> Result<BackupSummary, BackupError> {
     let is_apart = matches!(task, BackupTask::Archive { .. } | BackupTask::Transfer { .. });
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
     let outcome = work_on(backups, &task, progress).await;
@@ -28,15 +29,16 @@ pub(super) async fn run_task(
     outcome
 }
 
-async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> Result<BackupSummary, String> {
+async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> Result<BackupSummary, BackupError> {
     match task {
         BackupTask::Create { name, tables, title } => {
-            let taken = take_backup(backups, (name, title), tables, progress).await?;
+            let taken = take_backup(backups, BackupRequest { name, title, tables }, progress).await?;
             clear_up(backups).await;
             Ok(taken)
         }
         BackupTask::Restore { name, tables, settings } => {
-            restore_backup(backups, name, (tables, settings.as_deref()), progress).await
+            let request = RestoreRequest { backup: name, tables, settings: settings.as_deref() };
+            restore_backup(backups, request, progress).await
         }
         BackupTask::Verify { name } => {
             in_folder(backups, name, |folder, name| {
@@ -48,7 +50,8 @@ async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> R
         BackupTask::Archive { table, days } => set_archive(backups, table, *days).await,
         BackupTask::VerifyArchive { table } => verify_archive(backups, table).await,
         BackupTask::RestoreTime { table, at_ms, target, settings } => {
-            restore_time(backups, [table, target], (*at_ms, settings.as_deref()), progress).await
+            let request = TimeRestoreRequest { table, target, at_ms: *at_ms, settings: settings.as_deref() };
+            restore_time(backups, request, progress).await
         }
         BackupTask::Transfer { id } => run_transfer(backups, *id, progress).await,
         BackupTask::Delete { name } => {
@@ -61,11 +64,11 @@ async fn in_folder<T: Send + 'static>(
     backups: &Backups,
     name: &str,
     work: impl FnOnce(&Folder, &BackupName) -> Result<T, FolderError> + Send + 'static,
-) -> Result<T, String> {
-    let name: BackupName = name.parse().map_err(|error: BackupNameError| error.to_string())?;
+) -> Result<T, BackupError> {
+    let name: BackupName = name.parse()?;
     let place = backups.location()?;
     let done = backups.blocking(move || work(&place.open()?, &name));
-    done.await?.map_err(|error| error.to_string())
+    Ok(done.await??)
 }
 
 /// What was left by a node that was killed. It takes room, and no backup fails because of it.
@@ -80,10 +83,10 @@ async fn clear_up(backups: &Backups) {
 }
 
 /// The names of all backups.
-pub(super) async fn names(backups: &Backups) -> Result<Vec<BackupName>, String> {
+pub(super) async fn names(backups: &Backups) -> Result<Vec<BackupName>, BackupError> {
     let place = backups.location()?;
     let listed = backups.blocking(move || place.open()?.contents());
-    listed.await?.map(|contents| contents.backups).map_err(|error: FolderError| error.to_string())
+    Ok(listed.await??.backups)
 }
 
 /// A backup with its tables, if there is one of that name that can be read.
@@ -117,6 +120,6 @@ pub(super) async fn list(backups: &Backups) -> Vec<BackupSummary> {
         Ok(Err(error)) => {
             vec![BackupSummary { problems: vec![error.to_string()], ..BackupSummary::default() }]
         }
-        Err(error) => vec![BackupSummary { problems: vec![error], ..BackupSummary::default() }],
+        Err(error) => vec![BackupSummary { problems: vec![error.to_string()], ..BackupSummary::default() }],
     }
 }

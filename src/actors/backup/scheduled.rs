@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::context::Backups;
+use super::error::BackupError;
 use super::run_task::{names, run_task};
 use super::tasks::Progress;
 use crate::backup::{Schedule, scheduled_at_s, scheduled_name};
@@ -42,7 +43,7 @@ impl Scheduled {
         self.is_at_work.set(false);
     }
 
-    async fn take_if_due(&self, backups: &Backups) -> Result<(), String> {
+    async fn take_if_due(&self, backups: &Backups) -> Result<(), BackupError> {
         // Where the folder cannot be read a backup is due, and its failure is shown.
         let there = names(backups).await.unwrap_or_default();
         let now_s = backups.now_ms() / 1_000;

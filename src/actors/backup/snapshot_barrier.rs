@@ -15,6 +15,7 @@ use tracing::debug;
 
 use super::backup_peer::BackupPeer;
 use super::context::Backups;
+use super::error::{BackupError, BarrierError};
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
@@ -48,17 +49,6 @@ pub(super) struct ClusterSnapshot {
     pub(super) members: Vec<NodeId>,
     /// The tables that there were.
     pub(super) tables: Arc<Vec<TableSchema>>,
-}
-
-/// Why there is none.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum BarrierError {
-    #[error("{0} cannot be reached: a backup begins when all members are there")]
-    Away(NodeId),
-    #[error("{node}: {error}")]
-    Member { node: NodeId, error: HeldError },
-    #[error("tables were changed meanwhile")]
-    TablesChanged,
 }
 
 /// Has all members keep the same instant, if that succeeds within some thirty seconds.
@@ -152,7 +142,7 @@ pub(super) async fn read_everywhere(
     asked: &ReadHeld,
     missing: &mut Vec<(NodeId, HeldError)>,
     may_miss: usize,
-) -> Result<HeldSlice, String> {
+) -> Result<HeldSlice, BackupError> {
     let local = backups.view().local.clone();
     let is_there = |node: &NodeId| !missing.iter().any(|(gone, _)| gone == node);
     let others = members.iter().filter(|node| **node != local && is_there(node));
@@ -172,8 +162,7 @@ pub(super) async fn read_everywhere(
         }
     }
     if missing.len() > may_miss {
-        let named: Vec<String> = missing.iter().map(|(node, error)| format!("{node}: {error}")).collect();
-        return Err(format!("too few members still show the instant of the backup ({})", named.join("; ")));
+        return Err(BackupError::TooFewSnapshots { missing: missing.clone() });
     }
     Ok(HeldSlice::joined(slices, usize::MAX))
 }
@@ -208,6 +197,6 @@ mod tests {
         let mut missing = Vec::new();
         read_everywhere(&backups, std::slice::from_ref(&a), &asked, &mut missing, 0).await.unwrap();
         let refused = read_everywhere(&backups, &[a, b], &asked, &mut missing, 0).await.unwrap_err();
-        assert!(refused.contains("(b: "), "{refused}");
+        assert!(refused.to_string().contains("(b: "), "{refused}");
     }
 }

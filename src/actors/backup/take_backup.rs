@@ -5,142 +5,138 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::context::Backups;
+use super::error::BackupError;
 use super::snapshot_barrier::{ClusterSnapshot, read_everywhere, release, take_snapshot};
-use super::tasks::Progress;
-use crate::backup::{BackupName, BackupWriter, Decisions, FolderError, decided, visible_entry};
+use super::tasks::{Progress, summary};
+use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
+use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Intent, TableId, TableSchema};
-use crate::messages::backup::{BackupSummary, HeldSlice, ReadHeld};
+use crate::messages::backup::{BackupSummary, HeldError, HeldSlice, ReadHeld};
 
-/// Takes a backup of all tables, or of `only` these.
+/// Asks for a new backup.
+pub(super) struct BackupRequest<'a> {
+    pub(super) name: &'a str,
+    /// The name that a client of the DynamoDB API has given it.
+    pub(super) title: &'a str,
+    /// An empty list asks for all tables.
+    pub(super) tables: &'a [String],
+}
+
 pub(super) async fn take_backup(
     backups: &Backups,
-    (name, title): (&str, &str),
-    only: &[String],
+    request: BackupRequest<'_>,
     progress: &Progress,
-) -> Result<BackupSummary, String> {
-    let name: BackupName = name.parse().map_err(|error: crate::backup::BackupNameError| error.to_string())?;
-    let (place, view) = (backups.location()?, backups.view());
-    if let Some(unknown) = only.iter().find(|name| view.table(name).is_none()) {
-        return Err(format!("there is no table `{unknown}`"));
-    }
-    if let Some(half) = only.iter().find(|name| view.table(name).is_some_and(is_half_restored)) {
-        return Err(format!("the table `{half}` is still being restored"));
+) -> Result<BackupSummary, BackupError> {
+    let name: BackupName = request.name.parse()?;
+    let (location, view) = (backups.location()?, backups.view());
+    for name in request.tables {
+        let table = view.table(name).ok_or_else(|| BackupError::NoSuchTable { table: name.clone() })?;
+        if table.settings.later.is_restoring {
+            return Err(BackupError::TableRestoring { table: name.clone() });
+        }
     }
     let (cluster, partitions, id) = (backups.cluster(), view.ring().partitions(), backups.draw());
-    let (storage, title) = (Arc::clone(&backups.parts.storage), title.to_owned());
+    let (storage, title) = (Arc::clone(&backups.parts.storage), request.title.to_owned());
     let begun = backups.blocking(move || {
-        let folder = place.open_to_write(&storage)?;
-        Ok::<_, String>(BackupWriter::begin(folder, &name, &cluster, partitions, id).map_err(text)?.titled(title))
+        let folder = location.open_to_write(&storage)?;
+        Ok::<_, BackupError>(BackupWriter::begin(folder, &name, &cluster, partitions, id)?.titled(title))
     });
-    let writer = begun.await??;
-    let taken = take_snapshot(backups).await.map_err(|error| error.to_string())?;
-    let written = BackupRun { backups, taken: &taken, only, progress }.write(writer, partitions).await;
-    release(backups, taken.number);
-    let (mut writer, outcome) = written?;
-    let finished = backups.blocking(move || match outcome {
-        Ok(()) => writer.finish().map_err(|error| error.to_string()),
-        Err(error) => {
-            writer.abandon();
-            Err(error)
-        }
-    });
-    let (manifest, new_bytes) = finished.await??;
-    Ok(BackupSummary { new_bytes, ..super::tasks::summary(&manifest) })
+    let writer = Some(begun.await??);
+    let snapshot = take_snapshot(backups).await?;
+    let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, missing: Vec::new() };
+    let copied = run.copy_tables(request.tables).await;
+    release(backups, snapshot.number);
+    run.finish(copied).await
 }
 
-/// Its items are in another backup, and not all of them are here yet.
-fn is_half_restored(table: &TableSchema) -> bool {
-    table.settings.later.is_restoring
-}
-
+/// Copies one snapshot of the cluster into a backup.
 struct BackupRun<'a> {
     backups: &'a Backups,
-    taken: &'a ClusterSnapshot,
-    only: &'a [String],
+    snapshot: &'a ClusterSnapshot,
     progress: &'a Progress,
+    partitions: u32,
+    /// It is absent while a blocking thread works with it.
+    writer: Option<BackupWriter>,
+    /// The members that no longer answer from the snapshot.
+    missing: Vec<(NodeId, HeldError)>,
 }
 
 impl BackupRun<'_> {
-    /// The writer comes back in any case, so that what it has written can be deleted.
-    async fn write(
-        &self,
-        mut writer: BackupWriter,
-        partitions: u32,
-    ) -> Result<(BackupWriter, Result<(), String>), String> {
-        let is_named = |table: &TableSchema| self.only.iter().any(|name| *name == *table.name.as_str());
-        let chosen = |table: &&TableSchema| !is_half_restored(table) && (self.only.is_empty() || is_named(table));
+    async fn copy_tables(&mut self, only: &[String]) -> Result<(), BackupError> {
+        let is_named = |table: &TableSchema| only.is_empty() || only.iter().any(|name| *name == *table.name.as_str());
+        let chosen = self.snapshot.tables.iter().filter(|table| is_named(table) && !table.settings.later.is_restoring);
         let tables: Arc<BTreeMap<TableId, TableSchema>> =
-            Arc::new(self.taken.tables.iter().filter(chosen).map(|table| (table.id, table.clone())).collect());
-        let (at_ms, listed) = (self.taken.at_ms, Arc::clone(&tables));
-        writer = self
-            .backups
-            .blocking(move || {
-                writer.at(at_ms, listed.values().cloned());
-                writer
-            })
-            .await?;
-        // Each acknowledged write is on at least W of them.
+            Arc::new(chosen.map(|table| (table.id, table.clone())).collect());
+        let (at_ms, listed) = (self.snapshot.at_ms, Arc::clone(&tables));
+        self.with_writer(move |writer| writer.at(at_ms, listed.values().cloned())).await?;
+        // Each acknowledged write is on at least W members.
         let view = self.backups.view();
-        let least_w = tables.values().map(|table| view.quorum_for(Some(table)).w()).min().unwrap_or(1);
-        let (mut missing, mut decisions) = (Vec::new(), None);
-        let mut throttle = self.backups.throttle();
-        for partition in (0..partitions).map(PartitionId) {
+        let may_miss = tables.values().map(|table| view.quorum_for(Some(table)).w()).min().unwrap_or(1) - 1;
+        let (mut throttle, mut decisions) = (self.backups.throttle(), None);
+        for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;
             loop {
-                let asked = ReadHeld { number: self.taken.number, partition, table: None, after };
-                let slice =
-                    match read_everywhere(self.backups, &self.taken.members, &asked, &mut missing, least_w - 1).await {
-                        Ok(slice) => slice,
-                        Err(error) => return Ok((writer, Err(error))),
-                    };
+                let slice = self.read(partition, None, after, may_miss).await?;
                 if decisions.is_none() && slice.records.iter().any(|(_, siblings)| holds_intent(siblings)) {
-                    match self.read_decisions(partitions, &mut missing, least_w - 1).await {
-                        Ok(read) => decisions = Some(Arc::new(read)),
-                        Err(error) => return Ok((writer, Err(error))),
-                    }
+                    decisions = Some(Arc::new(self.read_decisions(may_miss).await?));
                 }
                 throttle.pay_for(&slice).await;
                 after = slice.covers_up_to.clone();
                 self.progress.add(slice.records.len() as u64);
-                let (tables, decided, is_last) = (Arc::clone(&tables), decisions.clone(), after.is_none());
-                let (returned, outcome) = self
-                    .backups
-                    .blocking(move || {
-                        let outcome = write_slice(&mut writer, slice, &tables, &decided.unwrap_or_default(), at_ms)
-                            .and_then(|()| if is_last { writer.end_partition().map_err(text) } else { Ok(()) });
-                        (writer, outcome)
-                    })
-                    .await?;
-                writer = returned;
-                if outcome.is_err() {
-                    return Ok((writer, outcome));
-                }
-                if is_last {
+                let (tables, decided) = (Arc::clone(&tables), decisions.clone().unwrap_or_default());
+                self.with_writer(move |writer| write_slice(writer, slice, &tables, &decided, at_ms)).await??;
+                if after.is_none() {
                     break;
                 }
             }
-            self.progress.reach(partition.0 + 1, partitions);
+            self.with_writer(BackupWriter::end_partition).await??;
+            self.progress.reach(partition.0 + 1, self.partitions);
         }
-        Ok((writer, Ok(())))
+        Ok(())
     }
 
-    async fn read_decisions(
-        &self,
-        partitions: u32,
-        missing: &mut Vec<(crate::dynamo::node_id::NodeId, crate::messages::backup::HeldError)>,
+    /// Writes the manifest if everything was `copied`, and otherwise deletes what was written.
+    async fn finish(mut self, copied: Result<(), BackupError>) -> Result<BackupSummary, BackupError> {
+        if let Err(error) = copied {
+            self.with_writer(BackupWriter::abandon).await?;
+            return Err(error);
+        }
+        let writer = self.writer.ok_or(BackupError::Interrupted)?;
+        let (manifest, new_bytes) = self.backups.blocking(move || writer.finish()).await??;
+        Ok(BackupSummary { new_bytes, ..summary(&manifest) })
+    }
+
+    async fn with_writer<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut BackupWriter) -> T + Send + 'static,
+    ) -> Result<T, BackupError> {
+        let mut writer = self.writer.take().ok_or(BackupError::Interrupted)?;
+        let (result, writer) = self.backups.blocking(move || (work(&mut writer), writer)).await?;
+        self.writer = Some(writer);
+        Ok(result)
+    }
+
+    async fn read(
+        &mut self,
+        partition: PartitionId,
+        table: Option<String>,
+        after: Option<RecordKey>,
         may_miss: usize,
-    ) -> Result<Decisions, String> {
-        let table = TableSchema::transactions();
+    ) -> Result<HeldSlice, BackupError> {
+        let asked = ReadHeld { number: self.snapshot.number, partition, table, after };
+        read_everywhere(self.backups, &self.snapshot.members, &asked, &mut self.missing, may_miss).await
+    }
+
+    async fn read_decisions(&mut self, may_miss: usize) -> Result<Decisions, BackupError> {
+        let table = TableSchema::transactions().storage_name().into_owned();
         let mut decisions = Decisions::new();
-        for partition in (0..partitions).map(PartitionId) {
+        for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;
             loop {
-                let (number, table) = (self.taken.number, Some(table.storage_name().into_owned()));
-                let asked = ReadHeld { number, partition, table, after };
-                let slice = read_everywhere(self.backups, &self.taken.members, &asked, missing, may_miss).await?;
+                let slice = self.read(partition, Some(table.clone()), after, may_miss).await?;
                 let records = slice.records.into_iter().map(|(_, siblings)| siblings);
                 decisions.extend(
                     records.filter_map(|siblings| decided(&siblings)).map(|(record, decision)| (record.id, decision)),
@@ -155,30 +151,23 @@ impl BackupRun<'_> {
     }
 }
 
-fn text(error: FolderError) -> String {
-    error.to_string()
-}
-
 fn write_slice(
     writer: &mut BackupWriter,
     slice: HeldSlice,
     tables: &BTreeMap<TableId, TableSchema>,
     decisions: &Decisions,
     at_ms: u64,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let table_of = |key: &RecordKey| {
         tables.get(&TableSchema::stored_id(key.table())?).filter(|table| table.storage_name() == key.table())
     };
     if let Some((key, table)) = slice.damaged.iter().find_map(|key| Some((key, table_of(key)?))) {
-        let name = &table.name;
-        return Err(format!(
-            "no replica can read an item of the table {name} ({key:?}): `repair` brings it back where another copy has it; put or delete it where none has"
-        ));
+        return Err(BackupError::DamagedItem { table: table.name.clone(), key: key.clone() });
     }
     for (key, siblings) in slice.records {
         let Some(table) = table_of(&key) else { continue };
         if let Some(entry) = visible_entry(table.conflict, &key, siblings, decisions, at_ms) {
-            writer.add(table.id, &entry).map_err(text)?;
+            writer.add(table.id, &entry)?;
         }
     }
     Ok(())

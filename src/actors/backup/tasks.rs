@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use super::error::BackupError;
 use crate::backup::Manifest;
 use crate::messages::backup::{BackupProgress, BackupSummary};
 
@@ -19,8 +20,10 @@ impl Progress {
         self.0.borrow_mut().percent = Some(u8::try_from(u64::from(done) * 100 / u64::from(all.max(1))).unwrap_or(100));
     }
 
-    pub(super) fn end(&self, outcome: Result<BackupSummary, String>) {
-        self.0.borrow_mut().ended = Some(outcome);
+    pub(super) fn end(&self, outcome: Result<BackupSummary, BackupError>) {
+        let mut progress = self.0.borrow_mut();
+        progress.failure = outcome.as_ref().err().map(BackupError::kind);
+        progress.ended = Some(outcome.map_err(|error| error.to_string()));
     }
 
     pub(super) fn is_over(&self) -> bool {

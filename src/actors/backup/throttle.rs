@@ -15,6 +15,13 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Fewer reads, or writes, in that time do not count as load.
 const REQUESTS_MIN: u64 = 10;
 
+/// How fast a table is copied while the node has no clients.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rates {
+    pub(super) records_per_s: u64,
+    pub(super) bytes_per_s: u64,
+}
+
 /// The budget of one copy.
 pub(super) struct Throttle<'a> {
     metrics: &'a Metrics,
@@ -24,10 +31,9 @@ pub(super) struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
-    /// `rates` are records and bytes per second.
-    pub(super) fn new(rates: [u64; 2], metrics: &'a Metrics) -> Self {
-        let began = Instant::now();
-        Self { metrics, pace: Pace::new(rates, 0), began, seen: (began, metrics.served()) }
+    pub(super) fn new(rates: Rates, metrics: &'a Metrics) -> Self {
+        let (began, pace) = (Instant::now(), Pace::new([rates.records_per_s, rates.bytes_per_s], 0));
+        Self { metrics, pace, began, seen: (began, metrics.served()) }
     }
 
     /// Waits until the budget has paid for this slice.
@@ -58,7 +64,7 @@ mod tests {
     /// The seconds that 100 seconds' worth of the budget take.
     async fn seconds(has_clients: bool) -> u64 {
         let (metrics, began) = (Metrics::new(), Instant::now());
-        let mut throttle = Throttle::new([1_000, u64::MAX], &metrics);
+        let mut throttle = Throttle::new(Rates { records_per_s: 1_000, bytes_per_s: u64::MAX }, &metrics);
         for _ in 0..1_000 {
             if has_clients {
                 (0..REQUESTS_MIN).for_each(|_| metrics.request("put").finish(Outcome::Ok));

@@ -127,6 +127,16 @@ pub enum ApiError {
         /// Which.
         message: Message,
     },
+    /// The table is being restored, so it cannot be backed up or restored to.
+    TableInUse {
+        /// Names the table.
+        message: Message,
+    },
+    /// Another backup has that name, or another operation is working on the backup.
+    BackupInUse {
+        /// Names the backup.
+        message: Message,
+    },
     /// The table exists already, or is being created or deleted.
     ResourceInUse {
         /// Which table, and what stands in the way.
@@ -358,6 +368,8 @@ impl ApiError {
             Self::ImportConflict { .. } => (MODEL, "ImportConflictException"),
             Self::TableNotFound { .. } => (MODEL, "TableNotFoundException"),
             Self::TableAlreadyExists { .. } => (MODEL, "TableAlreadyExistsException"),
+            Self::TableInUse { .. } => (MODEL, "TableInUseException"),
+            Self::BackupInUse { .. } => (MODEL, "BackupInUseException"),
             Self::ResourceInUse { .. } => (MODEL, "ResourceInUseException"),
             Self::LimitExceeded { .. } => (MODEL, "LimitExceededException"),
             Self::ConditionalCheckFailed { .. } => (MODEL, "ConditionalCheckFailedException"),
@@ -394,6 +406,8 @@ impl ApiError {
             | Self::ImportConflict { message }
             | Self::TableNotFound { message }
             | Self::TableAlreadyExists { message }
+            | Self::TableInUse { message }
+            | Self::BackupInUse { message }
             | Self::ResourceInUse { message }
             | Self::LimitExceeded { message }
             | Self::Throttling { message }

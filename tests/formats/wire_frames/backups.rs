@@ -48,7 +48,7 @@ pub fn backup_operations(records: &mut Records) {
         problems: vec!["a pack is missing".to_owned()],
         title: "Every_night".to_owned(),
     };
-    let progress = BackupProgress { items: 12, percent: Some(99), ended: Some(Ok(summary.clone())) };
+    let progress = BackupProgress { items: 12, percent: Some(99), ended: Some(Ok(summary.clone())), failure: None };
     records.operation(&DescribeBackupTask { number }, &Some(progress), &[AdminError::Stopping]);
     records.operation(&ListBackups, &vec![summary], &[AdminError::Stopping]);
 }

@@ -22,7 +22,7 @@ use crate::http::store::Store;
 use crate::item::{Billing, TableSchema};
 use crate::messages::admin::AdminError;
 use crate::messages::backup::{
-    BackupSummary, BackupTask, DescribeBackupTask, ListBackups, ShowBackup, StartBackupTask,
+    BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ShowBackup, StartBackupTask,
 };
 
 /// A request does not wait longer for a task: it goes on by itself.
@@ -75,6 +75,25 @@ pub(super) fn no_such_table(name: &str) -> ApiError {
 pub(super) fn of_place<T>(answer: Result<Result<T, String>, AdminError>) -> Result<T, ApiError> {
     let read = answer.map_err(|error| ApiError::ServiceUnavailable { message: error.to_string().into() })?;
     read.map_err(|why| ApiError::InternalServerError { message: why.into() })
+}
+
+/// The error that a client gets for a task that has failed.
+fn of_task(kind: Option<FailureKind>, why: String) -> ApiError {
+    let message = why.into();
+    match kind.unwrap_or(FailureKind::Internal) {
+        FailureKind::Invalid => ApiError::Validation { message },
+        FailureKind::BackupNotFound => ApiError::BackupNotFound { message },
+        FailureKind::TableNotFound => ApiError::TableNotFound { message },
+        FailureKind::ArchiveNotFound => ApiError::PointInTimeRecoveryUnavailable { message },
+        FailureKind::TimeNotArchived => ApiError::InvalidRestoreTime { message },
+        FailureKind::BackupInUse => ApiError::BackupInUse { message },
+        FailureKind::TableExists => ApiError::TableAlreadyExists { message },
+        FailureKind::TableInUse => ApiError::TableInUse { message },
+        FailureKind::LimitExceeded => ApiError::LimitExceeded { message },
+        FailureKind::LocationUnavailable | FailureKind::ClusterUnavailable => ApiError::ServiceUnavailable { message },
+        // The service has no error type for a damaged backup.
+        FailureKind::Damaged | FailureKind::Internal => ApiError::InternalServerError { message },
+    }
 }
 
 /// Stands for the task that takes the backup of this name.
@@ -318,8 +337,8 @@ impl Store {
     /// What came of a task, if it is over.
     async fn outcome(&self, number: u64) -> Result<Option<Result<BackupSummary, ApiError>>, ApiError> {
         let known = self.backups.describe.send(DescribeBackupTask { number }).await?;
-        let ended = known.ok().flatten().and_then(|progress| progress.ended);
-        Ok(ended.map(|ended| ended.map_err(|why| ApiError::InternalServerError { message: why.into() })))
+        let Some(progress) = known.ok().flatten() else { return Ok(None) };
+        Ok(progress.ended.map(|ended| ended.map_err(|why| of_task(progress.failure, why))))
     }
 
     /// Begins a task, and waits for its end for a while; `None`: it goes on.

@@ -1,0 +1,225 @@
+//! Why a task of the backup manager fails, and the kind of failure that its user is told.
+
+use std::io::ErrorKind;
+
+use actix::MailboxError;
+use thiserror::Error;
+
+use crate::backup::{BackupNameError, FolderError, ManifestError};
+use crate::calendar::utc;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::item::{TableName, TableNameError};
+use crate::messages::archive::ChangeLogError;
+use crate::messages::backup::{FailureKind, HeldError};
+use crate::messages::client::{GetError, PutError};
+use crate::messages::metadata::ChangeError;
+use crate::metadata::CommandError;
+use crate::storage::{CommitError, ReadError};
+
+/// Why a backup, an archive, a restore, an export or an import has failed.
+#[derive(Debug, Error)]
+pub(super) enum BackupError {
+    #[error(
+        "backup.directory is not set on this node: set it to a folder, best on another disk, or to a bucket, and restart the node"
+    )]
+    NoLocation,
+    #[error(transparent)]
+    BackupName(#[from] BackupNameError),
+    #[error(transparent)]
+    TableName(#[from] TableNameError),
+    #[error("there is no table `{table}`")]
+    NoSuchTable { table: String },
+    #[error("the table `{table}` is still being restored")]
+    TableRestoring { table: String },
+    #[error("the table `{table}` cannot be changed: {error}")]
+    TableNotChanged { table: TableName, error: ChangeError },
+    #[error(
+        "no replica can read an item of the table {table} ({key:?}): `repair` brings it back where another copy has it; put or delete it where none has"
+    )]
+    DamagedItem { table: TableName, key: RecordKey },
+    #[error("too few members still show the instant of the backup ({})", each_member(missing))]
+    TooFewSnapshots { missing: Vec<(NodeId, HeldError)> },
+    #[error("the export or import is not in the register, or has ended")]
+    NoOpenTransfer,
+    #[error("nothing was imported: {0}")]
+    ImportRefused(FolderError),
+    #[error(transparent)]
+    Location(#[from] FolderError),
+    #[error(transparent)]
+    Barrier(#[from] BarrierError),
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+    #[error(transparent)]
+    StorageRead(#[from] ReadError),
+    #[error(transparent)]
+    StorageWrite(#[from] CommitError),
+    #[error("the node is still starting")]
+    Starting,
+    #[error("the node is stopping")]
+    Stopping,
+    #[error("the thread that did the work has ended without a result")]
+    Interrupted,
+}
+
+/// Why the members have not taken a snapshot together. No backup was written.
+#[derive(Debug, Error)]
+pub(super) enum BarrierError {
+    #[error("{0} cannot be reached: a backup begins when all members are there")]
+    Away(NodeId),
+    #[error("{node}: {error}")]
+    Member { node: NodeId, error: HeldError },
+    #[error("tables were changed meanwhile")]
+    TablesChanged,
+}
+
+/// Why an archive does not advance, or does not hold what is asked for.
+#[derive(Debug, Error)]
+pub(super) enum ArchiveError {
+    #[error("the table is not archived")]
+    NotArchived,
+    #[error("backup.directory of this node has no archive of a table `{table}`: see `archive list`")]
+    NotFound { table: String },
+    #[error("the archive of `{table}` holds no time yet: see `archive list`")]
+    Empty { table: String },
+    #[error("the archive of `{table}` does not hold {}: it holds {}", utc(*at_ms), each_span(spans))]
+    TimeNotHeld { table: String, at_ms: u64, spans: Vec<[u64; 2]> },
+    #[error("{damage}: name an earlier time, see `archive list`")]
+    DamagedEnd { damage: String },
+    #[error("{node}: {error}")]
+    Member { node: NodeId, error: ChangeLogError },
+    #[error("{node} knows other members than this node")]
+    MembersDiffer { node: NodeId },
+    #[error("no replica can read an item of the table ({key:?}): put or delete it")]
+    DamagedItem { key: RecordKey },
+    /// `problem` is the last one that the archive has recorded.
+    #[error("{}", problem.as_deref().unwrap_or("another node copies it"))]
+    Stalled { problem: Option<String> },
+    #[error(
+        "the changes of `{table}` are logged, but no time can be restored before the table is copied, which is tried again: {cause}"
+    )]
+    NoBaseYet { table: String, cause: Box<BackupError> },
+}
+
+/// Why a table was not restored.
+#[derive(Debug, Error)]
+pub(super) enum RestoreError {
+    #[error("the backup has no table `{table}`")]
+    NotInBackup { table: String },
+    #[error("there is a table `{table}` already: restore it under another name: `--table {table}=NEW`")]
+    TableExists { table: TableName },
+    #[error("there is a table `{table}` already: name another one with `--as`")]
+    TargetExists { table: TableName },
+    #[error("the table `{table}` is not empty: restore it under another name: `--table {table}=NEW`")]
+    NotEmpty { table: TableName },
+    #[error("the table `{table}` is not whole yet, and {node} is restoring a backup: wait until it is done")]
+    UnderWay { table: TableName, node: NodeId },
+    #[error("the backup is damaged, and nothing was restored: {}", problems.join("; "))]
+    DamagedBackup { problems: Vec<String> },
+    #[error("nothing was restored: {0}")]
+    UnreadableArchive(Box<BackupError>),
+    #[error("the table `{table}` cannot be created: {error}")]
+    NotCreated { table: TableName, error: ChangeError },
+    #[error("the table `{table}` was created, and this node does not know it yet: try again")]
+    NotKnownYet { table: TableName },
+    #[error("items of the table `{table}` cannot be written: {error}")]
+    NotWritten { table: TableName, error: PutError },
+    #[error("the table `{table}` cannot be read: {error}")]
+    NotRead { table: TableName, error: GetError },
+    #[error("the backup holds a value that is not an item of the table `{table}`")]
+    NotAnItem { table: TableName },
+    #[error(
+        "the table `{table}` has {found} items after the restore, and {put} were put, or some of them differ: a client has written to it"
+    )]
+    Differs { table: TableName, found: u64, put: u64 },
+    #[error("the table `{table}` is whole, and the cluster cannot be told so: {error}")]
+    NotConcluded { table: TableName, error: ChangeError },
+}
+
+impl BackupError {
+    pub(super) fn kind(&self) -> FailureKind {
+        match self {
+            Self::NoLocation | Self::BackupName(_) | Self::TableName(_) => FailureKind::Invalid,
+            Self::NoSuchTable { .. } => FailureKind::TableNotFound,
+            Self::TableRestoring { .. } => FailureKind::TableInUse,
+            Self::TableNotChanged { error, .. } => kind_of_change(error),
+            Self::DamagedItem { .. } => FailureKind::Damaged,
+            Self::TooFewSnapshots { .. } | Self::Barrier(_) | Self::Starting | Self::Stopping => {
+                FailureKind::ClusterUnavailable
+            }
+            Self::ImportRefused(error) | Self::Location(error) => kind_of_location(error),
+            Self::Archive(error) => error.kind(),
+            Self::Restore(error) => error.kind(),
+            Self::NoOpenTransfer | Self::StorageRead(_) | Self::StorageWrite(_) | Self::Interrupted => {
+                FailureKind::Internal
+            }
+        }
+    }
+}
+
+impl ArchiveError {
+    fn kind(&self) -> FailureKind {
+        match self {
+            Self::NotArchived | Self::NotFound { .. } | Self::Empty { .. } => FailureKind::ArchiveNotFound,
+            Self::TimeNotHeld { .. } => FailureKind::TimeNotArchived,
+            Self::DamagedEnd { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
+            Self::Member { .. } | Self::MembersDiffer { .. } | Self::Stalled { .. } => FailureKind::ClusterUnavailable,
+            Self::NoBaseYet { cause, .. } => cause.kind(),
+        }
+    }
+}
+
+impl RestoreError {
+    fn kind(&self) -> FailureKind {
+        match self {
+            Self::NotInBackup { .. } => FailureKind::TableNotFound,
+            Self::TableExists { .. } | Self::TargetExists { .. } | Self::NotEmpty { .. } => FailureKind::TableExists,
+            Self::UnderWay { .. } | Self::Differs { .. } => FailureKind::TableInUse,
+            Self::DamagedBackup { .. } | Self::NotAnItem { .. } => FailureKind::Damaged,
+            Self::UnreadableArchive(cause) => cause.kind(),
+            Self::NotCreated { error, .. } | Self::NotConcluded { error, .. } => kind_of_change(error),
+            Self::NotKnownYet { .. } | Self::NotWritten { .. } | Self::NotRead { .. } => {
+                FailureKind::ClusterUnavailable
+            }
+        }
+    }
+}
+
+impl From<MailboxError> for BackupError {
+    fn from(_: MailboxError) -> Self {
+        Self::Stopping
+    }
+}
+
+fn kind_of_change(error: &ChangeError) -> FailureKind {
+    match error {
+        ChangeError::Refused(CommandError::TableExists { .. }) => FailureKind::TableExists,
+        ChangeError::Refused(CommandError::NoSuchTable { .. }) => FailureKind::TableNotFound,
+        ChangeError::Refused(CommandError::TooManyTables) => FailureKind::LimitExceeded,
+        ChangeError::Refused(_) => FailureKind::Invalid,
+        ChangeError::NoLeader | ChangeError::Unknown => FailureKind::ClusterUnavailable,
+    }
+}
+
+/// Only bytes that were read can prove damage. An error of the system or the server proves nothing
+/// about the files.
+fn kind_of_location(error: &FolderError) -> FailureKind {
+    match error {
+        FolderError::NoSuchBackup { .. } => FailureKind::BackupNotFound,
+        FolderError::NameTaken { .. } => FailureKind::BackupInUse,
+        FolderError::Manifest { error: ManifestError::LaterFormat { .. }, .. } => FailureKind::Invalid,
+        FolderError::Manifest { .. } | FolderError::Piece(_) | FolderError::NoFile { .. } => FailureKind::Damaged,
+        FolderError::Io { error, .. } if error.kind() == ErrorKind::InvalidData => FailureKind::Damaged,
+        FolderError::Io { .. } | FolderError::Exchanged { .. } => FailureKind::LocationUnavailable,
+    }
+}
+
+fn each_member(missing: &[(NodeId, HeldError)]) -> String {
+    missing.iter().map(|(node, error)| format!("{node}: {error}")).collect::<Vec<_>>().join("; ")
+}
+
+fn each_span(spans: &[[u64; 2]]) -> String {
+    spans.iter().map(|[from, until]| format!("{} to {}", utc(*from), utc(*until))).collect::<Vec<_>>().join(", ")
+}
