@@ -1,0 +1,160 @@
+//! Frames of the bridge, and the MessagePack in them. The samples are the recorded frames.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use bytes::BytesMut;
+use slipring::message_pack;
+use slipring::messages::{
+    admin, archive, backup, balancing, client, detection, garbage, hints, index, lives, load, metadata, modify, repair,
+    replica, ring, transaction,
+};
+use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
+use slipring::wire::operation::BridgeRequest;
+
+use crate::harness::{Parsed, Target, bytes_of};
+
+const FRAME_MAX_BYTES: usize = 16 << 20;
+
+/// Decodes a request or a reply of one operation.
+type Decode = fn(FrameKind, &[u8]) -> Parsed;
+
+macro_rules! decoders {
+    ($($message:ty,)*) => {
+        &[$((<$message>::OPERATION.number(), decode_message::<$message>),)*]
+    };
+}
+
+/// The operations whose payloads are fuzzed, by their numbers.
+const DECODERS: &[(u16, Decode)] = decoders![
+    client::Put,
+    client::Delete,
+    client::Get,
+    client::Scan,
+    client::Where,
+    client::ListTables,
+    client::Query,
+    modify::Modify,
+    transaction::TransactWrite,
+    transaction::TransactGet,
+    index::QueryIndex,
+    replica::CoordinateWrite,
+    replica::WriteReplica,
+    replica::ReadReplica,
+    replica::ScanReplica,
+    replica::CompareReplica,
+    detection::Gossip,
+    metadata::StepLog,
+    metadata::EnrolLog,
+    metadata::Propose,
+    modify::SequenceModify,
+    repair::ReadRoot,
+    repair::ReadLeaves,
+    repair::ListBuckets,
+    repair::DistrustTree,
+    garbage::ProbeTombstones,
+    garbage::CollectTombstones,
+    hints::HintedPartitions,
+    metadata::ReadEpoch,
+    metadata::FetchMetadata,
+    ring::TendMove,
+    admin::DescribeStatus,
+    admin::DescribeNodes,
+    admin::DescribeRing,
+    admin::ReadMetrics,
+    admin::DescribeHints,
+    detection::DescribeLinks,
+    repair::DescribeRepair,
+    repair::ControlRepair,
+    garbage::DescribeTombstones,
+    load::DescribeLoad,
+    load::ReadLoad,
+    metadata::DescribeMetadata,
+    metadata::ChangeTables,
+    ring::StageNode,
+    lives::ReadLives,
+    ring::ChangeRing,
+    ring::DescribePlan,
+    ring::CommitPlan,
+    ring::DescribeTasks,
+    balancing::Rebalance,
+    index::ReadIndex,
+    index::ReadIndexStates,
+    index::CheckOwnIndex,
+    index::DescribeIndexes,
+    index::CheckIndex,
+    metadata::RecoverMetadata,
+    backup::ReadHeld,
+    backup::StartBackupTask,
+    backup::DescribeBackupTask,
+    backup::ListBackups,
+    backup::ReadBackupWork,
+    archive::ReadChanges,
+    archive::ForgetChanges,
+    backup::ReadBase,
+    archive::ListArchives,
+];
+
+fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {
+    let operation = M::OPERATION.number();
+    match kind {
+        FrameKind::Request => drop(message_pack::encode(&decode::<M>(operation, payload)?).expect("it can be encoded")),
+        _ => drop(decode::<M::Result>(operation, payload)?),
+    }
+    Ok(())
+}
+
+/// Every small byte, the markers of MessagePack, and its largest numbers and lengths.
+pub fn binary_words() -> Vec<Vec<u8>> {
+    let bytes = (0..16).chain([0x7f, 0x80, 0x81, 0x90, 0x91, 0x92, 0xa0, 0xff]).chain(0xc0..0xe0);
+    let largest = [(0xcf, 8), (0xce, 4), (0xc6, 4), (0xdb, 4), (0xdd, 4), (0xdf, 4), (0xdc, 2), (0xff, 9)];
+    let largest = largest.map(|(marker, width)| [vec![marker], vec![0xff; width]].concat());
+    bytes.map(|byte| vec![byte]).chain(largest.into_iter().cycle().take(32)).collect()
+}
+
+/// The recorded frames, in the order of their names.
+fn recorded_frames() -> Vec<Vec<u8>> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frames");
+    let paths = std::fs::read_dir(folder).expect("the recorded frames").map(|entry| entry.expect("an entry").path());
+    let files: BTreeMap<_, _> = paths.map(|path| (path.clone(), std::fs::read(path).expect("a file"))).collect();
+    files.into_values().filter(|bytes| count_frames(bytes) == Some(1)).collect()
+}
+
+fn decoder_of(operation: u16) -> Option<Decode> {
+    DECODERS.iter().find(|(number, _)| *number == operation).map(|(_, decode)| *decode)
+}
+
+#[test]
+fn streams() {
+    let samples = bytes_of(recorded_frames().chunks(3).map(<[_]>::concat));
+    let parse = |input: &[u8]| -> Parsed {
+        let (mut buffer, mut frames) = (BytesMut::new(), 0);
+        for piece in input.chunks(61) {
+            buffer.extend_from_slice(piece);
+            while Frame::take(&mut buffer, FRAME_MAX_BYTES)?.is_some() {
+                frames += 1;
+            }
+        }
+        assert_eq!(count_frames(input), buffer.is_empty().then_some(frames));
+        Ok(())
+    };
+    Target { samples, words: binary_words(), parse: &parse }.fuzz();
+}
+
+/// An input is a frame without its length and id, so that a mutation may change its size.
+#[test]
+fn payloads() {
+    let frames = recorded_frames().into_iter().map(|bytes| {
+        Frame::take(&mut BytesMut::from(&bytes[..]), FRAME_MAX_BYTES).expect("a frame").expect("a whole frame")
+    });
+    let samples = frames
+        .filter(|frame| decoder_of(frame.operation).is_some())
+        .map(|frame| [&[frame.kind as u8][..], &frame.operation.to_le_bytes(), &frame.payload].concat())
+        .collect();
+    let parse = |input: &[u8]| -> Parsed {
+        let ([kind, operation @ ..], payload) = input.split_first_chunk::<3>().ok_or("no header")?;
+        let kind = if *kind == FrameKind::Request as u8 { FrameKind::Request } else { FrameKind::Reply };
+        decoder_of(u16::from_le_bytes(*operation)).ok_or("no operation")?(kind, payload)
+    };
+    Target { samples, words: binary_words(), parse: &parse }.fuzz();
+}
