@@ -9,13 +9,16 @@
 use std::collections::BTreeMap;
 
 use super::ast::Condition;
-use super::error::{ExpressionError, ExpressionKind};
+use super::error::{ExpressionError, ExpressionKind, Problem};
 use super::placeholders::Placeholders;
 use crate::item::json::value_from_json;
 use crate::item::value::AttributeValue;
 
 /// Words of the language itself.
 const KEYWORDS: [&str; 5] = ["and", "or", "not", "in", "between"];
+
+/// An error keeps at most this many bytes of its message, because it may quote the condition.
+const MESSAGE_MAX_BYTES: usize = 1024;
 
 /// Why a typed condition cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,8 +46,8 @@ struct Replaced {
     expression: String,
     names: BTreeMap<String, String>,
     values: BTreeMap<String, AttributeValue>,
-    /// Each placeholder with what was typed.
-    typed: Vec<(String, String)>,
+    /// The typed text that each placeholder stands for.
+    typed: BTreeMap<String, String>,
 }
 
 impl Replaced {
@@ -52,25 +55,43 @@ impl Replaced {
         let placeholder = format!("#n{}", self.names.len());
         self.expression.push_str(&placeholder);
         self.names.insert(placeholder.clone(), name.to_owned());
-        self.typed.push((placeholder, name.to_owned()));
+        self.typed.insert(placeholder, name.to_owned());
     }
 
     fn value(&mut self, value: AttributeValue, typed: &str) {
         let placeholder = format!(":v{}", self.values.len());
         self.expression.push_str(&placeholder);
         self.values.insert(placeholder.clone(), value);
-        self.typed.push((placeholder, typed.to_owned()));
+        self.typed.insert(placeholder, typed.to_owned());
     }
 
-    /// What is wrong, in the words that were typed.
+    /// Puts the typed text back into the message of a syntax error, in one pass. Typed text may
+    /// look like placeholders itself, so repeated replacing would grow the message exponentially.
+    ///
+    /// Other errors quote names and values, not placeholders.
     fn explain(&self, error: &ExpressionError) -> PlainTextError {
-        let mut text = error.to_string();
-        // Those with more digits first.
-        for (placeholder, typed) in self.typed.iter().rev() {
-            text = text.replace(placeholder, typed);
+        let message = error.to_string();
+        if !matches!(error, ExpressionError::Invalid { problem, .. } if matches!(**problem, Problem::Syntax { .. })) {
+            return PlainTextError::Expression(shortened(message));
         }
-        PlainTextError::Expression(text)
+        let (mut explained, mut rest) = (String::new(), message.as_str());
+        while let Some(start) = rest.find(['#', ':']).filter(|_| explained.len() <= MESSAGE_MAX_BYTES) {
+            let length = 1 + rest[start + 1..].bytes().take_while(u8::is_ascii_alphanumeric).count();
+            let placeholder = &rest[start..start + length];
+            explained.push_str(&rest[..start]);
+            explained.push_str(self.typed.get(placeholder).map_or(placeholder, String::as_str));
+            rest = &rest[start + length..];
+        }
+        PlainTextError::Expression(shortened(explained + rest))
     }
+}
+
+fn shortened(mut text: String) -> String {
+    if text.len() > MESSAGE_MAX_BYTES {
+        text.truncate(text.floor_char_boundary(MESSAGE_MAX_BYTES));
+        text.push_str("...");
+    }
+    text
 }
 
 impl Condition {
@@ -152,7 +173,7 @@ fn number<'a>(rest: &'a str, replaced: &mut Replaced) -> Result<&'a str, PlainTe
     let is_part = |next: char| next.is_ascii_alphanumeric() || matches!(next, '.' | '-' | '+');
     let end = rest.find(|next| !is_part(next)).unwrap_or(rest.len());
     let typed = &rest[..end];
-    let number = typed.parse().map_err(|_| PlainTextError::NotANumber { text: typed.to_owned() })?;
+    let number = typed.parse().map_err(|_| PlainTextError::NotANumber { text: shortened(typed.to_owned()) })?;
     replaced.value(AttributeValue::N(number), typed);
     Ok(&rest[end..])
 }
@@ -215,5 +236,22 @@ mod tests {
         assert_eq!(refused("age > 3x"), PlainTextError::NotANumber { text: "3x".to_owned() });
         let PlainTextError::Expression(text) = refused("city \"Oslo\"") else { panic!("another error") };
         assert!(text.contains("Oslo") && !text.contains(":v0"), "{text}");
+    }
+
+    #[test]
+    fn typed_text_that_looks_like_a_placeholder_is_quoted_unchanged() {
+        let message = |text: &str| Condition::from_plain_text(text).unwrap_err().to_string();
+        let syntax = message("a in ('x', ':v0:v0', ':v1:v1') ':v2:v2'");
+        assert!(syntax.ends_with(r#"token: "':v2:v2'", near: ") ':v2:v2'""#), "{syntax}");
+        let bounds = message("a between ':v1' and ':v0'");
+        assert!(bounds.contains("{S::v1}") && bounds.contains("{S::v0}"), "{bounds}");
+    }
+
+    #[test]
+    fn a_message_is_short_however_long_the_condition_is() {
+        let long = "é".repeat(50_000);
+        for text in [format!("a '{long}'"), format!("a between 'ü{long}' and '{long}'"), "9".repeat(50_000)] {
+            assert!(Condition::from_plain_text(&text).unwrap_err().to_string().len() < 1_100);
+        }
     }
 }
