@@ -1,8 +1,8 @@
 //! LAYER 4. The HTTP port: the DynamoDB API at `/`, the KV API at `/kv`, `/health` and `/metrics`.
 //! Its worker threads also host the shards of the hot-path actors.
 //!
-//! Every handler takes the request's body, also where it needs none: one that is left unread closes
-//! the connection.
+//! The APIs read every request's body, because an unread body closes the connection. `/health` and
+//! `/metrics` read none, so they never wait for a client.
 //!
 //! Both APIs share the recipients of their worker (`store`), the bounds of bodies (`body`), who may
 //! ask (`caller`) and which web pages may (`pages`), and what they are to the server (`surface`).
@@ -10,6 +10,7 @@
 mod body;
 mod caller;
 pub mod census;
+mod client_deadline;
 mod closing_listener;
 pub mod dynamodb;
 mod front_page;
@@ -45,6 +46,10 @@ use store::Store;
 
 /// What the configuration has for `limits.connections` by default.
 const CONNECTIONS_MAX: usize = 1024;
+
+/// A connection is closed if the head of its next request is not complete after this time. It may
+/// be idle for half of it.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether the node serves, and if not, what it waits for.
 #[derive(Clone, Default)]
@@ -207,7 +212,7 @@ pub fn serve(
     admission: Admission,
     started: UnboundedSender<Worker>,
 ) -> std::io::Result<Server> {
-    server::start(listener, workers, &Site { health, metrics, admission }, &started)
+    server::start(listener, workers, &Site { health, metrics, admission, client_timeout: CLIENT_TIMEOUT }, &started)
 }
 
 /// What the applications of all workers have in common.
@@ -216,6 +221,7 @@ struct Site {
     health: Health,
     metrics: Metrics,
     admission: Admission,
+    client_timeout: Duration,
 }
 
 impl Site {
@@ -234,7 +240,7 @@ impl Site {
     }
 }
 
-async fn show_health(health: web::Data<Health>, _body: web::Bytes) -> HttpResponse {
+async fn show_health(health: web::Data<Health>) -> HttpResponse {
     *health.asked.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     if health.stopping.load(Ordering::Relaxed) {
         return HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "stopping" }));
@@ -247,7 +253,7 @@ async fn show_health(health: web::Data<Health>, _body: web::Bytes) -> HttpRespon
     }
 }
 
-async fn show_metrics(metrics: web::Data<Metrics>, _body: web::Bytes) -> HttpResponse {
+async fn show_metrics(metrics: web::Data<Metrics>) -> HttpResponse {
     let text = metrics.render();
     HttpResponse::Ok()
         .insert_header(ContentType(

@@ -35,6 +35,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{error, warn};
 
+use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::{Door, Site, Worker};
 use crate::messages::Overloaded;
@@ -296,15 +297,15 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     let (Ok(served), Ok(refused)) = (served, refused) else {
         return error!(target: LOG_TARGET, "an HTTP worker did not start");
     };
-    let (served, refused) = (Rc::new(served), Rc::new(refused));
+    let (served, refused, client_timeout) = (Rc::new(served), Rc::new(refused), site.client_timeout);
     while let Some(Arrival { stream, place }) = arriving.recv().await {
         let service = Rc::clone(if place.is_spare { &refused } else { &served });
         actix_rt::spawn(async move {
             let Some(stream) = begun(stream, &place).await else { return };
-            // The client knows how it ended, and the node needs not.
+            let serving = serve_with_deadline(client_timeout, service.call(stream));
             match place.is_spare {
-                true => drop(timeout(SPARE_MAX, service.call(stream)).await),
-                false => drop(service.call(stream).await),
+                true => drop(timeout(SPARE_MAX, serving).await),
+                false => serving.await,
             }
         });
     }
@@ -332,7 +333,8 @@ async fn dispatcher(
     traffic: &Arc<Traffic>,
 ) -> Result<impl Service<TcpStream, Response = (), Error = DispatchError> + use<>, ()> {
     let (closing, draining) = (Arc::clone(&traffic.closing), Arc::clone(traffic));
-    let surfaces = App::new().configure(|config| site.register(config, door)).into_factory();
+    let app = App::new().configure(|config| site.register(config, door));
+    let surfaces = app.wrap_fn(|request, routes| suspend_deadline(routes.call(request))).into_factory();
     let surfaces = surfaces.map_err(|error: Error| error.error_response()).map(move |mut answer: ServiceResponse| {
         if closing.load(Ordering::Relaxed) {
             answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::http::{Admission, Health, Server, serve};
+use crate::http::{Admission, CLIENT_TIMEOUT, Health, Server, Site};
 use crate::metrics::Metrics;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -22,6 +22,10 @@ struct Running {
 }
 
 fn start(connections_max: usize) -> Running {
+    start_with_timeout(connections_max, CLIENT_TIMEOUT)
+}
+
+fn start_with_timeout(connections_max: usize, client_timeout: Duration) -> Running {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (metrics, admission) = (Metrics::new(), Admission { connections_max, ..Admission::default() });
@@ -30,7 +34,8 @@ fn start(connections_max: usize) -> Running {
     let thread = std::thread::spawn(move || {
         let (started, _workers) = unbounded_channel();
         actix_rt::System::new().block_on(async move {
-            let server = serve(listener, 2, Health::default(), counts, admission, started).unwrap();
+            let site = Site { health: Health::default(), metrics: counts, admission, client_timeout };
+            let server = super::start(listener, 2, &site, &started).unwrap();
             tell.send(server.clone()).unwrap();
             server.await.unwrap();
         });
@@ -75,6 +80,28 @@ fn a_connection_may_rest_before_its_first_request_and_after_it() {
     for _ in 0..2 {
         std::thread::sleep(Duration::from_secs(6));
         assert!(ask(&mut stream, "/health").starts_with("http/1.1 200"));
+    }
+}
+
+#[test]
+fn a_client_that_stops_within_a_request_loses_its_connection() {
+    let running = start_with_timeout(10, Duration::from_secs(1));
+    let unfinished = [
+        "POST / HTT",
+        "GET /health HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n{",
+        "GET /metrics HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n9\r\n{",
+        "PUT /nowhere HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n9\r\n{",
+    ];
+    let streams = unfinished.map(|request| {
+        let mut stream = running.connect();
+        write!(stream, "GET /health HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
+        stream.read_exact(&mut [0]).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        stream
+    });
+    for (mut stream, request) in streams.into_iter().zip(unfinished) {
+        let ended = stream.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
+        assert!(matches!(ended, Ok(_) | Err(std::io::ErrorKind::ConnectionReset)), "{request}: {ended:?}");
     }
 }
 
