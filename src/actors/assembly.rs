@@ -500,7 +500,7 @@ pub fn start_worker(
         metrics: blueprint.metrics.clone(),
     });
     let views = coordinator.views();
-    let coordinator = coordinator.start();
+    let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));
     control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));

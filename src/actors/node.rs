@@ -58,6 +58,7 @@ use crate::messages::together::Together;
 use crate::metadata::LiveTables;
 use crate::metrics::{HintLoss, Metrics};
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
+use crate::wire::budget::PageBudget;
 
 /// The wall clock, in ms since the Unix epoch: an argument, so that a simulation can bend it.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -87,6 +88,13 @@ pub struct NodeLimits {
     pub keeps_trees: bool,
     /// Bound of the changes that wait for archives, of all shards together, in bytes.
     pub change_log_bytes: u64,
+}
+
+impl NodeLimits {
+    /// The budget for one page of records. `siblings_max_bytes` is half of a frame.
+    fn page_budget(&self) -> PageBudget {
+        PageBudget::for_frame(usize::try_from(self.siblings_max_bytes).unwrap_or(usize::MAX).saturating_mul(2))
+    }
 }
 
 /// What a write is applied to.
@@ -478,7 +486,12 @@ impl Node {
         let up = ScanRange::prefix(&stored.prefix)
             .between(stored.from.as_ref().map(AsRef::as_ref), stored.to.as_ref().map(AsRef::as_ref));
         let range = if scan.range.descends { up.descending() } else { up };
-        let page = self.storage.scan(Space::Records, range, scan.limit as usize).map_err(unreadable)?;
+        let mut page = self.storage.scan(Space::Records, range, scan.limit as usize).map_err(unreadable)?;
+        let mut budget = self.limits.page_budget();
+        if let Some(fitting) = page.entries.iter().position(|(key, value)| !budget.admit(key.len() + value.len())) {
+            page.entries.truncate(fitting);
+            page.resume_after = page.entries.last().map(|(key, _)| key.clone());
+        }
         // What is damaged here is held by the other replicas of the read quorum.
         self.metrics.corrupt_records.inc_by(page.corrupt.len() as u64);
         if !page.corrupt.is_empty() {

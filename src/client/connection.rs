@@ -17,7 +17,7 @@ use super::{CallError, ConnectError};
 use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
 use crate::wire::operation::{BridgeRequest, Operation};
-use crate::wire::outbox::{Outbox, read_batches};
+use crate::wire::outbox::{Outbox, read_replies};
 use crate::wire::transport::ByteStream;
 
 /// How to connect, and how long to wait.
@@ -185,6 +185,9 @@ impl Client {
                     });
                 }
             };
+            if let Some(reason) = frame.why_unsent() {
+                return Err(CallError::BadAnswer { reason });
+            }
             match frame.decode::<M::Result>() {
                 Ok(answer) => answer.map_err(CallError::Refused),
                 Err(error) => Err(CallError::BadAnswer { reason: error.to_string() }),
@@ -243,7 +246,7 @@ fn lock(waiting: &Waiting) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Frame
 /// Moves frames until the connection is lost or given up or no client is left.
 async fn pump(stream: impl ByteStream, outbox: Outbox, waiting: Waiting, ends: Arc<Ends>) {
     let (reader, writer) = tokio::io::split(stream);
-    let reading = read_batches(reader, &outbox, |frames| {
+    let reading = read_replies(reader, &outbox, |frames| {
         if frames.iter().any(Frame::is_farewell) {
             ends.leaving.store(true, Ordering::Relaxed);
         }

@@ -54,10 +54,11 @@ pub enum CallError<E> {
         /// How long was waited.
         timeout_ms: u64,
     },
-    /// The answer is not one that this version understands: a write may or may not have been done.
-    #[error("the answer is not one that this version understands: {reason}")]
+    /// The answer is too large for a frame, or this version does not understand it. A write may or
+    /// may not have been done.
+    #[error("the answer cannot be read: {reason}")]
     BadAnswer {
-        /// What the decoder said.
+        /// What the node or the decoder said.
         reason: String,
     },
     /// The message is too long for a frame: nothing was sent.

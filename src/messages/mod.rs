@@ -66,11 +66,11 @@ pub enum LinkError {
     /// No answer came in time: it may have been done, or be done yet.
     #[error("no answer in time")]
     TimedOut,
-    /// Too many messages are on their way already: nothing was sent.
+    /// Too many messages are on their way already, or this one is too large: nothing was sent.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// The answer could not be understood: it may have been done.
-    #[error("an answer that this version does not understand")]
+    /// The answer was too large for a frame, or could not be understood: it may have been done.
+    #[error("the answer exceeds bridge.frame_max_bytes, or this version does not understand it")]
     BadAnswer,
     /// The receiver has stopped: it may have been done.
     #[error("stopped")]

@@ -19,6 +19,9 @@ use crate::message_pack::{self, Decoder};
 const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
 
+/// The setting that bounds a frame, as errors name it.
+pub(crate) const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
+
 /// A payload whose arrays and maps are nested this deep is refused.
 const DEPTH_MAX: usize = 64;
 
@@ -52,6 +55,11 @@ pub enum FrameKind {
 /// process is about to end: what has been asked is answered, and nothing more should be. Nothing
 /// answers it. A build that does not know it ignores it, like every ping that comes this way.
 pub const FAREWELL: u16 = 1;
+
+/// The operation of a [`FrameKind::Reply`] that stands for a reply that could not be sent because
+/// it is too large. Its payload is the reason as a string. A build that does not know this number
+/// cannot decode the payload, so it too fails only that request.
+pub(crate) const UNSENT_REPLY: u16 = 0;
 
 /// A frame as it came off a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,6 +162,11 @@ impl Frame {
     /// Whether the other side is about to end: see [`FAREWELL`].
     pub fn is_farewell(&self) -> bool {
         self.kind == FrameKind::Ping && self.operation == FAREWELL
+    }
+
+    /// Why the other side could not send its reply, if this frame is an [`UNSENT_REPLY`].
+    pub(crate) fn why_unsent(&self) -> Option<String> {
+        (self.kind == FrameKind::Reply && self.operation == UNSENT_REPLY).then(|| self.decode().unwrap_or_default())
     }
 
     /// The payload as a value.

@@ -6,6 +6,7 @@
 //!   frame        length | kind | operation | id | MessagePack
 //! ```
 
+pub(crate) mod budget;
 pub mod frame;
 pub mod handshake;
 pub mod operation;

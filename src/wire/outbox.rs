@@ -14,8 +14,7 @@ use tokio::sync::Notify;
 
 use super::frame::{Frame, FrameError, FrameKind, Payload, PayloadError, encode_payload};
 
-/// A reader waits while more than this is queued for the same connection: who does not read its
-/// answers gets no more, in bytes.
+/// No more requests are read from a connection while more bytes of replies than this wait for it.
 const HIGH_WATER_BYTES: usize = 4 * 1024 * 1024;
 
 /// A buffer that a burst has made larger than this is given back, in bytes.
@@ -158,13 +157,34 @@ pub enum ReadStopped {
 ///
 /// While the other side does not take what waits in `outbox`, nothing more is read from it.
 pub async fn read_batches(
-    mut reader: impl AsyncRead + Unpin,
+    reader: impl AsyncRead + Unpin,
     outbox: &Outbox,
+    hand_on: impl FnMut(Vec<Frame>),
+) -> ReadStopped {
+    read_frames(reader, outbox.shared.frame_max_bytes, Some(outbox), hand_on).await
+}
+
+/// Like [`read_batches`], for the side that sends the requests. It reads on however much waits in
+/// `outbox`. If both sides paused, large requests and large replies would block each other.
+pub(crate) async fn read_replies(
+    reader: impl AsyncRead + Unpin,
+    outbox: &Outbox,
+    hand_on: impl FnMut(Vec<Frame>),
+) -> ReadStopped {
+    read_frames(reader, outbox.shared.frame_max_bytes, None, hand_on).await
+}
+
+async fn read_frames(
+    mut reader: impl AsyncRead + Unpin,
+    frame_max_bytes: usize,
+    pause_for: Option<&Outbox>,
     mut hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
     let mut buffer = BytesMut::with_capacity(64 * 1024);
     loop {
-        outbox.drained().await;
+        if let Some(outbox) = pause_for {
+            outbox.drained().await;
+        }
         buffer.reserve(16 * 1024);
         match reader.read_buf(&mut buffer).await {
             Ok(0) => return ReadStopped::Closed,
@@ -173,7 +193,7 @@ pub async fn read_batches(
         }
         let mut batch = Vec::new();
         loop {
-            match Frame::take(&mut buffer, outbox.shared.frame_max_bytes) {
+            match Frame::take(&mut buffer, frame_max_bytes) {
                 Ok(Some(frame)) => batch.push(frame),
                 Ok(None) => break,
                 Err(error) => return ReadStopped::Frame(error),

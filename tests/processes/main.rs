@@ -71,6 +71,7 @@ mod bridge {
     mod bad_frames;
     mod bad_requests;
     mod client_router;
+    mod large_messages;
 }
 
 /// The DynamoDB API.

@@ -31,7 +31,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_as};
-use crate::wire::outbox::{Outbox, ReadStopped, read_batches};
+use crate::wire::outbox::{Outbox, ReadStopped, read_replies};
 use crate::wire::transport::{ByteStream, Connector};
 
 /// The first wait after a failed dial; it doubles up to [`BACKOFF_MAX`].
@@ -182,7 +182,7 @@ impl Link {
         self.up.do_send(LinkUp(outbox.clone()));
         let pings = Pings::begin(self.peer.member.id.clone(), Arc::clone(&self.time));
         let frames = self.frames.clone();
-        let reading = read_batches(reader, &outbox, |batch| {
+        let reading = read_replies(reader, &outbox, |batch| {
             pings.hear(&batch);
             answer_pings(&batch, &outbox);
             if let Some(entry) = claimed {

@@ -27,7 +27,7 @@ use crate::messages::together::Together;
 use crate::messages::{LinkError, Overloaded};
 use crate::metrics::Metrics;
 use crate::system::tasks;
-use crate::wire::frame::{Frame, FrameKind, Payload};
+use crate::wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload};
 use crate::wire::handshake::Secret;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
@@ -124,8 +124,8 @@ impl Peer {
         }
         self.next_id += 1;
         outbox.push_payload(FrameKind::Request, operation.number(), self.next_id, message).map_err(|error| {
-            warn!(peer = %self.parts.peer.member.id, %error, "a message could not be sent");
-            LinkError::Unreachable
+            warn!(peer = %self.parts.peer.member.id, %error, "a request could not be sent");
+            Overloaded { limit: FRAME_LIMIT.to_owned(), max: self.parts.frame_max_bytes as u64 }
         })?;
         self.waiting.insert(self.next_id, Waiting { overdue_at, at, answer: Rc::clone(answer) });
         Ok(())
@@ -296,8 +296,10 @@ impl Handler<FramesArrived> for Peer {
         }
         for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Reply) {
             // A reply that came too late has no receiver any more.
-            if let Some(waiting) = self.waiting.remove(&frame.id) {
-                (waiting.answer)(waiting.at, Ok(frame));
+            let Some(waiting) = self.waiting.remove(&frame.id) else { continue };
+            match frame.why_unsent() {
+                Some(_) => self.fail(&waiting, LinkError::BadAnswer),
+                None => (waiting.answer)(waiting.at, Ok(frame)),
             }
         }
     }

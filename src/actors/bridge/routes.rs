@@ -10,7 +10,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::together::{Answers, Together};
 use crate::system::tasks;
-use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError};
+use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
@@ -175,9 +175,11 @@ fn check_name(role: &Role, claimed: &NodeId) -> Result<(), Misbehaviour> {
     }
 }
 
+/// A reply that is too large fails its own request only. Other requests share the connection.
 fn push_reply(outbox: &Outbox, operation: Operation, id: u64, answer: &dyn Payload) {
-    if let Err(error) = outbox.push_payload(FrameKind::Reply, operation.number(), id, answer) {
-        warn!(%error, "an answer could not be sent: the connection is closed");
+    let Err(error) = outbox.push_payload(FrameKind::Reply, operation.number(), id, answer) else { return };
+    warn!(%error, "a reply could not be sent, so its request fails");
+    if outbox.push(FrameKind::Reply, UNSENT_REPLY, id, &error.to_string()).is_err() {
         outbox.close();
     }
 }

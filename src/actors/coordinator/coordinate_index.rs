@@ -39,12 +39,10 @@ use crate::messages::index::{
 };
 use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::messages::{LinkError, TraceId};
+use crate::wire::budget::PageBudget;
 
 /// No replica is asked for more records at once.
 const SLICE_MAX: u32 = 256;
-
-/// A reply is closed once it holds this many payload bytes, so that it fits into a frame.
-const REPLY_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// An index of a new table is there a moment after the table: a request waits so long for it.
 const BUILDING_PATIENCE: Duration = Duration::from_millis(500);
@@ -71,23 +69,28 @@ type Found = (Vec<(EntryPlace, Siblings)>, Option<Bytes>);
 pub(in crate::actors) async fn coordinate_index(
     mut cx: Rc<Coordination>,
     query: QueryIndex,
+    mut budget: PageBudget,
 ) -> Result<QueryIndexReply, QueryIndexError> {
     let search = Search::new(&cx, &query)?;
     let now = Instant::now();
     let half_time = now + cx.deadline.saturating_duration_since(now) / 2;
-    let (mut items, mut bytes, mut range) = (Vec::new(), 0, query.range);
+    let (mut items, mut range) = (Vec::<IndexedItem>::new(), query.range);
     loop {
         let room = query.limit.max(1).saturating_sub(u32::try_from(items.len()).unwrap_or(u32::MAX)).min(SLICE_MAX);
         let (found, covers_up_to) = search.next(&mut cx, &range, room).await?;
         for (place, siblings) in found {
             let versions = search.shown(&cx, &place, &siblings).await?;
-            if !versions.is_empty() {
-                bytes += siblings.payload_bytes();
-                items.push(IndexedItem { place, versions });
+            if versions.is_empty() {
+                continue;
             }
+            if !budget.admit_record(place.as_bytes(), &siblings) {
+                let next = items.last().map(|item| item.place.as_bytes().clone());
+                return Ok(QueryIndexReply { items, next });
+            }
+            items.push(IndexedItem { place, versions });
         }
         let Some(last) = covers_up_to else { return Ok(QueryIndexReply { items, next: None }) };
-        let is_enough = items.len() >= query.limit.max(1) as usize || bytes >= REPLY_MAX_BYTES;
+        let is_enough = items.len() >= query.limit.max(1) as usize || budget.is_mostly_used();
         // Many entries of other partitions take long: the client goes on from here in good time.
         if is_enough || Instant::now() >= half_time {
             return Ok(QueryIndexReply { items, next: Some(last) });

@@ -26,12 +26,10 @@ use crate::messages::client::{
     FailureReason, GetError, Query, QueryReply, ReplicaFailure, Scan, ScanCursor, ScanReply,
 };
 use crate::messages::replica::{ReadReplicaError, ScanReplica, ScanSlice};
+use crate::wire::budget::PageBudget;
 
 /// No replica is asked for more records at once.
 const SLICE_MAX: u32 = 1_000;
-
-/// A reply is closed once it holds this many payload bytes, so that it fits into a frame.
-const REPLY_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 type Tally = ReadTally<ScanSlice, ReadReplicaError>;
 
@@ -50,47 +48,55 @@ struct Stretch<'a> {
 /// Visible items, until there are enough.
 struct Gathered {
     items: Vec<Vec<Version>>,
-    bytes: usize,
+    budget: PageBudget,
     limit: u32,
     now_ms: u64,
 }
 
 impl Gathered {
-    fn new(limit: u32, now_ms: u64) -> Self {
-        Self { items: Vec::new(), bytes: 0, limit: limit.max(1), now_ms }
+    fn new(limit: u32, budget: PageBudget, now_ms: u64) -> Self {
+        Self { items: Vec::new(), budget, limit: limit.max(1), now_ms }
     }
 
     /// How many more there may be in the next slice; 0: it is enough.
     fn room(&self) -> u32 {
         let left = self.limit.saturating_sub(u32::try_from(self.items.len()).unwrap_or(u32::MAX));
-        if self.bytes >= REPLY_MAX_BYTES { 0 } else { left.min(SLICE_MAX) }
+        if self.budget.is_mostly_used() { 0 } else { left.min(SLICE_MAX) }
     }
 
-    /// Takes what is visible of these records, as a reader is shown it.
+    /// Takes what is visible of these records, as a reader is shown it. Returns how many of them it
+    /// has dealt with. The others do not fit into the reply.
     async fn take(
         &mut self,
         cx: &Rc<Coordination>,
         trace: TraceId,
         records: &[(RecordKey, Siblings)],
-    ) -> Result<(), GetError> {
-        for (key, siblings) in records {
+    ) -> Result<usize, GetError> {
+        for (taken, (key, siblings)) in records.iter().enumerate() {
             let mut visible: Vec<Version> = siblings.visible(self.now_ms).cloned().collect();
             if holds_intent(&visible) {
                 visible = settle(cx, trace, key, visible).await?;
             }
-            if !visible.is_empty() {
-                self.bytes += siblings.payload_bytes();
-                self.items.push(visible);
+            if visible.is_empty() {
+                continue;
             }
+            if !self.budget.admit_record(key.key(), siblings) {
+                return Ok(taken);
+            }
+            self.items.push(visible);
         }
-        Ok(())
+        Ok(records.len())
     }
 }
 
-pub(in crate::actors) async fn coordinate_scan(mut cx: Rc<Coordination>, scan: Scan) -> Result<ScanReply, GetError> {
+pub(in crate::actors) async fn coordinate_scan(
+    mut cx: Rc<Coordination>,
+    scan: Scan,
+    budget: PageBudget,
+) -> Result<ScanReply, GetError> {
     let found = cx.table(&scan.table).ok_or_else(|| GetError::NoSuchTable { table: scan.table.clone() })?;
     let (terms, conflict, stored) = (cx.terms(found, scan.r, None)?, found.conflict, found.storage_name().into_owned());
-    let mut gathered = Gathered::new(scan.limit, (cx.wall)());
+    let mut gathered = Gathered::new(scan.limit, budget, (cx.wall)());
     let mut cursor = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
     // Many partitions take long: the client goes on from where this request stopped in good time.
     let (half_time, mut has_moved) = (half_time(&cx), false);
@@ -106,7 +112,11 @@ pub(in crate::actors) async fn coordinate_scan(mut cx: Rc<Coordination>, scan: S
         let (partition, trace, table) = (cursor.partition, scan.trace, stored.as_str());
         let stretch = Stretch { trace, table, partition, range, terms, conflict, limit };
         let (records, covers_up_to) = scan_stretch(&mut cx, &stretch).await?;
-        gathered.take(&cx, trace, &records).await?;
+        let taken = gathered.take(&cx, trace, &records).await?;
+        if taken < records.len() {
+            let after = records[..taken].last().map(|(key, _)| key.clone()).or(cursor.after);
+            return Ok(ScanReply { items: gathered.items, next: Some(ScanCursor { partition, after }) });
+        }
         cursor = match covers_up_to {
             Some(last) => ScanCursor { after: Some(last), ..cursor },
             None => ScanCursor { partition: PartitionId(cursor.partition.0 + 1), after: None },
@@ -123,6 +133,7 @@ fn half_time(cx: &Coordination) -> Instant {
 pub(in crate::actors) async fn coordinate_query(
     mut cx: Rc<Coordination>,
     query: Query,
+    budget: PageBudget,
 ) -> Result<QueryReply, GetError> {
     let found = cx.table(&query.table).ok_or_else(|| GetError::NoSuchTable { table: query.table.clone() })?;
     let (terms, conflict, stored) =
@@ -131,7 +142,7 @@ pub(in crate::actors) async fn coordinate_query(
         let reason = "the range of a query must lie within its partition key".to_owned();
         return Err(GetError::InvalidKey { reason });
     }
-    let mut gathered = Gathered::new(query.limit, (cx.wall)());
+    let mut gathered = Gathered::new(query.limit, budget, (cx.wall)());
     let (mut range, mut next) = (query.range, None);
     loop {
         let limit = gathered.room();
@@ -142,7 +153,11 @@ pub(in crate::actors) async fn coordinate_query(
         let (trace, table) = (query.trace, stored.as_str());
         let stretch = Stretch { trace, table, partition, range: range.clone(), terms, conflict, limit };
         let (records, covers_up_to) = scan_stretch(&mut cx, &stretch).await?;
-        gathered.take(&cx, trace, &records).await?;
+        let taken = gathered.take(&cx, trace, &records).await?;
+        if taken < records.len() {
+            let next = records[..taken].last().map(|(key, _)| Bytes::copy_from_slice(key.key())).or(next);
+            return Ok(QueryReply { items: gathered.items, next });
+        }
         match covers_up_to {
             None => return Ok(QueryReply { items: gathered.items, next: None }),
             Some(last) => {

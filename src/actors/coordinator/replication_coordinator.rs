@@ -58,6 +58,7 @@ use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::{Metrics, Outcome};
 use crate::system::tasks::Later;
+use crate::wire::budget::PageBudget;
 
 /// A read asks one replica more after this quantile of the time that replicas take to answer.
 const HEDGE_QUANTILE: f64 = 0.95;
@@ -118,6 +119,8 @@ pub struct ReplicationCoordinator {
     /// Which keys this worker's clients ask for.
     keys: TopK<RecordKey>,
     rings: Recipient<HeardOfRing>,
+    /// Each scan and query starts with a copy of this.
+    page_budget: PageBudget,
     started: Instant,
     metrics: Metrics,
 }
@@ -140,9 +143,15 @@ impl ReplicationCoordinator {
             gate: parts.gate,
             keys: TopK::new(KEYS_MAX, LOAD_DECAY, 0),
             rings: parts.rings,
+            page_budget: PageBudget::default(),
             started: Instant::now(),
             metrics: parts.metrics,
         }
+    }
+
+    /// Keeps the replies to scans and queries within frames of this size.
+    pub(crate) fn with_frame_max_bytes(self, frame_max_bytes: usize) -> Self {
+        Self { page_budget: PageBudget::for_frame(frame_max_bytes), ..self }
     }
 
     /// Every view that it is told of.
@@ -483,11 +492,11 @@ impl Handler<Scan> for ReplicationCoordinator {
     type Result = Later<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
-        let begun = self.begin(1, scan.timeout_ms);
+        let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
         let measured = self.metrics.request("scan");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_scan(cx, scan).await,
+                Ok(cx) => coordinate_scan(cx, scan, budget).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_get(&reply));
@@ -501,8 +510,8 @@ impl Handler<ReadRecords> for ReplicationCoordinator {
     type Result = Later<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
-        let begun = self.begin(1, scan.timeout_ms);
-        Box::pin(async move { coordinate_scan(begun?, scan).await })
+        let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
+        Box::pin(async move { coordinate_scan(begun?, scan, budget).await })
     }
 }
 
@@ -510,11 +519,11 @@ impl Handler<Query> for ReplicationCoordinator {
     type Result = Later<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
-        let begun = self.begin(1, query.timeout_ms);
+        let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
         let measured = self.metrics.request("query");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_query(cx, query).await,
+                Ok(cx) => coordinate_query(cx, query, budget).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_get(&reply));
@@ -527,11 +536,11 @@ impl Handler<QueryIndex> for ReplicationCoordinator {
     type Result = Later<Result<QueryIndexReply, QueryIndexError>>;
 
     fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
-        let begun = self.begin(1, query.timeout_ms);
+        let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
         let measured = self.metrics.request("query");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_index(cx, query).await,
+                Ok(cx) => coordinate_index(cx, query, budget).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_index_query(&reply));

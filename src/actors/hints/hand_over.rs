@@ -29,13 +29,14 @@ use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::item::Conflict;
-use crate::messages::TraceId;
 use crate::messages::cluster::View;
 use crate::messages::hints::{
     CountHints, ForgetDirty, Hint, NextHints, SettleHints, Settlement, SurveyHints, WhichHints,
 };
 use crate::messages::replica::{Slot, WriteReplica, WriteReplicaError};
 use crate::messages::together::Together;
+use crate::messages::{LinkError, TraceId};
+use crate::wire::frame::FRAME_LIMIT;
 
 /// How many hints travel to one target at once.
 const BATCH_MAX: usize = 64;
@@ -178,8 +179,7 @@ impl Handover {
         self.settle(shard, durable.collect(), Settlement::Delivered);
         let refused: Vec<WriteReplicaError> = outcomes.into_iter().filter_map(Result::err).collect();
         let complete = refused.is_empty();
-        let ends = |error: &WriteReplicaError| !matches!(error, WriteReplicaError::ClockTooFarAhead(_));
-        refused.into_iter().find(ends).map_or(Ok(complete), Err)
+        refused.into_iter().find(|error| !concerns_one_hint(error)).map_or(Ok(complete), Err)
     }
 
     /// To those who store the partition now. Whether all of them have all.
@@ -265,5 +265,14 @@ impl Handover {
         let Quorums { before, now } = self.view.quorums(hint.key.table(), None, None);
         let wider = if before.n() > now.n() { before } else { now };
         wider.in_cluster_of(self.view.ring().owners())
+    }
+}
+
+/// Whether the target may still take the hints after the refused one.
+fn concerns_one_hint(error: &WriteReplicaError) -> bool {
+    match error {
+        WriteReplicaError::ClockTooFarAhead(_) => true,
+        WriteReplicaError::Link(LinkError::Overloaded(overloaded)) => overloaded.limit == FRAME_LIMIT,
+        _ => false,
     }
 }

@@ -100,12 +100,16 @@ impl Node {
                 older.take(next.limit).map(|(_, key)| key.clone()).collect()
             }
         };
-        let mut hints = Vec::with_capacity(keys.len());
+        // Requests of clients wait behind these hints on the link to the target.
+        let (mut hints, mut budget) = (Vec::with_capacity(keys.len()), self.limits.page_budget());
         for key in keys {
             let at = StorageKey::of(&key, &Slot::HintFor(next.target.clone()));
             // A hint is read once: it must not drive out of the cache what is read often.
             match self.stored(&at) {
-                Ok(Some(record)) => hints.push(hint(key, &record)),
+                Ok(Some(record)) if budget.admit_record(key.as_bytes(), &record.siblings) => {
+                    hints.push(hint(key, &record));
+                }
+                Ok(Some(_)) => break,
                 Err(ReadReplicaError::Corrupt) => {
                     // No node needs it any more.
                     self.forget_hint(&next.target, &key, at);

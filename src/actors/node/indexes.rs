@@ -410,10 +410,10 @@ impl Node {
         let range = if read.range.descends { up.descending() } else { up };
         let page = self.storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
         let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
+        let mut budget = self.limits.page_budget();
         for (entry, _) in page.entries {
             if slice.found.len() >= read.limit as usize {
-                slice.covers_up_to = slice.found.last().map(|(place, _)| place.as_bytes().clone());
-                break;
+                return Ok(ended_early(slice));
             }
             let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))
             else {
@@ -426,12 +426,21 @@ impl Node {
                 continue;
             };
             // A write that was refused may have left an entry behind.
-            if index.entries(&record, &stored.siblings).contains(&entry) {
-                slice.found.push((place, stored.siblings));
+            if !index.entries(&record, &stored.siblings).contains(&entry) {
+                continue;
             }
+            if !budget.admit_record(place.as_bytes(), &stored.siblings) {
+                return Ok(ended_early(slice));
+            }
+            slice.found.push((place, stored.siblings));
         }
         Ok(slice)
     }
+}
+
+/// The slice covers the index only up to its last record.
+fn ended_early(slice: IndexSlice) -> IndexSlice {
+    IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice }
 }
 
 fn place_bytes(entry: &Bytes) -> Bytes {
