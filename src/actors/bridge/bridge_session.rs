@@ -13,6 +13,8 @@ use tracing::warn;
 
 use super::link::FramesArrived;
 use super::routes::{Misbehaviour, Requests, Routes};
+#[doc(hidden)]
+pub use super::session_recipients::SessionRecipients;
 use crate::actors::cluster_time::ClusterTime;
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::Role;

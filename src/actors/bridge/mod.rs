@@ -8,3 +8,4 @@ pub mod links;
 pub mod peer;
 pub mod peer_register;
 pub mod routes;
+mod session_recipients;

@@ -1,0 +1,156 @@
+//! The routing table in the form that version 0.1.0 made public. New code builds [`Routes`].
+
+use actix::Recipient;
+
+use super::routes::Routes;
+use crate::actors::anti_entropy::repair_recipients::RepairRecipients;
+use crate::actors::coordinator::coordination::ReplicaRecipients;
+use crate::actors::metadata_log::log_recipients::LogRecipients;
+use crate::actors::tombstones::garbage_collector::GarbageRecipients;
+use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
+use crate::messages::balancing::Rebalance;
+use crate::messages::client::{Delete, Get, ListTables, Put, Query, Scan, Where};
+use crate::messages::detection::{DescribeLinks, Gossip};
+use crate::messages::garbage::DescribeTombstones;
+use crate::messages::hints::HintedPartitions;
+use crate::messages::load::{DescribeLoad, ReadLoad};
+use crate::messages::metadata::{ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, StepLog};
+use crate::messages::modify::{Modify, SequenceModify};
+use crate::messages::repair::{ControlRepair, DescribeRepair};
+use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use crate::messages::together::Together;
+use crate::messages::transaction::{TransactGet, TransactWrite};
+
+/// The receivers of the operations that version 0.1.0 had. It converts into [`Routes`].
+#[derive(Clone)]
+pub struct SessionRecipients {
+    /// Writes an item.
+    pub put: Recipient<Together<Put>>,
+    /// Deletes an item.
+    pub delete: Recipient<Delete>,
+    /// Reads an item.
+    pub get: Recipient<Together<Get>>,
+    /// Reads a slice of a table.
+    pub scan: Recipient<Scan>,
+    /// Reads items of one partition key.
+    pub query: Recipient<Query>,
+    /// Changes an item as it is.
+    pub modify: Recipient<Modify>,
+    /// Changes several items.
+    pub transact_write: Recipient<TransactWrite>,
+    /// Reads several items at one time.
+    pub transact_get: Recipient<TransactGet>,
+    /// This node's sequencers, for its peers.
+    pub sequencers: Vec<Recipient<Together<SequenceModify>>>,
+    /// Shows a key's place.
+    pub place: Recipient<Where>,
+    /// Lists the tables.
+    pub tables: Recipient<ListTables>,
+    /// This node's shards, for its peers.
+    pub shards: Vec<ReplicaRecipients>,
+    /// Hears rumours.
+    pub gossip: Recipient<Together<Gossip>>,
+    /// Who reaches whom.
+    pub links: Recipient<DescribeLinks>,
+    /// The same shards, for their anti-entropy.
+    pub repairs: Vec<RepairRecipients>,
+    /// Where this node keeps hints.
+    pub hinted: Recipient<Together<HintedPartitions>>,
+    /// This node's part in the log of metadata.
+    pub log: LogRecipients,
+    /// How the metadata stands.
+    pub metadata: Recipient<DescribeMetadata>,
+    /// Changes the tables.
+    pub change_tables: Recipient<ChangeTables>,
+    /// Stages nodes that wait to be joined.
+    pub stage_node: Recipient<StageNode>,
+    /// Changes the ring.
+    pub change_ring: Recipient<ChangeRing>,
+    /// What a commit would do.
+    pub plan: Recipient<DescribePlan>,
+    /// Commits.
+    pub commit_plan: Recipient<CommitPlan>,
+    /// What moves.
+    pub tasks: Recipient<DescribeTasks>,
+    /// What this node knows of a move.
+    pub moves: Recipient<Together<TendMove>>,
+    /// Balances the load.
+    pub rebalance: Recipient<Rebalance>,
+    /// The same shards, for their garbage collectors.
+    pub garbage: Vec<GarbageRecipients>,
+    /// Which tombstones are there, and why.
+    pub tombstones: Recipient<DescribeTombstones>,
+    /// How far anti-entropy is.
+    pub repair_status: Recipient<DescribeRepair>,
+    /// Runs, pauses, resumes it.
+    pub repair_control: Recipient<ControlRepair>,
+    /// The node's status.
+    pub status: Recipient<DescribeStatus>,
+    /// The members.
+    pub nodes: Recipient<DescribeNodes>,
+    /// The ring.
+    pub ring: Recipient<DescribeRing>,
+    /// The metrics.
+    pub metrics: Recipient<ReadMetrics>,
+    /// What waits for other nodes.
+    pub hints: Recipient<DescribeHints>,
+    /// What is asked of the cluster.
+    pub cluster_load: Recipient<DescribeLoad>,
+    /// What is asked of this node.
+    pub load: Recipient<Together<ReadLoad>>,
+}
+
+impl From<SessionRecipients> for Routes {
+    fn from(to: SessionRecipients) -> Self {
+        Self::default()
+            .together::<Put>(to.put)
+            .together::<Get>(to.get)
+            .each::<Delete>(to.delete)
+            .each::<Scan>(to.scan)
+            .each::<Query>(to.query)
+            .each::<Modify>(to.modify)
+            .each::<TransactWrite>(to.transact_write)
+            .each::<TransactGet>(to.transact_get)
+            .each::<Where>(to.place)
+            .each::<ListTables>(to.tables)
+            .each::<DescribeLinks>(to.links)
+            .each::<DescribeMetadata>(to.metadata)
+            .each::<ChangeTables>(to.change_tables)
+            .each::<StageNode>(to.stage_node)
+            .each::<ChangeRing>(to.change_ring)
+            .each::<DescribePlan>(to.plan)
+            .each::<CommitPlan>(to.commit_plan)
+            .each::<DescribeTasks>(to.tasks)
+            .each::<Rebalance>(to.rebalance)
+            .each::<DescribeTombstones>(to.tombstones)
+            .each::<DescribeRepair>(to.repair_status)
+            .each::<ControlRepair>(to.repair_control)
+            .each::<DescribeStatus>(to.status)
+            .each::<DescribeNodes>(to.nodes)
+            .each::<DescribeRing>(to.ring)
+            .each::<ReadMetrics>(to.metrics)
+            .each::<DescribeHints>(to.hints)
+            .each::<DescribeLoad>(to.cluster_load)
+            .by_partition(to.sequencers, |request| request.partition)
+            .by_partition(to.shards.iter().map(|shard| shard.coordinate.clone()), |request| request.key.partition())
+            .by_partition(to.shards.iter().map(|shard| shard.write.clone()), |request| request.key.partition())
+            .by_partition(to.shards.iter().map(|shard| shard.read.clone()), |request| request.key.partition())
+            .by_partition(to.shards.iter().map(|shard| shard.compare.clone()), |request| request.key.partition())
+            .by_partition(to.shards.iter().map(|shard| shard.scan.clone()), |request| request.partition)
+            .by_partition(to.repairs.iter().map(|shard| shard.root.clone()), |request| request.partition)
+            .by_partition(to.repairs.iter().map(|shard| shard.leaves.clone()), |request| request.partition)
+            .by_partition(to.repairs.iter().map(|shard| shard.list.clone()), |request| request.partition)
+            .by_partition(to.repairs.iter().map(|shard| shard.distrust.clone()), |request| request.partition)
+            .by_partition(to.garbage.iter().map(|shard| shard.probe.clone()), |request| request.partition)
+            .by_partition(to.garbage.iter().map(|shard| shard.collect.clone()), |request| request.partition)
+            .from_sender::<Gossip>(to.gossip, |gossip| &gossip.0.from)
+            .from_sender::<StepLog>(to.log.step, |step| &step.from)
+            .from_sender::<EnrolLog>(to.log.enrol, |enrol| &enrol.from)
+            .together::<Propose>(to.log.propose)
+            .together::<ReadEpoch>(to.log.epoch)
+            .together::<FetchMetadata>(to.log.fetch)
+            .together::<HintedPartitions>(to.hinted)
+            .together::<TendMove>(to.moves)
+            .together::<ReadLoad>(to.load)
+    }
+}
