@@ -326,7 +326,12 @@ impl ComparisonState {
 
     /// Does it at once. What a restart would undo is written down as well.
     fn control(&self, action: RepairAction) -> Option<Written> {
-        info!(?action, "anti-entropy is told by an operator");
+        let requested = match action {
+            RepairAction::Pause => "paused",
+            RepairAction::Resume => "resumed",
+            RepairAction::Run => "started",
+        };
+        info!("an operator has {requested} anti-entropy");
         match action {
             RepairAction::Pause => Some(self.pause(true)),
             RepairAction::Resume => Some(self.pause(false)),

@@ -9,6 +9,7 @@
 mod catch_up;
 pub(super) mod change_metadata;
 mod in_force;
+mod log_lines;
 pub mod log_on_disk;
 pub mod log_recipients;
 mod recover;
@@ -29,6 +30,7 @@ use tracing::{error, info, warn};
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
 use crate::actors::metadata_log::in_force::InForce;
+use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_change};
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::consensus::{
@@ -224,7 +226,7 @@ impl MetadataLog {
                         to_send.entry(node).or_default().push(message);
                     }
                 }
-                Effect::Apply { command, .. } => self.apply(&command),
+                Effect::Apply { command, .. } => self.apply(&command, here.is_none()),
                 Effect::Restore { state, .. } => self.restore(&state),
             }
         }
@@ -258,15 +260,17 @@ impl MetadataLog {
         known.or_else(|| self.heard.get(&number)).cloned()
     }
 
-    fn apply(&mut self, bytes: &[u8]) {
+    /// Entries that are replayed at the start are not logged, because they would look like news.
+    fn apply(&mut self, bytes: &[u8], is_replay: bool) {
         let Ok(Proposal { number, command }) = message_pack::decode(bytes) else {
             error!("an entry of the log of metadata is not understood by this version: it is passed over");
             return;
         };
         let mut metadata = Metadata::clone(&self.metadata);
         let outcome = metadata.apply(number, &command);
-        let refused = outcome.as_ref().err().map(ToString::to_string);
-        info!(?command, epoch = metadata.revision(), refused, "agreed on");
+        if !is_replay {
+            log_command(&command, outcome.as_ref().err(), metadata.revision());
+        }
         if metadata != *self.metadata {
             self.metadata = Arc::new(metadata);
         }
@@ -293,7 +297,7 @@ impl MetadataLog {
         let leads = leader == Leader::ThisNode;
         let changed = self.leader.replace(leader.clone()) != leader;
         if changed {
-            info!(?leader, term = self.group.term(), "who leads the log of metadata");
+            log_leader(&leader, self.group.term());
         }
         // A node that has just joined already has newer metadata than the first entries of the log
         // that it replays.
@@ -348,7 +352,7 @@ impl MetadataLog {
         if let Some(change) = next_change(self.group.electorate(), &members, self.group.id())
             && self.group.propose_change(change).is_ok()
         {
-            info!(node = self.node_of(change.member).map(|node| node.to_string()), ?change, "the electorate changes");
+            log_voter_change(self.node_of(change.member), change);
         }
     }
 

@@ -48,7 +48,7 @@ use crate::dynamo::versions::minter::{Ground, Minter};
 use crate::dynamo::versions::precedence::{Objection, later_tenure, objection};
 use crate::dynamo::versions::siblings::{Fingerprint, Siblings};
 use crate::dynamo::versions::version::{ReplicaId, VersionVector};
-use crate::item::Conflict;
+use crate::item::{Conflict, Key};
 use crate::messages::replica::{
     CompareReplica, CoordinateWrite, CoordinateWriteError, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice, Slot,
     StaleEpoch, StorageRefusal, StoredRecord, WriteReplica, WriteReplicaError,
@@ -382,7 +382,7 @@ impl Node {
         let (ahead_ms, max_skew_ms) = (seen.unix_ms().saturating_sub(now_ms), self.limits.max_clock_skew_ms);
         let refused = TooFarAhead { ahead_ms, max_skew_ms };
         self.metrics.clock_skew_refusals.inc();
-        warn!(trace = %write.trace, key = ?write.key, %refused, "a context from the future was refused");
+        warn!(trace = %write.trace, table = %write.key.table(), key = %item_key(&write.key), %refused, "a context from the future was refused");
         Err(refused)
     }
 
@@ -403,7 +403,8 @@ impl Node {
         }
         if found == limits.siblings_warn {
             warn!(
-                ?key,
+                table = %key.table(),
+                key = %item_key(key),
                 siblings = found,
                 "a key has many siblings: its writers do not hand back the context they read"
             );
@@ -517,6 +518,11 @@ impl Node {
         self.trees.distrust(at);
         ReadReplicaError::Corrupt
     }
+}
+
+/// The key of a record's item, as a log line shows it.
+fn item_key(record: &RecordKey) -> String {
+    Key::from_bytes(record.key()).map_or_else(|_| record.key().escape_ascii().to_string(), |key| key.to_string())
 }
 
 fn unreadable(error: ReadError) -> ReadReplicaError {

@@ -16,7 +16,7 @@ use super::transact_write::{TransactionContext, ask, decide, settle_and_forget};
 use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{Item, Key, KeyValue, Step, TableSchema, Token, TransactionRecord};
+use crate::item::{Decision, Item, Key, KeyValue, Step, TableSchema, Token, TransactionRecord};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanCursor, ScanReply};
 use crate::messages::cluster::View;
@@ -145,7 +145,8 @@ async fn end(cx: &TransactionContext, record: TransactionRecord) {
     let abort = Step::Change(TransactionRecord::abort());
     let decision = decide(ask(cx, trace, table, key, abort, cx.timeout_ms).await);
     let Some(decision) = decision else { return warn!(transaction = %id, "cannot be decided yet") };
-    info!(transaction = %id, ?decision, items = parts.len(), "a transaction whose coordinator is gone is brought to an end");
+    let committed = decision == Decision::Committed;
+    info!(transaction = %id, committed, items = parts.len(), "finishing a transaction whose coordinator is gone");
     cx.metrics.transactions.recovered.inc();
     settle_and_forget(cx, trace, id, &parts, decision).await;
 }

@@ -1,4 +1,4 @@
-//! A log that is closed, full or not read costs lines of the log and nothing else.
+//! Log lines are readable. A log that is closed, full or not read costs only its own lines.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -8,6 +8,7 @@ use std::process::{ChildStderr, Command, Stdio};
 use rustix::process::Signal;
 
 use crate::cluster::{Cluster, ask};
+use crate::dynamodb::create_table;
 use crate::http_client;
 
 /// A pipe takes 64 KiB, which are about 500 lines.
@@ -37,6 +38,18 @@ fn make_noise(bridge: &str, lines: usize) {
 fn assert_serves(cluster: &Cluster) {
     let put = http_client::ask(&cluster.nodes[0].http, "PUT /kv/kv/a", "", "{\"v\": 1}");
     assert_eq!(put.status, 200, "{put:?}");
+}
+
+#[test]
+fn log_lines_say_what_happened_without_rust_syntax() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    create_table(&node.http, "orders");
+    ask(node, &["repair", "pause"]);
+    node.wait_until("logs the pause", || node.log_text().contains("anti-entropy"));
+    let log = node.log_text();
+    assert!(log.contains("table created table=orders"), "{log}");
+    assert!(!["Some(", " { ", "=ThisNode", "=Pause"].iter().any(|syntax| log.contains(syntax)), "{log}");
 }
 
 #[test]

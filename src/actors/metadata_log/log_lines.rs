@@ -1,0 +1,126 @@
+//! Writes the log lines that tell an operator how the metadata and its voters change.
+
+use tracing::info;
+
+use super::change_metadata::Leader;
+use crate::consensus::{MemberChange, Rank};
+use crate::dynamo::node_id::NodeId;
+use crate::item::{SettingChange, TableName};
+use crate::metadata::{Command, CommandError, RingChange, StagedChange, TableChange};
+
+/// The message and the fields of one log line. Fields that are `None` are left out.
+#[derive(Default)]
+struct Event<'a> {
+    message: &'static str,
+    table: Option<&'a TableName>,
+    index: Option<&'a str>,
+    node: Option<&'a NodeId>,
+    address: Option<&'a str>,
+    partitions: Option<usize>,
+}
+
+impl<'a> Event<'a> {
+    fn new(message: &'static str) -> Self {
+        Self { message, ..Self::default() }
+    }
+
+    fn about_table(message: &'static str, table: &'a TableName) -> Self {
+        Self { table: Some(table), ..Self::new(message) }
+    }
+
+    fn about_node(message: &'static str, node: &'a NodeId) -> Self {
+        Self { node: Some(node), ..Self::new(message) }
+    }
+}
+
+/// Logs a command that the cluster has applied or refused.
+pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epoch: u64) {
+    let Event { message, table, index, node, address, partitions } = match command {
+        Command::Enrol { node, .. } => Event::about_node("member enrolled in the metadata log", node),
+        Command::ChangeTables(change) => table_event(change),
+        Command::ChangeRing(change) => ring_event(change),
+    };
+    let (table, node) = (table.map(tracing::field::display), node.map(tracing::field::display));
+    match refused {
+        None => info!(table, index, node, address, partitions, epoch, "{message}"),
+        Some(reason) => info!(table, index, node, epoch, %reason, "metadata change refused"),
+    }
+}
+
+fn table_event(change: &TableChange) -> Event<'_> {
+    match change {
+        TableChange::Create(schema) => Event::about_table("table created", &schema.name),
+        TableChange::Drop { table } => Event::about_table("table dropped", table),
+        TableChange::Configure { table, changes } => {
+            let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));
+            Event { table: Some(table), ..event }
+        }
+        _ => Event::new("table changed"),
+    }
+}
+
+/// Settings that create or delete data get a message of their own.
+fn setting_event(change: &SettingChange) -> Option<Event<'_>> {
+    Some(match change {
+        SettingChange::AddIndex(index, _) => Event { index: Some(&index.name), ..Event::new("index created") },
+        SettingChange::DropIndex(name) => Event { index: Some(name), ..Event::new("index dropped") },
+        SettingChange::TtlAttribute(Some(_)) => Event::new("expiry turned on"),
+        SettingChange::TtlAttribute(None) => Event::new("expiry turned off"),
+        SettingChange::Archive(Some(_)) => Event::new("archiving configured"),
+        SettingChange::Archive(None) => Event::new("archiving turned off"),
+        _ => return None,
+    })
+}
+
+fn ring_event(change: &RingChange) -> Event<'_> {
+    match change {
+        RingChange::Stage(staged) => staged_event(staged),
+        RingChange::Abort => Event::new("staged changes discarded"),
+        RingChange::Commit { .. } => Event::new("staged changes committed"),
+        RingChange::Arrived { node, partitions, .. } => Event {
+            partitions: Some(partitions.len()),
+            ..Event::about_node("partitions copied to a new replica", node)
+        },
+        RingChange::Release { partitions, .. } => {
+            Event { partitions: Some(partitions.len()), ..Event::new("partitions released by their old replicas") }
+        }
+        RingChange::Sideline { node, sidelined: true } => Event::about_node("node suspended as a sequencer", node),
+        RingChange::Sideline { node, sidelined: false } => Event::about_node("node restored as a sequencer", node),
+        RingChange::Cancel { .. } => Event::new("move of partitions cancelled"),
+        RingChange::Dismiss { node } => Event::about_node("member removed", node),
+        RingChange::Readdress { node, address } => {
+            Event { address: Some(address), ..Event::about_node("member address changed", node) }
+        }
+    }
+}
+
+fn staged_event(change: &StagedChange) -> Event<'_> {
+    match change {
+        StagedChange::Join(joining) => Event::about_node("join staged", &joining.known.member.id),
+        StagedChange::Leave { node } => Event::about_node("leave staged", node),
+        StagedChange::Replace { dead, .. } => Event::about_node("replacement staged", dead),
+        StagedChange::Reweigh { node, .. } => Event::about_node("weight change staged", node),
+        StagedChange::Exchange { owners, .. } => {
+            Event { partitions: Some(owners.len()), ..Event::new("rebalance staged") }
+        }
+    }
+}
+
+/// Logs that the metadata log has another leader, or none.
+pub(super) fn log_leader(leader: &Leader, term: u64) {
+    match leader {
+        Leader::Nobody => info!(term, "the metadata log has no leader"),
+        Leader::ThisNode => info!(term, "this node leads the metadata log"),
+        Leader::Peer(leader) => info!(%leader, term, "the metadata log has a new leader"),
+    }
+}
+
+/// Logs a change of the voters that this node has proposed as the leader.
+pub(super) fn log_voter_change(node: Option<NodeId>, change: MemberChange) {
+    let role = match change.rank {
+        Rank::Voter => "voter",
+        Rank::Learner => "learner",
+        Rank::None => "none",
+    };
+    info!(node = node.map(tracing::field::display), log_id = change.member, %role, "changing a role in the metadata log");
+}
