@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not compared all replicas for six hours"
           action: "slipring-admin repair status says what is in the way"
+      - alert: SlipringRefillStuck
+        expr: slipring_aae_partitions_unfilled > 0 and delta(slipring_aae_partitions_unfilled[1h]) == 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has lost its disk and is not being refilled"
+          action: "slipring-admin repair status names the nodes that it waits for"
       - alert: SlipringPartitionsStuck
         expr: slipring_tasks_stalled > 0
         for: 10m

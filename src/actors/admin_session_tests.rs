@@ -37,6 +37,7 @@ fn repair(dirty: &[(&str, u64)]) -> RepairStatus {
         bytes_repaired: 0,
         records_audited: 0,
         speed_percent: 100.0,
+        refill: None,
     }
 }
 

@@ -7,10 +7,11 @@
 //! were marked dirty are still marked on the disk.
 
 pub(super) mod exchange_range;
+mod refill;
 pub mod repair_marks;
 pub mod repair_recipients;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,8 +24,9 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::node::WallClock;
+use super::unfilled::UnfilledPartitions;
 use crate::actors::anti_entropy::exchange_range::compare_due;
-use crate::actors::anti_entropy::repair_marks::{MarksWritten, RepairMarks, Written, was_paused};
+use crate::actors::anti_entropy::repair_marks::{MarksWritten, RepairMarks, Written, filled_partitions, was_paused};
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::links::LinksChanged;
 use crate::dynamo::anti_entropy::exchange::Schedule;
@@ -118,6 +120,8 @@ pub(super) struct ComparisonState {
     /// One audit at a time: a shard checks one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
     pub(super) repairing: RefCell<BTreeMap<NodeId, PartitionId>>,
+    /// Set where this node has lost its disk.
+    unfilled: OnceCell<Arc<UnfilledPartitions>>,
     audit_interval: Duration,
     enabled: bool,
     interval_s: u64,
@@ -160,6 +164,7 @@ impl AntiEntropy {
             metrics: parts.metrics,
             auditing: tokio::sync::Mutex::new(()),
             repairing: RefCell::default(),
+            unfilled: OnceCell::new(),
             audit_interval: Duration::from_secs(parts.audit_interval_s),
             enabled: parts.enabled,
             interval_s: parts.interval_s,
@@ -172,6 +177,15 @@ impl AntiEntropy {
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
         };
         Ok(Self(Rc::new(state)))
+    }
+
+    /// Tells it that this node has lost its disk. All partitions count as unfilled from now on,
+    /// except those that an earlier life has fetched.
+    pub(crate) fn refill(&self, unfilled: Arc<UnfilledPartitions>, storage: &dyn Storage) -> Result<(), ReadError> {
+        let filled = filled_partitions(storage)?;
+        unfilled.extend(self.0.view.borrow().ring().partition_ids().filter(|partition| !filled.contains(partition)));
+        self.0.unfilled.get_or_init(|| unfilled);
+        Ok(())
     }
 }
 
@@ -321,6 +335,7 @@ impl ComparisonState {
             bytes_repaired: self.metrics.repair.bytes_repaired.get(),
             records_audited: self.metrics.repair.records_audited.get(),
             speed_percent: 100.0 * self.pace.borrow().share(),
+            refill: self.unfilled.get().and_then(|unfilled| refill::status(&view, unfilled)),
         }
     }
 
@@ -368,6 +383,10 @@ impl Actor for AntiEntropy {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
+        // A replica needs its vote back also where `anti_entropy.enabled` is false.
+        if let Some(unfilled) = self.0.unfilled.get() {
+            tasks::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
+        }
         if !self.0.enabled {
             return;
         }

@@ -127,7 +127,7 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         metrics: blueprint.metrics.clone(),
         storage_failed: blueprint.storage_failed.clone(),
     })?;
-    Ok(context.run(node))
+    Ok(context.run(node.with_unfilled(Arc::clone(&blueprint.unfilled))))
 }
 
 /// A sequencer of one shard's keys.
@@ -455,6 +455,9 @@ fn start_anti_entropy(
         seed,
         metrics: blueprint.metrics.clone(),
     })?;
+    if blueprint.founded.replaces_lost_disk {
+        repair.refill(Arc::clone(&blueprint.unfilled), blueprint.storage.as_ref())?;
+    }
     Ok(context.run(repair))
 }
 
@@ -500,7 +503,8 @@ pub fn start_worker(
         metrics: blueprint.metrics.clone(),
     });
     let views = coordinator.views();
-    let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes).start();
+    let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes);
+    let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));
     control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));
@@ -566,7 +570,16 @@ pub fn start_worker(
         archives: control.backups.clone().recipient(),
         transfers: control.backups.clone().recipient(),
     };
-    WorkerDoors { clients, surely: coordinator.recipient(), indexes, backups, views, leave: listener.recipient() }
+    let get_from_primaries = coordinator.clone().recipient();
+    WorkerDoors {
+        clients,
+        get_from_primaries,
+        surely: coordinator.recipient(),
+        indexes,
+        backups,
+        views,
+        leave: listener.recipient(),
+    }
 }
 
 fn start_transactions(

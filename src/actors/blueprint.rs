@@ -15,6 +15,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::load::load_monitor::CpuClock;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::actors::metadata_log::log_on_disk::stored_metadata;
+use crate::actors::unfilled::UnfilledPartitions;
 use crate::config::Config;
 use crate::dynamo::failure_detection::swim::DetectionSpeed;
 use crate::dynamo::hints::hint::HintBounds;
@@ -59,6 +60,8 @@ pub struct Blueprint {
     pub aside: Blocking,
     /// How far the shards are with indexes.
     pub indexes: Arc<IndexRegister>,
+    /// The partitions that this node lost with its disk, and has not fetched yet.
+    pub unfilled: Arc<UnfilledPartitions>,
     /// The metrics of this process.
     pub metrics: Metrics,
     /// Told when the storage has failed.

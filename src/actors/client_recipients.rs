@@ -6,7 +6,7 @@ use actix::Recipient;
 use tokio::sync::watch;
 
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, Get, Put, Query, Scan};
+use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
 use crate::messages::cluster::{TakeLeave, View};
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
@@ -44,6 +44,8 @@ pub struct ClientRecipients {
 pub struct WorkerDoors {
     /// The same as for its bridge.
     pub clients: ClientRecipients,
+    /// Reads that no stand-in answers.
+    pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
     /// Reads that no acknowledged write is missing from.
     pub surely: Recipient<ReadSurely>,
     /// How far indexes are.

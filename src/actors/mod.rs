@@ -21,6 +21,7 @@ pub mod node;
 pub mod sequencer;
 pub mod tombstones;
 pub mod transactions;
+pub mod unfilled;
 pub mod views;
 
 // Where programs of 0.1.0 find them.

@@ -17,6 +17,7 @@ pub(super) mod node_parts;
 pub mod node_trees;
 mod repair;
 mod ring;
+mod sequencer_ceiling;
 mod standstill;
 mod sweep;
 
@@ -30,6 +31,7 @@ use hints::Losses;
 use indexes::NodeIndexes;
 pub(crate) use indexes::built_on;
 use ring::KnownRing;
+use sequencer_ceiling::SequencedWrites;
 use sweep::Sweep;
 use tracing::{error, warn};
 
@@ -37,6 +39,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::node::hint_ledger::{DirtyRanges, HintLedger};
 use crate::actors::node::node_parts::{Acknowledgement, CeilingWrite, Pending, RecordCache, StorageKey, hint_parts};
 use crate::actors::node::node_trees::NodeTrees;
+use crate::actors::unfilled::UnfilledPartitions;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::load::LoadCount;
 use crate::dynamo::node_id::NodeId;
@@ -111,6 +114,10 @@ pub struct Node {
     minter: Minter,
     /// How the clock's ceiling gets to the disk.
     ceiling_write: CeilingWrite,
+    /// Writes that this node has put in order, until their time stamps are safe from a restart.
+    sequenced: SequencedWrites,
+    /// The partitions that this node lost with its disk, and has not fetched yet.
+    unfilled: Arc<UnfilledPartitions>,
     wall: WallClock,
     storage: Arc<dyn Storage>,
     committer: Box<dyn Committer>,
@@ -191,6 +198,8 @@ impl Node {
             shards: parts.shards,
             minter,
             ceiling_write: CeilingWrite::default(),
+            sequenced: SequencedWrites::default(),
+            unfilled: Arc::default(),
             wall: parts.wall,
             storage: parts.storage,
             committer: parts.committer,
@@ -212,6 +221,11 @@ impl Node {
             metrics: parts.metrics,
             storage_failed: parts.storage_failed,
         })
+    }
+
+    /// The same shard on a node that may have lost its disk.
+    pub(crate) fn with_unfilled(self, unfilled: Arc<UnfilledPartitions>) -> Self {
+        Self { unfilled, ..self }
     }
 
     fn owns(&self, partition: PartitionId) -> bool {
@@ -471,6 +485,20 @@ impl Node {
         }
     }
 
+    /// A replica that has lost its disk gives clients no answer, because "I hold nothing" would
+    /// outvote an acknowledged write.
+    fn check_filled(&self, partition: PartitionId) -> Result<(), ReadReplicaError> {
+        if self.unfilled.contains(partition) { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
+    }
+
+    /// A copy that counts toward the quorum of a read.
+    fn vote(&mut self, key: &RecordKey, slot: &Slot, epoch: u64) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
+        if *slot == Slot::Own {
+            self.check_filled(key.partition())?;
+        }
+        self.read(key, slot, epoch)
+    }
+
     /// A copy, for requests that know the ring well enough.
     fn read(&mut self, key: &RecordKey, slot: &Slot, epoch: u64) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
         match self.ring.refuses(key.partition(), epoch) {
@@ -483,6 +511,7 @@ impl Node {
         if let Some(stale) = self.ring.refuses(scan.partition, scan.epoch) {
             return Err(stale.into());
         }
+        self.check_filled(scan.partition)?;
         let stored = scan.range.in_storage(scan.partition, &scan.table);
         let up = ScanRange::prefix(&stored.prefix)
             .between(stored.from.as_ref().map(AsRef::as_ref), stored.to.as_ref().map(AsRef::as_ref));
@@ -545,7 +574,11 @@ impl Handler<Together<CoordinateWrite>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CoordinateWrite>, _: &mut Self::Context) {
         for (at, write) in requests.into_iter().enumerate() {
-            answers.give(at, self.coordinate(write));
+            let is_sequenced = write.is_sequenced;
+            match self.coordinate(write) {
+                Ok(minted) if is_sequenced => self.answer_below_ceiling(minted, &answers, at),
+                outcome => answers.give(at, outcome),
+            }
         }
         self.send_off();
     }
@@ -601,6 +634,7 @@ impl Handler<Committed> for Node {
             }
         }
         self.send_off();
+        self.sequencer_ceiling_settled(outcome.last, refusal.as_ref());
     }
 }
 
@@ -610,7 +644,10 @@ impl Handler<Together<ReadReplica>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ReadReplica>, _: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
             let partition = read.key.partition();
-            let record = self.read(&read.key, &read.slot, read.epoch);
+            let record = match read.is_for_repair {
+                true => self.read(&read.key, &read.slot, read.epoch),
+                false => self.vote(&read.key, &read.slot, read.epoch),
+            };
             self.count_read(partition, &record);
             match record.map(|held| held.map(|record| record.siblings.clone()).unwrap_or_default()) {
                 Ok(found) if read.binds => self.answer_bound(partition, read.epoch, found, &answers, at),
@@ -626,7 +663,7 @@ impl Handler<Together<CompareReplica>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CompareReplica>, _: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
-            let record = self.read(&read.key, &read.slot, read.epoch);
+            let record = self.vote(&read.key, &read.slot, read.epoch);
             self.count_read(read.key.partition(), &record);
             answers.give(at, record.map(|held| differing(held.as_deref(), read.known)));
         }

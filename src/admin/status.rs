@@ -10,6 +10,7 @@ use super::session::Session;
 use super::view::metrics::MetricsView;
 use super::view::status::{DiskRow, StatusView, clocks};
 use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::repair::{DescribeRepair, RefillStatus};
 
 /// A member that has not answered within this time is left out.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -20,10 +21,13 @@ pub(super) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let status = session.link.ask(&DescribeStatus).await?;
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
+    let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
     let others = join_all(nodes.into_iter().filter(|row| !row.this_node).map(|row| disk_of(session, row))).await;
     let mut disks: Vec<DiskRow> = others.into_iter().flatten().chain([disk(&status)]).collect();
     disks.sort_by(|a, b| a.node.cmp(&b.node));
-    Ok(Answer::of(&StatusView { clocks: clocks(&metrics), disks, ..status.into() }, format))
+    let mut view = StatusView { clocks: clocks(&metrics), disks, ..status.into() };
+    view.warnings.extend(refills.into_iter().flatten());
+    Ok(Answer::of(&view, format))
 }
 
 /// `None`: the member cannot be asked from here.
@@ -33,6 +37,24 @@ async fn disk_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow)
     }
     let asked = async { session.link.elsewhere(&address).await.ok()?.request(&DescribeStatus).await.ok() };
     tokio::time::timeout(PATIENCE, asked).await.ok()?.as_ref().map(disk)
+}
+
+/// A warning if the member is being refilled, because stopping another node would stop reads then.
+async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
+    let asked = async {
+        match (row.this_node, row.reachable) {
+            (true, _) => session.link.ask(&DescribeRepair).await.ok(),
+            (false, true) => session.link.elsewhere(&row.address).await.ok()?.request(&DescribeRepair).await.ok(),
+            (false, false) => None,
+        }
+    };
+    let RefillStatus { partitions_left, waits_for } = tokio::time::timeout(PATIENCE, asked).await.ok()??.refill?;
+    let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
+    let advice = match names.is_empty() {
+        true => "stop no other node until it has fetched them".to_owned(),
+        false => format!("it waits for {}, which must come back or be replaced", names.join(", ")),
+    };
+    Some(format!("{} has lost its disk and answers no reads of {partitions_left} partition(s): {advice}", row.name))
 }
 
 fn disk(status: &Status) -> DiskRow {

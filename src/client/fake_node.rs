@@ -124,6 +124,7 @@ impl FakeNode {
             owners: vec![0],
             log_ids: BTreeMap::new(),
             joined: None,
+            replaces_lost_disk: false,
         });
     }
 

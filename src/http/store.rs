@@ -16,7 +16,7 @@ use super::census::Census;
 use super::gathering::Gathering;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, Get, Put, Query, Scan};
+use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
 use crate::messages::cluster::View;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
@@ -37,6 +37,8 @@ pub struct Store {
     pub put: Gathering<Put>,
     /// Gets.
     pub get: Gathering<Get>,
+    /// Gets that no stand-in answers.
+    pub get_from_primaries: Gathering<GetFromPrimaries>,
     /// Deletes by quorum.
     pub delete: Recipient<Delete>,
     /// Gets that no acknowledged write is missing from.

@@ -26,9 +26,19 @@ pub fn expired_by<'a>(item: &'a Item, attribute: &str, now_ms: u64) -> Option<&'
 #[must_use]
 pub fn hidden_from_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
     let attribute = settings.ttl_attribute.as_deref().filter(|_| settings.later.hides_expired)?;
-    let until = time_of(item, attribute, now_ms / 1_000)?.to_string();
+    first_ms_after(time_of(item, attribute, now_ms / 1_000)?)
+}
+
+/// Whether [`hidden_from_ms`] gives this instant for some attribute of the item. Every attribute
+/// counts, because the table may have had another TTL attribute when the item was written.
+pub(super) fn follows_from_an_attribute(item: &Item, at_ms: u64) -> bool {
+    item.iter().any(|(_, value)| matches!(value, AttributeValue::N(until) if first_ms_after(until) == Some(at_ms)))
+}
+
+/// The first instant after a time in seconds, in ms.
+fn first_ms_after(until: &Number) -> Option<u64> {
     // What is larger is no time that a clock will show.
-    let seconds: u64 = until.split('.').next()?.parse().ok()?;
+    let seconds: u64 = until.to_string().split('.').next()?.parse().ok()?;
     seconds.checked_add(1)?.checked_mul(1_000)
 }
 

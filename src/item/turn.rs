@@ -11,7 +11,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::codec::CodecError;
-use super::modification::{Modification, Refused};
+use super::expiry::follows_from_an_attribute;
+use super::modification::{Action, Modification, Refused};
 use super::transaction::{Decision, Intent, TransactionId};
 use super::value::Item;
 
@@ -38,6 +39,16 @@ pub enum Step {
         /// What became of it.
         decision: Decision,
     },
+    /// It changes, and gets a new time to live.
+    ChangeWithTtl {
+        /// The change.
+        modification: Modification,
+        /// The item is hidden so many milliseconds after the change.
+        ttl_ms: u64,
+    },
+    /// Expiry deletes it. Unlike a client's delete, this one does not supersede a write that
+    /// bypasses the sequencer at the same time.
+    Expire(Modification),
 }
 
 /// What a step comes to. Whatever it is, it counts only once what the turn has to write is written.
@@ -104,7 +115,17 @@ pub struct Turn {
     /// The key attributes.
     key: Item,
     now_ms: u64,
-    is_changed: bool,
+    /// The end of the item's own time to live, in ms since the Unix epoch.
+    expires_at_ms: Option<u64>,
+    changed: Changed,
+}
+
+/// What has changed the item in this turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Changed {
+    No,
+    OnlyByExpiry,
+    Yes,
 }
 
 impl Turn {
@@ -119,7 +140,17 @@ impl Turn {
             Held::Item(item) => item.as_deref().map(Item::from_bytes).transpose()?,
             Held::Intent(_) => None,
         };
-        Ok(Self { held, item, key, now_ms, is_changed: false })
+        Ok(Self { held, item, key, now_ms, expires_at_ms: None, changed: Changed::No })
+    }
+
+    /// The same turn, of an item that is stored as hidden from this instant on.
+    ///
+    /// Updates and conditional puts keep a time to live that the item was given with a put. An
+    /// instant that follows from a TTL attribute is not kept, because the attribute may change.
+    #[must_use]
+    pub fn hidden_from(self, at_ms: Option<u64>) -> Self {
+        let is_own = |at_ms: &u64| self.item.as_ref().is_some_and(|item| !follows_from_an_attribute(item, *at_ms));
+        Self { expires_at_ms: at_ms.filter(is_own), ..self }
     }
 
     /// The intent that is in the way, if there is one.
@@ -136,7 +167,7 @@ impl Turn {
     pub fn is_in_the_way_of(&self, step: &Step) -> bool {
         let Held::Intent(intent) = &self.held else { return false };
         match step {
-            Step::Change(_) => true,
+            Step::Change(_) | Step::ChangeWithTtl { .. } | Step::Expire(_) => true,
             Step::Prepare { transaction, .. } => *transaction != intent.transaction,
             Step::Settle { .. } => false,
         }
@@ -152,7 +183,7 @@ impl Turn {
             let settled = intent.clone().settled(decision);
             self.item = settled.as_deref().map(Item::from_bytes).transpose()?;
             self.held = Held::Item(settled);
-            self.is_changed = true;
+            self.changed = Changed::Yes;
         }
         Ok(())
     }
@@ -165,6 +196,21 @@ impl Turn {
     pub fn take(&mut self, step: &Step) -> Result<StepOutcome, CodecError> {
         Ok(match step {
             Step::Change(modification) => self.change(modification),
+            Step::ChangeWithTtl { modification, ttl_ms } => {
+                let outcome = self.change(modification);
+                if matches!(outcome, StepOutcome::Done { new: Some(_), .. }) {
+                    self.expires_at_ms = Some(self.now_ms.saturating_add(*ttl_ms));
+                }
+                outcome
+            }
+            Step::Expire(modification) => {
+                let was_changed = self.is_changed();
+                let outcome = self.change(modification);
+                if !was_changed && self.is_changed() && self.item.is_none() {
+                    self.changed = Changed::OnlyByExpiry;
+                }
+                outcome
+            }
             Step::Prepare { transaction, deadline_ms, modification } => {
                 self.prepare(*transaction, *deadline_ms, modification)
             }
@@ -183,8 +229,15 @@ impl Turn {
         match modification.decide(self.item.as_ref(), &self.key) {
             Ok(next) => {
                 let new = next.as_ref().map(Item::to_bytes);
-                // A tombstone for what was never there is of no use.
-                self.is_changed |= old.is_some() || new.is_some();
+                // A delete leaves a tombstone even where the read found no item. The read may have
+                // seen a delete that failed and that the next read will not see.
+                if old.is_some() || new.is_some() || modification.action == Action::Delete {
+                    self.changed = Changed::Yes;
+                }
+                let is_plain_put = modification.condition.is_none() && matches!(modification.action, Action::Put(_));
+                if is_plain_put || new.is_none() {
+                    self.expires_at_ms = None;
+                }
                 self.item = next;
                 self.held = Held::Item(new.clone());
                 StepOutcome::Done { old, new }
@@ -215,7 +268,9 @@ impl Turn {
                 let after = next.as_ref().map(Item::to_bytes);
                 self.held =
                     Held::Intent(Intent { transaction, deadline_ms, before: before.clone(), after: after.clone() });
-                self.is_changed = true;
+                // A hidden intent would lose what its transaction commits.
+                self.expires_at_ms = None;
+                self.changed = Changed::Yes;
                 StepOutcome::Done { old: before, new: after }
             }
             Err(Refused::ConditionFailed) => StepOutcome::ConditionFailed { present: before },
@@ -226,13 +281,25 @@ impl Turn {
     /// What is to be stored, if a step has changed it; `Some(None)`: the item is deleted.
     #[must_use]
     pub fn to_write(&self) -> Option<Option<Bytes>> {
-        self.is_changed.then(|| self.held.to_bytes())
+        self.is_changed().then(|| self.held.to_bytes())
     }
 
     /// Whether there is anything to write so far.
     #[must_use]
     pub fn is_changed(&self) -> bool {
-        self.is_changed
+        self.changed != Changed::No
+    }
+
+    /// Whether all that is to be written is the delete of an item that has expired.
+    #[must_use]
+    pub fn only_expires(&self) -> bool {
+        self.changed == Changed::OnlyByExpiry
+    }
+
+    /// The end of the item's own time to live, in ms since the Unix epoch.
+    #[must_use]
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.expires_at_ms
     }
 }
 

@@ -32,6 +32,8 @@ fn step() -> impl Strategy<Value = Step> {
     let decision = prop_oneof![Just(Decision::Committed), Just(Decision::Aborted)];
     prop_oneof![
         modification().prop_map(Step::Change),
+        modification().prop_map(Step::Expire),
+        modification().prop_map(|modification| Step::ChangeWithTtl { modification, ttl_ms: 5 }),
         (transaction.clone(), 0..20_u64, modification()).prop_map(|(transaction, deadline_ms, modification)| {
             Step::Prepare { transaction, deadline_ms, modification }
         }),
@@ -59,8 +61,8 @@ impl Model {
     /// Whether the step is taken.
     fn take(&mut self, step: &Step) -> bool {
         match step {
-            Step::Change(_) if self.beside.is_some() => false,
-            Step::Change(modification) => {
+            Step::Change(_) | Step::Expire(_) | Step::ChangeWithTtl { .. } if self.beside.is_some() => false,
+            Step::Change(modification) | Step::Expire(modification) | Step::ChangeWithTtl { modification, .. } => {
                 let next = self.next(modification);
                 self.value = next.clone().unwrap_or_else(|| self.value.clone());
                 next.is_some()
@@ -120,4 +122,43 @@ fn changes_and_older_transactions_wait_and_younger_ones_do_not() {
     assert!(turn.is_in_the_way_of(&prepare(2)) && !turn.is_in_the_way_of(&prepare(1)));
     turn.settle(Decision::Committed).expect("an item");
     assert_eq!(turn.to_write(), Some(Some(item(1).to_bytes())));
+}
+
+fn turn_of(stored: Option<Item>) -> Turn {
+    let key = Item::from_iter([("key", AttributeValue::S("k".to_owned()))]);
+    Turn::new(stored.as_ref().map(Item::to_bytes), key, NOW_MS).expect("an item")
+}
+
+fn after(mut turn: Turn, steps: &[Step]) -> Turn {
+    steps.iter().for_each(|step| drop(turn.take(step).expect("an item")));
+    turn
+}
+
+const DELETE: Modification = Modification { condition: None, action: Action::Delete };
+
+#[test]
+fn a_delete_leaves_a_tombstone_where_no_item_was_found() {
+    assert_eq!(after(turn_of(None), &[Step::Change(DELETE)]).to_write(), Some(None));
+}
+
+#[test]
+fn expiry_counts_as_such_only_where_no_client_has_changed_the_item() {
+    let only_expires = |steps: &[Step]| after(turn_of(Some(item(1))), steps).only_expires();
+    let (expire, failing) = (Step::Expire(DELETE), Step::Change(put(2, true)));
+    assert!(only_expires(&[failing, expire.clone()]));
+    assert!(!only_expires(&[Step::Change(put(2, false)), expire.clone()]));
+    assert!(!only_expires(&[expire, Step::Change(DELETE)]));
+}
+
+#[test]
+fn a_conditional_put_keeps_the_time_to_live_and_a_plain_one_ends_it() {
+    let condition = Condition::parse(ExpressionKind::Condition, "attribute_exists(n)", &mut Placeholders::none());
+    let if_there = Modification { condition: Some(condition.expect("a condition")), action: Action::Put(item(2)) };
+    let expiry = |at_ms, step: Step| after(turn_of(Some(item(7))).hidden_from(Some(at_ms)), &[step]).expires_at_ms();
+    assert_eq!(expiry(500, Step::Change(if_there.clone())), Some(500));
+    assert_eq!(expiry(500, Step::ChangeWithTtl { modification: if_there.clone(), ttl_ms: 90 }), Some(NOW_MS + 90));
+    assert_eq!(expiry(500, Step::ChangeWithTtl { modification: put(2, true), ttl_ms: 90 }), Some(500), "it fails");
+    assert_eq!(expiry(500, Step::Change(put(2, false))), None);
+    assert_eq!(expiry(500, Step::Change(DELETE)), None);
+    assert_eq!(expiry(8_000, Step::Change(if_there)), None, "that instant follows from n = 7");
 }

@@ -382,3 +382,9 @@ mod tests {
         assert_eq!(error(0, &all), "quorum not reached: 3 answers needed, 0 came (a: down; b: down; c: down)");
     }
 }
+
+/// A [`Get`] for which only the item's own replicas count. A stand-in holds just the writes that it
+/// has taken, so it would answer that an older item does not exist.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<GetReply, GetError>")]
+pub struct GetFromPrimaries(pub Get);

@@ -43,6 +43,10 @@ pub struct FoundedCluster {
     /// Where this is told to a node that has been joined to the cluster: the metadata as they were
     /// then.
     pub joined: Option<Box<Metadata>>,
+    /// The node that keeps this was a member before, with a disk that is lost. It answers no reads
+    /// of a partition until it has fetched that from the other replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_lost_disk: bool,
 }
 
 impl FoundedCluster {

@@ -21,6 +21,7 @@ use super::replica::StaleEpoch;
 use super::{LinkError, Overloaded, TraceId};
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::context::Context;
+use crate::dynamo::versions::siblings::Version;
 use crate::item::Step;
 
 /// Change an item of an `lww` table, if it is as the condition says.
@@ -167,6 +168,10 @@ pub struct WriteSequenced {
     pub seen: Context,
     /// The item as it will be, as `Item::to_bytes` encodes it; none: it is deleted.
     pub item: Option<Bytes>,
+    /// The end of the item's own time to live, in ms since the Unix epoch.
+    pub expires_at_ms: Option<u64>,
+    /// Set where expiry deletes the item: only this version is deleted.
+    pub expired: Option<Version>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
 }

@@ -156,6 +156,9 @@ pub enum RepairError {
     /// The replica was not reached.
     #[error(transparent)]
     Link(#[from] LinkError),
+    /// The replica has lost its disk, and has not fetched the partition from the others yet.
+    #[error("the replica has lost its disk and is being refilled")]
+    Unfilled,
 }
 
 /// How far is anti-entropy?
@@ -218,6 +221,18 @@ pub struct RepairStatus {
     /// The part of its rates that repair may use now, in percent: less than 100 while requests take
     /// longer than usual.
     pub speed_percent: f64,
+    /// Set while the node fetches what it lost with its disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refill: Option<RefillStatus>,
+}
+
+/// How far a node is that has lost its disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefillStatus {
+    /// The partitions for which it answers no reads yet.
+    pub partitions_left: u64,
+    /// Replicas of those partitions that it cannot reach.
+    pub waits_for: Vec<NodeId>,
 }
 
 /// How the ranges shared with one peer stand.

@@ -199,6 +199,9 @@ pub struct ReadReplica {
     /// refused from then on.
     #[serde(default)]
     pub binds: bool,
+    /// The answer counts toward no quorum, so a replica gives it even before it has been refilled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_for_repair: bool,
 }
 
 /// What do you hold? `None`: the same as the asker, whose copy has this fingerprint. So most of
@@ -237,6 +240,9 @@ pub enum ReadReplicaError {
     /// The asker's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
+    /// The replica has lost its disk, and has not fetched the partition from the others yet.
+    #[error("the replica has lost its disk and is being refilled")]
+    Unfilled,
 }
 
 /// A slice of a table in one partition, in the order of the range.

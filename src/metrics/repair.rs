@@ -24,6 +24,8 @@ pub struct RepairMetrics {
     pub oldest_unverified_s: Gauge,
     /// Ranges known to differ, or that may.
     pub ranges_dirty: Gauge,
+    /// Partitions that this node lost with its disk and has not fetched yet.
+    pub partitions_unfilled: Gauge,
     /// 1 while an operator has paused it.
     pub paused: Gauge,
     /// The part of its speed at which it works now, in percent. Peers are told, and go no faster.
@@ -63,6 +65,11 @@ impl RepairMetrics {
                 "aae_speed_percent",
                 "The part of its speed that anti-entropy allows itself now, for the sake of requests",
                 &metrics.speed_percent,
+            ),
+            (
+                "aae_partitions_unfilled",
+                "Partitions that this node lost with its disk and has not fetched yet; it answers no reads of them",
+                &metrics.partitions_unfilled,
             ),
             ("aae_paused", "1 while an operator has paused anti-entropy", &metrics.paused),
         ];

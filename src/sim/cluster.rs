@@ -167,8 +167,15 @@ impl Cluster {
         let (founders, spares) = nodes.split_at_mut(plan.nodes);
         spares.iter_mut().for_each(|node| node.is_spare = true);
         let log_ids = founders.iter().map(|node| (node.member.member.id.clone(), node.directory)).collect();
-        let founded =
-            FoundedCluster { identity, members: sorted, partitions: plan.partitions, owners, log_ids, joined: None };
+        let founded = FoundedCluster {
+            identity,
+            members: sorted,
+            partitions: plan.partitions,
+            owners,
+            log_ids,
+            joined: None,
+            replaces_lost_disk: false,
+        };
         founders.iter_mut().for_each(|node| node.cluster_file = Rc::new(RefCell::new(Some(founded.clone()))));
         let quorum = Quorum::new(plan.n, plan.r, plan.w).map_err(SimError::plan)?;
         let founding = founded.metadata(quorum).map_err(SimError::plan)?;
@@ -279,6 +286,7 @@ impl Cluster {
             gate: Arc::default(),
             aside: Blocking::AtOnce,
             indexes: Arc::default(),
+            unfilled: Arc::default(),
             metrics,
             storage_failed,
             left,

@@ -69,6 +69,8 @@ impl Disk {
             habits: self.habits,
             defect: self.defect,
             is_stuck: false,
+            is_full: false,
+            held_back: None,
             waiting,
             rng: StdRng::seed_from_u64(seed),
         };
@@ -156,6 +158,10 @@ pub(super) struct DiskWriter {
     defect: Option<Defect>,
     /// It has met a full disk, and a mistake keeps it from going on.
     is_stuck: bool,
+    /// The last put was refused for want of room.
+    is_full: bool,
+    /// The first batch of the next group.
+    held_back: Option<Waiting>,
     waiting: UnboundedReceiver<Waiting>,
     rng: StdRng,
 }
@@ -163,13 +169,7 @@ pub(super) struct DiskWriter {
 impl DiskWriter {
     /// Runs as long as its process.
     pub(super) async fn run(mut self) {
-        while let Some(first) = self.waiting.recv().await {
-            let mut group = vec![first];
-            while !self.next_is_late()
-                && let Ok(next) = self.waiting.try_recv()
-            {
-                group.push(next);
-            }
+        while let Some(group) = self.next_group().await {
             let mut batch = Batch::default();
             group.iter().for_each(|one| batch.append(one.batch.clone()));
             if self.defect == Some(Defect::AcknowledgedBeforeSync) {
@@ -179,9 +179,31 @@ impl DiskWriter {
                 let _ = self.storage.sync();
             } else {
                 let result = self.write(batch).await;
+                if !group.iter().all(|one| one.batch.may_use_reserve()) {
+                    self.is_full = matches!(result, Err(CommitError::DiskFull { .. }));
+                }
                 report(group, &result);
             }
         }
+    }
+
+    /// Like the real committer, it keeps batches that a full disk takes apart from the others.
+    async fn next_group(&mut self) -> Option<Vec<Waiting>> {
+        let first = match self.held_back.take() {
+            Some(first) => first,
+            None => self.waiting.recv().await?,
+        };
+        let mut group = vec![first];
+        while !self.next_is_late()
+            && let Ok(next) = self.waiting.try_recv()
+        {
+            if self.is_full && next.batch.may_use_reserve() != group[0].batch.may_use_reserve() {
+                self.held_back = Some(next);
+                break;
+            }
+            group.push(next);
+        }
+        Some(group)
     }
 
     async fn write(&mut self, batch: Batch) -> Result<(), CommitError> {

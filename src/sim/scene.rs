@@ -175,6 +175,11 @@ impl Scene {
         self.cluster.disk(node).storage.set_full(full);
     }
 
+    /// A node that does not run gets an empty disk.
+    pub fn lose_disk(&mut self, node: usize) {
+        self.cluster.wipe(node);
+    }
+
     /// Makes a copy of a node's disk.
     pub fn copy_disk(&mut self, node: usize) {
         self.cluster.copy_disk(node);

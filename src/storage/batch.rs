@@ -88,6 +88,8 @@ pub struct Batch {
     writes: Vec<Write>,
     bytes: usize,
     demands_sync: bool,
+    /// How many of the puts may use the disk's reserve.
+    reserve_puts: usize,
 }
 
 impl Batch {
@@ -108,6 +110,13 @@ impl Batch {
         self.push(Write::Put { space, key: key.into(), value: value.into() });
     }
 
+    /// Adds a put that may use the reserve of a full disk, as deletes do. It is meant for a few
+    /// bytes that replace others.
+    pub(crate) fn put_into_reserve(&mut self, space: Space, key: impl Into<Bytes>, value: impl Into<Bytes>) {
+        self.reserve_puts += 1;
+        self.put(space, key, value);
+    }
+
     /// Adds a delete.
     pub fn delete(&mut self, space: Space, key: impl Into<Bytes>) {
         self.push(Write::Delete { space, key: key.into() });
@@ -123,6 +132,7 @@ impl Batch {
     pub fn append(&mut self, mut other: Self) {
         self.bytes += other.bytes;
         self.demands_sync |= other.demands_sync;
+        self.reserve_puts += other.reserve_puts;
         self.writes.append(&mut other.writes);
     }
 
@@ -137,6 +147,12 @@ impl Batch {
     pub fn only_deletes(&self) -> bool {
         let is_delete = |write: &Write| matches!(write, Write::Delete { .. });
         self.writes.iter().all(is_delete)
+    }
+
+    /// Whether a disk that is too full for records still takes it.
+    pub(crate) fn may_use_reserve(&self) -> bool {
+        let mut puts = self.writes.iter().filter(|write| matches!(write, Write::Put { .. }));
+        puts.nth(self.reserve_puts).is_none()
     }
 
     /// Number of writes.

@@ -122,7 +122,7 @@ impl FjallStorage {
         let framed = batch.bytes() + batch.len() * frame::FRAME_BYTES;
         let request = SpaceRequest {
             batch_bytes: framed as u64,
-            only_deletes: batch.only_deletes(),
+            may_use_reserve: batch.may_use_reserve(),
             pending_bytes: engine.database.write_buffer_size() + engine.reclaimer.claimed_bytes(),
         };
         self.gate.lock().unwrap_or_else(PoisonError::into_inner).admit(self.opened_at.elapsed(), request, &**self.probe)

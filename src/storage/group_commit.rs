@@ -311,7 +311,7 @@ impl CommitThread {
                 alone.add(submitter, ticket, batch);
                 alone.report(&Err(refused));
             } else {
-                if self.disk_is_full && group.batch.only_deletes() != batch.only_deletes() {
+                if self.disk_is_full && group.batch.may_use_reserve() != batch.may_use_reserve() {
                     self.commit(std::mem::take(&mut group));
                 }
                 group.add(submitter, ticket, batch);
@@ -335,7 +335,7 @@ impl CommitThread {
         } else {
             self.storage.commit(&group.batch, self.persist(&group.batch))
         };
-        if !group.batch.only_deletes() {
+        if !group.batch.may_use_reserve() {
             self.disk_is_full = matches!(result, Err(CommitError::DiskFull { .. }));
         }
         match &result {

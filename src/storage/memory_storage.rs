@@ -179,7 +179,7 @@ impl Disk {
     }
 
     fn commit(&mut self, batch: &Batch, persist: Persist) -> Result<(), CommitError> {
-        if self.full && !batch.only_deletes() {
+        if self.full && !batch.may_use_reserve() {
             return Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 1 });
         }
         let writes: Vec<_> = batch.writes().iter().map(journal_write).collect();

@@ -42,8 +42,8 @@ pub(super) struct SpaceRequest {
     /// Bytes that the batch will take in the journal, and again in a table.
     pub(super) batch_bytes: u64,
     /// Deletes make room in the end, so they may use half of the reserve: a full device could
-    /// otherwise not be emptied.
-    pub(super) only_deletes: bool,
+    /// otherwise not be emptied. So may the ceiling of a sequencer's clock.
+    pub(super) may_use_reserve: bool,
     /// Write buffers that have yet to be flushed, and room that a running reclaim may take.
     pub(super) pending_bytes: u64,
 }
@@ -75,8 +75,8 @@ impl SpaceGate {
         let reading = self.current(now, probe)?;
         let free = reading.free_bytes.saturating_sub(self.admitted_bytes).saturating_sub(request.pending_bytes);
         let has_room = |kept: u64| free >= kept.saturating_add(request.batch_bytes * 2);
-        let kept = if request.only_deletes { self.reserve(reading) / 2 } else { self.kept_from_puts(reading) };
-        if !request.only_deletes {
+        let kept = if request.may_use_reserve { self.reserve(reading) / 2 } else { self.kept_from_puts(reading) };
+        if !request.may_use_reserve {
             self.closed = !has_room(kept);
         }
         if !has_room(kept) {
@@ -148,12 +148,12 @@ mod tests {
     }
 
     fn put(batch_bytes: u64, pending_bytes: u64) -> SpaceRequest {
-        SpaceRequest { batch_bytes, only_deletes: false, pending_bytes }
+        SpaceRequest { batch_bytes, may_use_reserve: false, pending_bytes }
     }
 
     #[test]
     fn deletes_may_use_half_of_the_reserve_and_do_not_open_the_gate() {
-        let delete = SpaceRequest { only_deletes: true, ..put(0, 0) };
+        let delete = SpaceRequest { may_use_reserve: true, ..put(0, 0) };
         let device = Device::with_free(99 * MIB);
         let mut gate = SpaceGate::new(Some(100 * MIB));
         let mut admit = |ms, request| gate.admit(at(ms), request, &|| device.probe());

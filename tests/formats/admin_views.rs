@@ -368,6 +368,7 @@ fn repair() {
         bytes_repaired: 99_000,
         records_audited: 88_310,
         speed_percent: 100.0,
+        refill: None,
     };
     let view = RepairView::from(status.clone());
     insta::assert_snapshot!(text(&view), @r#"

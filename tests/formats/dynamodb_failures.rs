@@ -30,7 +30,8 @@ use slipring::messages::backup::{
     StartBackupTask,
 };
 use slipring::messages::client::{
-    Delete, Get, GetError, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply, WriteOutcome,
+    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
+    WriteOutcome,
 };
 use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
@@ -134,6 +135,12 @@ async fn batches_hand_back_what_could_not_be_done() {
 }
 
 #[actix::test]
+async fn a_batch_hands_back_an_item_that_a_transaction_has_prepared() {
+    let wrote = run(&store(Failure::InProgress), Operation::BatchWriteItem, BATCH_WRITE).await.expect("an answer");
+    assert_eq!(wrote, r#"{"UnprocessedItems":{"orders":[{"PutRequest":{"Item":{"id":{"S":"a"}}}}]}}"#);
+}
+
+#[actix::test]
 async fn tables_without_a_leader_are_service_unavailable() {
     let words =
         "no leader: most of the nodes that decide on metadata cannot be reached; nothing was changed".to_owned();
@@ -152,6 +159,7 @@ async fn transactions_that_are_under_way_are_told_by_their_own_errors() {
     let conflict = ("TransactionConflictException", 400, "Transaction is ongoing for the item".to_owned());
     let changes: Vec<_> = ITEMS.iter().copied().filter(|(operation, _)| !is_read(*operation)).collect();
     all_answer(Failure::InProgress, &changes, &conflict).await;
+    all_answer(Failure::InProgress, BLIND_WRITES, &conflict).await;
     let words = "The transaction with the given request token is already in progress.".to_owned();
     let write = [(Operation::TransactWriteItems, TRANSACT_WRITE)];
     all_answer(Failure::InProgress, &write, &("TransactionInProgressException", 400, words)).await;
@@ -216,6 +224,7 @@ fn store(failure: Failure) -> Store {
     Store {
         put: Gathering::new(behind.clone().recipient()),
         get: Gathering::new(behind.clone().recipient()),
+        get_from_primaries: Gathering::new(behind.clone().recipient()),
         surely: behind.clone().recipient(),
         transact_write: behind.clone().recipient(),
         transact_get: behind.clone().recipient(),
@@ -314,6 +323,15 @@ impl Handler<Together<Put>> for Behind {
 
     fn handle(&mut self, puts: Together<Put>, _: &mut Context<Self>) {
         puts.answers.give(0, self.write());
+    }
+}
+
+impl Handler<Together<GetFromPrimaries>> for Behind {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<GetFromPrimaries>, ctx: &mut Context<Self>) {
+        let requests: Vec<Get> = requests.into_iter().map(|get| get.0).collect();
+        self.handle(Together { requests, answers }, ctx);
     }
 }
 

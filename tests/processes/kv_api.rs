@@ -132,6 +132,32 @@ fn a_table_of_the_last_write_has_no_siblings() {
 }
 
 #[test]
+fn a_conditional_put_sets_a_time_to_live_or_keeps_it() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "leases", "--key", "id", "--conflict", "lww"]);
+    let put_if = |path: &str, condition: &str| {
+        let request = String::from_utf8(request(node, "PUT", path, None, "{}")).expect("text");
+        let request = request.replacen("\r\n", &format!("\r\n{condition}\r\n"), 1);
+        let answer = send(node, request.as_bytes()).expect("an answer");
+        assert_eq!(answer.status, 200, "{answer:?}");
+    };
+    let expires_at_ms = |id: &str| {
+        let get = cluster::get(id);
+        let get = slipring::messages::client::Get { table: "leases".to_owned(), ..get };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let reply = runtime.block_on(async { cluster::do_get(&node.client().await, &get).await });
+        reply.expect("an answer").versions[0].expires_at_ms
+    };
+    put(node, "/kv/leases/kept?ttl_ms=3600000", None, "first");
+    let given = expires_at_ms("kept").expect("a time to live");
+    put_if("/kv/leases/kept", &format!("If-Match: {}", get(node, "/kv/leases/kept").headers["etag"]));
+    assert_eq!(expires_at_ms("kept"), Some(given));
+    put_if("/kv/leases/brief?ttl_ms=1", "If-None-Match: *");
+    node.wait_until("hides what has expired", || get(node, "/kv/leases/brief").status == 404);
+}
+
+#[test]
 fn a_range_read_through_all_nodes_gives_each_item_once() {
     let cluster = Cluster::start(3);
     ask(&cluster.nodes[0], &["create", "orders", "--key", "who", "--sort", "at:N", "--conflict", "siblings"]);

@@ -88,6 +88,7 @@ mod dynamodb_api {
     mod rust_sdk;
     mod transactions_survive_kill;
     mod update_table;
+    mod writes_stay_written;
     mod writes_survive_kill;
 }
 

@@ -24,6 +24,8 @@ async fn the_sequencer_mints_also_where_another_clock_was_ahead() {
             key: key.to_bytes(),
             seen,
             item: Some(item.to_bytes()),
+            expires_at_ms: None,
+            expired: None,
             timeout_ms: None,
         };
         let reply = cluster.coordinators[0].send(write).await.expect("the coordinator lives");

@@ -1,6 +1,8 @@
 //! Changes that depend on what an item is: they are made one after the other, whichever node is
 //! asked, and also while another replica dies or the ring moves. Simulated clusters, real actors.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use slipring::client::CallError;
 use slipring::item::expression::{Condition, ExpressionKind, Placeholders, Update};
@@ -130,7 +132,7 @@ fn increments_add_up_while_a_replica_dies_that_is_not_the_first() {
         let clients = clients(scene, &living);
         let counting = join_all(clients.into_iter().map(|client| count_up(client, "c")));
         let dying = async {
-            tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+            tokio::time::sleep(Duration::from_millis(300)).await;
             scene.crash(others[0]).await;
         };
         let (acknowledged, ()) = tokio::join!(counting, dying);
@@ -217,6 +219,74 @@ fn an_item_is_settled_once_as_many_hold_it_as_must() {
         scene.settle().await;
         client.ask(&settle).await.expect("it is sent").expect("all three have it");
         assert_eq!(counted(&mut scene.client("onlooker", others[1]), "c").await, 1);
+    });
+    holds(&ending.expect("a run"));
+}
+
+#[test]
+fn a_change_that_failed_does_not_undo_those_of_the_next_life() {
+    let ending = play(&plan(3, 0), async |scene: &mut Scene| {
+        create_table(scene).await;
+        let (first, others) = first_and_others(scene, "c").await;
+        (0..3).for_each(|node| scene.set_clock(node, 600_000));
+        scene.wait(Duration::from_secs(1)).await;
+        // One replica takes the change. The sequencer's disk refuses it, and the ceiling with it.
+        scene.fill_disk(first, true);
+        scene.fill_disk(others[1], true);
+        let failed = scene.client("early", first).ask(&increment("c")).await.expect("it is sent");
+        failed.expect_err("one replica is too few");
+        scene.crash(first).await;
+        scene.crash(others[0]).await;
+        for node in 0..3 {
+            scene.set_clock(node, 0);
+            scene.fill_disk(node, false);
+        }
+        scene.start(first);
+        scene.wait(Duration::from_secs(1)).await;
+        let acknowledged = count_up(scene.client("late", first), "c").await;
+        scene.start(others[0]);
+        scene.settle().await;
+        assert_eq!(counted(&mut scene.client("onlooker", others[0]), "c").await, acknowledged);
+    });
+    holds(&ending.expect("a run"));
+}
+
+#[test]
+fn a_sequencer_with_a_full_disk_goes_on() {
+    let ending = play(&plan(3, 0), async |scene: &mut Scene| {
+        create_table(scene).await;
+        let (first, others) = first_and_others(scene, "c").await;
+        scene.fill_disk(first, true);
+        let counted_up = join_all(clients(scene, &others).into_iter().map(|client| count_up(client, "c"))).await;
+        scene.fill_disk(first, false);
+        assert_eq!(counted(&mut scene.client("onlooker", first), "c").await, counted_up.iter().sum::<i64>());
+    });
+    holds(&ending.expect("a run"));
+}
+
+/// The first node has every increment and never fails.
+#[test]
+fn no_increment_is_lost_where_one_replica_is_behind_and_the_sequencer_loses_its_disk() {
+    let ending = play(&Plan { compared_every_s: None, ..plan(3, 0) }, async |scene: &mut Scene| {
+        create_table(scene).await;
+        let (first, others) = first_and_others(scene, "c").await;
+        let (whole, behind) = (others[0], others[1]);
+        scene.crash(behind).await;
+        let before = count_up(scene.client("early", first), "c").await;
+        scene.crash(first).await;
+        scene.lose_disk(first);
+        scene.part(&[whole], &[first, behind]);
+        scene.start(behind);
+        scene.start(first);
+        scene.settle().await;
+        let refused = scene.client("cut off", behind).ask(&increment("c")).await.expect("it is sent");
+        refused.expect_err("neither of the two knows the item");
+        scene.heal();
+        scene.settle().await;
+        scene.crash(whole).await;
+        scene.settle().await;
+        assert_eq!(counted(&mut scene.client("onlooker", behind), "c").await, before);
+        scene.start(whole);
     });
     holds(&ending.expect("a run"));
 }

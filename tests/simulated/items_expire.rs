@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use slipring::item::{
     Action, AttributeValue, Conflict, Item, Key, KeyValue, LaterSettings, Modification, SettingChange, Step, TableName,
     TableSchema, TableSettings,
 };
 use slipring::messages::TraceId;
-use slipring::messages::client::{Get, Where};
+use slipring::messages::client::{Get, Put, Where};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::Modify;
 use slipring::metadata::TableChange;
@@ -202,4 +203,38 @@ fn clocks_that_are_apart_end_no_item_before_its_time() {
         });
         assert_eq!(ending.expect("a run").violations, []);
     }
+}
+
+/// As the KV API writes: past the sequencer.
+async fn put_plainly(client: &mut Visitor, name: &str, until_s: u64) {
+    let attributes = [("key", AttributeValue::S(name.to_owned())), ("until", AttributeValue::N(until_s.into()))];
+    let (trace, table, item) = (TraceId(5), TABLE.to_owned(), Item::from_iter(attributes).to_bytes());
+    let put = Put { trace, table, item, context: None, ttl_ms: None, w: None, timeout_ms: None };
+    client.ask(&put).await.expect("it is sent").expect("it is acknowledged");
+}
+
+/// Each client lets its item expire and renews it a moment later, over and over.
+#[test]
+fn expiry_spares_an_item_that_a_plain_put_renews_meanwhile() {
+    let ending = play(&plan(), async |scene: &mut Scene| {
+        create_table(scene, LaterSettings::default()).await;
+        let now_s = now_ms(&mut scene.client("clock", 0)).await / 1_000;
+        let end = Instant::now() + Duration::from_secs(40);
+        let renew = async |(number, mut client): (usize, Visitor)| {
+            let (name, mut met_expiry) = (name(Fate::Renewed, number), 0);
+            for round in (0..).take_while(|_| Instant::now() < end) {
+                put_plainly(&mut client, &name, now_s - 10 - round).await;
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                met_expiry += usize::from(!is_there(&mut client, &name).await);
+                put_plainly(&mut client, &name, now_s + 9_999).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                assert!(is_there(&mut client, &name).await, "{name} is gone in round {round}");
+            }
+            met_expiry
+        };
+        let clients: Vec<Visitor> = (0..ITEMS).map(|at| scene.client(&format!("c{at}"), at % 4)).collect();
+        let met_expiry: usize = join_all(clients.into_iter().enumerate().map(renew)).await.iter().sum();
+        assert!(met_expiry > 0, "expiry was at work");
+    });
+    assert_eq!(ending.expect("a run").violations, []);
 }

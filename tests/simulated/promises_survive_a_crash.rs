@@ -16,8 +16,14 @@ async fn read(
     epoch: u64,
     binds: bool,
 ) -> Result<Siblings, ReadReplicaError> {
-    let (read, answer) =
-        Together::alone(ReadReplica { trace: TraceId(1), epoch, key: key.clone(), slot: Slot::Own, binds });
+    let (read, answer) = Together::alone(ReadReplica {
+        trace: TraceId(1),
+        epoch,
+        key: key.clone(),
+        slot: Slot::Own,
+        binds,
+        is_for_repair: false,
+    });
     ReplicaRecipients::of(&cluster.nodes[0]).read.do_send(read);
     answer.await.expect("an answer")
 }

@@ -23,6 +23,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Phase;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::item::TableSchema;
 use crate::messages::TraceId;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::repair::{
@@ -57,7 +58,7 @@ const RECORD_OVERHEAD_BYTES: usize = 64;
 
 /// Why a comparison was broken off. What it has moved stays moved.
 #[derive(Debug, thiserror::Error)]
-enum BrokenOff {
+pub(super) enum BrokenOff {
     #[error(transparent)]
     Ask(#[from] RepairError),
     #[error(transparent)]
@@ -141,6 +142,33 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
             range.report(epochs, Err(why));
         }
     }
+}
+
+/// Fetches every record of a partition that the peer holds and this node lacks, as far as `wanted`
+/// says. It needs no trees, and sends nothing to the peer.
+pub(super) async fn fetch_partition(
+    state: &ComparisonState,
+    peer: &NodeId,
+    recipients: &RepairRecipients,
+    partition: PartitionId,
+    wanted: impl Fn(&RecordKey) -> bool,
+) -> Result<(), BrokenOff> {
+    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
+    let mut after = None;
+    loop {
+        let Differences { mut pull, compared_up_to, .. } = range.compare_keys((0..=u8::MAX).collect(), after).await?;
+        pull.retain(&wanted);
+        let records = read(&recipients.read, state.epoch(), &pull).await?;
+        range.store(&state.shard(partition).write, &records).await?;
+        after = compared_up_to;
+        if after.is_none() {
+            break;
+        }
+    }
+    // Lists ignore the ring's epoch. A peer that has handed the partition on refuses this read, so
+    // its empty list is not taken for an empty partition.
+    let any_key = RecordKey::new(partition, TableSchema::kv().name.as_str(), &[0]);
+    read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
 }
 
 /// The partitions for which some node keeps hints for either side. Hints go first, because they
@@ -385,6 +413,7 @@ async fn read(
         key: key.clone(),
         slot: Slot::Own,
         binds: false,
+        is_for_repair: true,
     };
     let copies = ask_all(Some(from), keys.iter().map(read).collect()).await;
     let mut records = Vec::with_capacity(keys.len());

@@ -5,10 +5,11 @@
 //!  repair/dirty/PEER 0 PARTITION    marked; gone once the range has been verified
 //!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written
 //!                                   now and then
+//!  repair/filled/PARTITION          fetched from the other replicas after the loss of a disk
 //!  repair/paused                    there while an operator has paused it
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix::Message;
 use bytes::Bytes;
@@ -21,6 +22,7 @@ use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, Sc
 
 const DIRTY_PREFIX: &[u8] = b"repair/dirty/";
 const VERIFIED_PREFIX: &[u8] = b"repair/verified/";
+const FILLED_PREFIX: &[u8] = b"repair/filled/";
 const PAUSED_KEY: &[u8] = b"repair/paused";
 
 /// What was verified is written down once in so many chances: it is a hint for the next life, and
@@ -89,6 +91,13 @@ impl RepairMarks {
         self.submit_and_wait(batch)
     }
 
+    /// The partition has been refilled. If the mark is lost, the next life fetches it again.
+    pub(super) fn filled(&mut self, partition: PartitionId) {
+        let mut batch = Batch::default();
+        batch.put(Space::Meta, [FILLED_PREFIX, &partition.0.to_be_bytes()].concat(), Bytes::new());
+        self.submit(batch);
+    }
+
     /// The range has been verified since.
     pub(in crate::actors) fn clean(&mut self, peer: &NodeId, partition: PartitionId) {
         let mut batch = Batch::default();
@@ -155,6 +164,12 @@ pub(in crate::actors) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadE
         Err(ReadError::Corrupt { .. }) => Ok(true),
         Err(error) => Err(error),
     }
+}
+
+/// The partitions that earlier lives have refilled.
+pub(super) fn filled_partitions(storage: &dyn Storage) -> Result<BTreeSet<PartitionId>, ReadError> {
+    let partition = |(key, _): &(Bytes, Bytes)| key.last_chunk().map(|number| PartitionId(u32::from_be_bytes(*number)));
+    Ok(read_all(storage, FILLED_PREFIX)?.iter().filter_map(partition).collect())
 }
 
 fn read_all(storage: &dyn Storage, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, ReadError> {

@@ -69,6 +69,7 @@ fn founded() -> FoundedCluster {
         owners: vec![0],
         log_ids: BTreeMap::new(),
         joined: None,
+        replaces_lost_disk: false,
     }
 }
 

@@ -115,7 +115,7 @@ fn ask_replica(
 ) -> LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)> {
     let replicas = cx.replicas.of(&replica.node, read.key.partition()).cloned();
     let (epoch, key, slot) = (cx.epoch(), read.key.clone(), slot(replica));
-    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds: read.terms.strict };
+    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds: read.terms.strict, is_for_repair: false };
     let (asked_at, cx) = (Instant::now(), Rc::clone(cx));
     let asked = cx.ask_peer(&replica.node, 1);
     Box::pin(async move {

@@ -24,8 +24,8 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::precedence::Insistence;
-use crate::dynamo::versions::siblings::{Change, Siblings};
+use crate::dynamo::versions::precedence::{Insistence, tombstone_of};
+use crate::dynamo::versions::siblings::{Change, Siblings, Version};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::Conflict;
 use crate::messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
@@ -133,6 +133,8 @@ struct Minted {
     siblings: Siblings,
     /// The replica that gave the write its dot: what it held before is superseded.
     by: NodeId,
+    /// What the other replicas must not hold.
+    insists: Insistence,
 }
 
 /// Who has taken a write, and what was in its way.
@@ -271,13 +273,35 @@ pub(in crate::actors) async fn put_back(cx: Rc<Coordination>, read: KeyRead, fou
     let KeyRead { trace, key, terms, conflict } = read;
     let (change, decided_in) = (Change { value: None, expires_at_ms: None, tenure: 0 }, Some(cx.epoch()));
     let write = KeyWrite { trace, key, terms, conflict, context: None, change, decided_in, above: None };
+    let insists = write.insistence();
+    replicate_as_it_is(cx, write, found, insists).await.map(drop)
+}
+
+/// Deletes one version of an item, and no other. The tombstone ranks right above that version, so a
+/// put that bypasses the sequencer meanwhile wins over it.
+pub(in crate::actors) async fn remove_version(
+    cx: Rc<Coordination>,
+    write: KeyWrite,
+    version: &Version,
+) -> Result<PutReply, PutError> {
+    let tombstone = tombstone_of(version, &write.context.clone().unwrap_or_default());
+    cx.gate.pass().await;
+    replicate_as_it_is(cx, write, tombstone, Insistence::Nothing).await
+}
+
+/// Writes versions that have their dots already.
+async fn replicate_as_it_is(
+    cx: Rc<Coordination>,
+    write: KeyWrite,
+    siblings: Siblings,
+    insists: Insistence,
+) -> Result<PutReply, PutError> {
     let one = PlacedWrite::new(&cx, 0, write);
     let (quorum, list, by) = (one.quorum, one.list.clone(), cx.view.local.clone());
     let (answers, answer) = Answers::to_one();
-    actix::spawn(replicate(cx, list, vec![Minted { one, siblings: found, by }], answers));
+    actix::spawn(replicate(cx, list, vec![Minted { one, siblings, by, insists }], answers));
     // Where there are too few replicas, no answer comes.
-    let unanswered = || Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown));
-    answer.await.unwrap_or_else(|_| unanswered()).map(|_| ())
+    answer.await.unwrap_or_else(|_| Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown)))
 }
 
 /// One replica gives the writes their dots: this node, if it is one of them, else the first that
@@ -308,7 +332,10 @@ async fn mint(
         let outcomes = ask_to_mint(cx, replica, &open).await;
         for ((one, mut failures), outcome) in std::mem::take(&mut open).into_iter().zip(outcomes) {
             match outcome {
-                Ok(siblings) => minted.push(Minted { one, siblings, by: replica.node.clone() }),
+                Ok(siblings) => {
+                    let insists = one.write.insistence();
+                    minted.push(Minted { one, siblings, by: replica.node.clone(), insists });
+                }
                 Err(CoordinateWriteError::Stale(stale)) => {
                     retry_in_newer_ring(cx, one, stale, failures, answers.clone())
                 }
@@ -416,7 +443,7 @@ fn write_everywhere(cx: &Coordination, list: &PreferenceList, minted: &[Minted])
         let slot = slot_of(role);
         let insists = |minted: &Minted| match minted.by == *node {
             true => Insistence::Nothing,
-            false => minted.one.write.insistence(),
+            false => minted.insists,
         };
         let write = |minted| WriteReplica { insists: insists(minted), ..write_replica(cx, minted, slot.clone()) };
         let requests = minted.iter().map(write).collect();

@@ -51,7 +51,7 @@ async fn ask_replica(
     }
     let recipient = cx.replicas.of(&replica.node, read.key.partition()).map(|r| &r.read);
     let (epoch, key, slot) = (cx.epoch(), read.key.clone(), slot(replica));
-    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds: false };
+    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds: false, is_for_repair: false };
     timeout_at(cx.deadline, ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()))
 }
 

@@ -213,6 +213,14 @@ impl Coordination {
         Ok(self.terms(table, u8::try_from(r).ok(), None)?.strictly())
     }
 
+    /// The table's terms for a read from all of the key's own replicas but one, and from no fewer
+    /// than [`sure_terms`](Self::sure_terms) asks.
+    pub(crate) fn terms_of_all_others(&self, table: &TableSchema) -> Result<Terms, QuorumError> {
+        let sure = self.sure_terms(table)?.quorum;
+        let r = sure.r().max(self.view.quorum_for(Some(table)).n() - 1);
+        Ok(self.terms(table, u8::try_from(r).ok(), None)?.strictly())
+    }
+
     /// After this long a read asks one replica more.
     pub fn hedge_after(&self) -> Duration {
         Duration::from_secs_f64(self.read_latency.borrow().estimate())

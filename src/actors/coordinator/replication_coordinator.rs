@@ -18,7 +18,9 @@ use tokio::time::Instant;
 use super::coordinate_get::coordinate_get;
 use super::coordinate_gets::{GetAnswers, PlacedRead, ReadGroup, coordinate_gets, reply};
 use super::coordinate_index::coordinate_index;
-use super::coordinate_put::{KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back};
+use super::coordinate_put::{
+    KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back, remove_version,
+};
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
@@ -29,6 +31,7 @@ use super::write_gate::WriteGate;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::actors::node::WallClock;
+use crate::actors::unfilled::UnfilledPartitions;
 use crate::actors::views::Views;
 use crate::config::ReadOrder;
 use crate::dynamo::load::ranking::Ranking;
@@ -45,8 +48,8 @@ use crate::item::{Conflict, Item, Key, TableSchema};
 use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
-    Delete, FailureReason, Get, GetError, GetReply, ListTables, Put, PutError, PutReply, Query, QueryReply,
-    ReplicaFailure, Scan, ScanReply, Where, WhereReply,
+    Delete, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put, PutError, PutReply, Query,
+    QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
 use crate::messages::cluster::{ReadView, View, ViewChanged};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
@@ -121,6 +124,7 @@ pub struct ReplicationCoordinator {
     rings: Recipient<HeardOfRing>,
     /// Each scan and query starts with a copy of this.
     page_budget: PageBudget,
+    unfilled: Arc<UnfilledPartitions>,
     started: Instant,
     metrics: Metrics,
 }
@@ -144,6 +148,7 @@ impl ReplicationCoordinator {
             keys: TopK::new(KEYS_MAX, LOAD_DECAY, 0),
             rings: parts.rings,
             page_budget: PageBudget::default(),
+            unfilled: Arc::default(),
             started: Instant::now(),
             metrics: parts.metrics,
         }
@@ -152,6 +157,11 @@ impl ReplicationCoordinator {
     /// Keeps the replies to scans and queries within frames of this size.
     pub(crate) fn with_frame_max_bytes(self, frame_max_bytes: usize) -> Self {
         Self { page_budget: PageBudget::for_frame(frame_max_bytes), ..self }
+    }
+
+    /// The same coordinator on a node that may have lost its disk.
+    pub(crate) fn with_unfilled(self, unfilled: Arc<UnfilledPartitions>) -> Self {
+        Self { unfilled, ..self }
     }
 
     /// Every view that it is told of.
@@ -240,7 +250,8 @@ impl ReplicationCoordinator {
         // What a transaction leaves in the place of an item is none, and stays.
         let item = write.item.as_ref().filter(|_| table.settings.later.hides_expired);
         let item = item.and_then(|bytes| Item::from_bytes(bytes).ok());
-        let expires_at_ms = item.and_then(|item| hidden_from_ms(&item, &table.settings, (cx.wall)()));
+        let hidden_from_ms = item.and_then(|item| hidden_from_ms(&item, &table.settings, (cx.wall)()));
+        let expires_at_ms = write.expires_at_ms.into_iter().chain(hidden_from_ms).min();
         let change = Change { value: write.item.clone(), expires_at_ms, tenure: 0 };
         let decided_in = Some(write.epoch);
         let write = KeyWrite { trace: write.trace, key, terms, conflict, context, change, decided_in, above: None };
@@ -251,9 +262,12 @@ impl ReplicationCoordinator {
         let cx = self.begin(1, read.timeout_ms)?;
         let table = cx.table(&read.table).ok_or_else(|| GetError::NoSuchTable { table: read.table.clone() })?;
         let key = Key::from_bytes(&read.key).map_err(|error| GetError::InvalidKey { reason: error.to_string() })?;
-        let (terms, conflict) = (cx.sure_terms(table)?, table.conflict);
-        let read = KeyRead { trace: read.trace, key: cx.record_key(table, &key), terms, conflict };
-        Ok((cx, read))
+        let (key, conflict) = (cx.record_key(table, &key), table.conflict);
+        // A sequencer that has lost its disk has lost its clock's ceiling too. A write of its
+        // former life that failed can be on any one replica, and the next write must outrank it.
+        let asks_all = read.least_epoch > 0 && self.unfilled.contains(key.partition());
+        let terms = if asks_all { cx.terms_of_all_others(table)? } else { cx.sure_terms(table)? };
+        Ok((cx, KeyRead { trace: read.trace, key, terms, conflict }))
     }
 
     fn check_get(&self, get: &Get) -> Result<(Rc<Coordination>, KeyRead), GetError> {
@@ -378,8 +392,10 @@ impl Handler<WriteSequenced> for ReplicationCoordinator {
             self.keys.count(&write.key, self.now_ms());
         }
         Box::pin(async move {
-            let (cx, write) = checked?;
-            coordinate_put(cx, write).await
+            match (checked?, write.expired) {
+                ((cx, write), Some(expired)) => remove_version(cx, write, &expired).await,
+                ((cx, write), None) => coordinate_put(cx, write).await,
+            }
         })
     }
 }
@@ -458,11 +474,9 @@ async fn delete_what_is_there(cx: Rc<Coordination>, write: KeyWrite) -> Result<P
     coordinate_put(cx, KeyWrite { context: Some(found.context().clone()), above, ..write }).await
 }
 
-/// Gets that came together, grouped like puts.
-impl Handler<Together<Get>> for ReplicationCoordinator {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<Get>, _: &mut Self::Context) {
+impl ReplicationCoordinator {
+    /// Gets that came together are grouped like puts. `narrow` may rule out stand-ins.
+    fn get_all(&mut self, requests: Vec<Get>, answers: GetAnswers, narrow: fn(Terms) -> Terms) {
         let measured = self.metrics.request("get");
         let answers: GetAnswers = Answers::new(move |place, reply| {
             measured.count(Outcome::of_get(&reply));
@@ -474,7 +488,7 @@ impl Handler<Together<Get>> for ReplicationCoordinator {
             let checked = requests.into_iter().filter_map(|(place, get)| match key_read(&cx, &get) {
                 Ok(read) => {
                     self.keys.count(&read.key, now_ms);
-                    Some(PlacedRead::new(&cx, place, read))
+                    Some(PlacedRead::new(&cx, place, KeyRead { terms: narrow(read.terms), ..read }))
                 }
                 Err(refused) => {
                     answers.give(place, Err(refused));
@@ -485,6 +499,22 @@ impl Handler<Together<Get>> for ReplicationCoordinator {
                 actix::spawn(coordinate_gets(Rc::clone(&cx), group, answers.clone()));
             }
         }
+    }
+}
+
+impl Handler<Together<Get>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<Get>, _: &mut Self::Context) {
+        self.get_all(requests, answers, std::convert::identity);
+    }
+}
+
+impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<GetFromPrimaries>, _: &mut Self::Context) {
+        self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, Terms::strictly);
     }
 }
 

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! It goes round all the time, with a pause after each slice, so that requests go first. A delete
-//! is an ordinary write with a condition: replicas agree on it, and an item that has been renewed
+//! has a condition and removes only the version that met it, so an item that has been renewed
 //! meanwhile stays. If the node dies, the one that puts the writes in order from then on goes on.
 
 use std::rc::Rc;
@@ -161,7 +161,7 @@ impl Walk<'_> {
             trace: TraceId::default(),
             table: self.table.name.to_string(),
             key: self.table.key_of(item).ok()?.to_bytes(),
-            step: Step::Change(removal(self.attribute, until)),
+            step: Step::Expire(removal(self.attribute, until)),
             timeout_ms: None,
         })
     }

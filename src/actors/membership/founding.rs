@@ -172,7 +172,10 @@ fn decide(
             // On an empty disk there is nothing but name and address to know it by.
             return Err(not_a_member(local));
         }
-        return Ok(Decision::Join(founded.clone()));
+        return Ok(Decision::Join(FoundedCluster {
+            replaces_lost_disk: !is_enrolled(local, founded),
+            ..founded.clone()
+        }));
     }
     if !local.seeds.is_empty() {
         let address = &local.member.address;
@@ -202,6 +205,16 @@ fn decide(
     }
 }
 
+/// Whether the cluster knows this node by the data directory that it has now.
+fn is_enrolled(local: &LocalIdentity, founded: &FoundedCluster) -> bool {
+    let node = &local.member.member.id;
+    let log_id = match &founded.joined {
+        Some(metadata) => metadata.members().get(node).map(|member| member.log_id),
+        None => founded.log_ids.get(node).copied(),
+    };
+    log_id == Some(local.directory)
+}
+
 /// What the seeds say, where none lets this node in: that it is no member is what it waits to
 /// change.
 fn said_by(answers: &BTreeMap<String, Result<Welcome, String>>) -> String {
@@ -222,7 +235,15 @@ fn found(local: &LocalIdentity, members: Vec<Met>, rng: &mut StdRng) -> Result<F
     let uuid = uuid::Builder::from_random_bytes(rng.random()).into_uuid();
     let identity = ClusterIdentity { uuid, name: local.cluster_name.clone() };
     info!(cluster = identity.name, %uuid, members = members.len(), "this node founds the cluster");
-    Ok(FoundedCluster { identity, members, partitions: local.partitions, owners, log_ids, joined: None })
+    Ok(FoundedCluster {
+        identity,
+        members,
+        partitions: local.partitions,
+        owners,
+        log_ids,
+        joined: None,
+        replaces_lost_disk: false,
+    })
 }
 
 /// Whether a node with this configuration can be joined to the cluster of the seed at this address.
@@ -362,6 +383,7 @@ pub fn admit(
     let founded = membership.map(|membership| FoundedCluster {
         members: membership.members.to_vec(),
         joined: membership.metadata.filter(|_| is_looking).cloned().map(Box::new),
+        replaces_lost_disk: false,
         ..membership.founded.clone()
     });
     let member = local.member.clone();

@@ -339,7 +339,15 @@ mod tests {
         let committer = Box::new(AtOnce { storage: storage.clone(), outcomes: Arc::clone(&outcomes) });
         let identity = ClusterIdentity { uuid: uuid::Uuid::nil(), name: String::new() };
         let (members, owners, log_ids) = (Vec::new(), Vec::new(), BTreeMap::new());
-        let founded = FoundedCluster { identity, members, partitions: 1, owners, log_ids, joined: None };
+        let founded = FoundedCluster {
+            identity,
+            members,
+            partitions: 1,
+            owners,
+            log_ids,
+            joined: None,
+            replaces_lost_disk: false,
+        };
         let node = NodeId::new("n1").expect("a name");
         let loaded = LogOnDisk::load(storage, committer, &founded, &node, 1, Bytes::new(), FRESH);
         let (disk, loaded) = loaded.expect("it can be read");

@@ -399,6 +399,7 @@ impl Node {
         if let Some(stale) = read.partitions.iter().find_map(|partition| self.ring.refuses(partition, read.epoch)) {
             return Err(stale.into());
         }
+        read.partitions.iter().try_for_each(|partition| self.check_filled(partition))?;
         let table = TableSchema::stored_id(&read.table).unwrap_or_default();
         let owner = IndexOwner { table: table.0, index: read.index.0 };
         let Some(index) = self.indexes.index(owner).filter(|_| self.indexes.register.is_built(owner)) else {

@@ -86,6 +86,11 @@ impl Handler<Together<ReadRoot>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ReadRoot>, _: &mut Self::Context) {
         let epoch = self.ring.lasting_epoch();
         for (at, read) in requests.into_iter().enumerate() {
+            // A comparison with this replica would prove nothing, least of all to a new owner.
+            if self.unfilled.contains(read.partition) {
+                answers.give(at, Err(RepairError::Unfilled));
+                continue;
+            }
             let state = self.trees.log().map(|log| RootState {
                 root: log.root(read.partition),
                 trusted: log.trusts(read.partition),

@@ -1,4 +1,4 @@
-//! Changes that depend on what an item is, in turn.
+//! Writes in turn: all of the DynamoDB API, and others that depend on what an item is.
 //!
 //! The sequencer of a partition is the first replica of its walk that the log of metadata does not
 //! call sidelined. Each change of a sequencer begins a *tenure* and raises the partition's fence.
@@ -11,7 +11,8 @@
 //! - A write goes on in a newer ring only if its node has been the sequencer ever since the write
 //!   was decided.
 //! - Only the sequencer gives such a write its dot. By another clock, which may be ahead, an
-//!   attempt that failed could win over what the sequencer writes afterwards.
+//!   attempt that failed could win over what the sequencer writes afterwards. Its own clock never
+//!   goes back behind a dot that has left the node, not even over a restart.
 //! - Where one version stays, a later tenure wins over a later time.
 //!
 //! One gap is left: a read may show a change that its sequencer was writing when it was lost, and

@@ -45,7 +45,7 @@ pub(in crate::actors) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Qu
     }
     let Some(last) = queue.iter().max_by_key(|queued| queued.overdue_at) else { return Vec::new() };
     let subject = Subject::of(&last.modify, last.overdue_at);
-    let (mut turn, seen) = match cx.begin(&subject, &queue).await {
+    let (mut turn, found) = match cx.begin(&subject, &queue).await {
         Ok(begun) => begun,
         Err(error) => {
             queue.into_iter().for_each(|queued| queued.answer.give(Err(error.clone())));
@@ -54,7 +54,7 @@ pub(in crate::actors) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Qu
     };
     let Taken { answers, waiting } = take_all(queue, &mut turn, subject.decides());
     let done = match turn.to_write() {
-        Some(stored) => cx.write(&subject, seen, stored).await,
+        Some(stored) => cx.write(&subject, found, &turn, stored).await,
         None if answers.is_empty() => Ok(()),
         None => cx.put_back(&subject).await,
     };
@@ -84,6 +84,13 @@ impl Subject {
     fn decides(&self) -> bool {
         self.table == TableSchema::transactions().name.as_str()
     }
+}
+
+/// What the read at the beginning of a turn has found.
+struct Found {
+    /// `None`: there is no item.
+    version: Option<Version>,
+    context: Context,
 }
 
 /// What the steps of a turn came to.
@@ -132,13 +139,15 @@ impl TurnContext {
 
     /// The item as it is, without an intent of a transaction that is decided, and what was read of
     /// it.
-    async fn begin(&self, subject: &Subject, queue: &[Queued]) -> Result<(Turn, Context), ModifyError> {
+    async fn begin(&self, subject: &Subject, queue: &[Queued]) -> Result<(Turn, Found), ModifyError> {
         let table = self.table(subject)?;
         let key =
             Key::from_bytes(&subject.key).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
         let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
-        let stored = newest(versions);
-        let mut turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
+        let version = versions.into_iter().max_by_key(Version::rank);
+        let stored = version.as_ref().and_then(|version| version.value.clone());
+        let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
+        let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
         // A request that brings the decision with it needs not ask for it.
         let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
         let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));
@@ -147,7 +156,7 @@ impl TurnContext {
         {
             turn.settle(decision).map_err(damaged)?;
         }
-        Ok((turn, context))
+        Ok((turn, Found { version, context }))
     }
 
     /// What became of the transaction that has prepared the item; `None`: it is under way. Past its
@@ -197,14 +206,22 @@ impl TurnContext {
         self.read.send(read).await.map_err(stopped)?.map_err(ModifyError::Read)
     }
 
-    async fn write(&self, subject: &Subject, seen: Context, item: Option<Bytes>) -> Result<(), ModifyError> {
+    async fn write(
+        &self,
+        subject: &Subject,
+        found: Found,
+        turn: &Turn,
+        item: Option<Bytes>,
+    ) -> Result<(), ModifyError> {
         let write = WriteSequenced {
             trace: subject.trace,
             epoch: self.view.topology.epoch(),
             table: subject.table.clone(),
             key: subject.key.clone(),
-            seen,
+            seen: found.context,
             item,
+            expires_at_ms: turn.expires_at_ms(),
+            expired: found.version.filter(|_| turn.only_expires()),
             timeout_ms: Some(subject.timeout_ms),
         };
         let stopped = |_| ModifyError::Link(LinkError::Stopped);

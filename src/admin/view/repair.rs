@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::grid::{Grid, alarming, number};
 use super::units::{bytes, count, duration, grouped};
 use crate::admin::answer::{Paint, View};
-use crate::messages::repair::{PeerRepair, RepairRun, RepairStatus};
+use crate::messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus};
 
 /// How many characters a bar of 100 % has.
 const BAR: u64 = 30;
@@ -31,6 +31,9 @@ pub struct RepairView {
     pub bytes_repaired: u64,
     /// Records checked against their digest since the start.
     pub records_audited: u64,
+    /// Set while the node fetches what it lost with its disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refill: Option<RefillStatus>,
 }
 
 /// The partitions shared with one peer.
@@ -91,6 +94,7 @@ impl From<RepairStatus> for RepairView {
             keys_repaired: status.keys_repaired,
             bytes_repaired: status.bytes_repaired,
             records_audited: status.records_audited,
+            refill: status.refill,
         }
     }
 }
@@ -122,6 +126,12 @@ impl RepairView {
     }
 }
 
+fn refill_text(RefillStatus { partitions_left, waits_for }: &RefillStatus) -> String {
+    let left = format!("{} left after the loss of the disk", count(*partitions_left, "partition"));
+    let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
+    if names.is_empty() { left } else { format!("{left}; waits for {}", names.join(", ")) }
+}
+
 impl View for RepairView {
     fn text(&self, paint: Paint) -> String {
         let moved = format!("{} ({}) since the start", count(self.keys_repaired, "record"), bytes(self.bytes_repaired));
@@ -131,6 +141,7 @@ impl View for RepairView {
             ("repaired", moved),
             ("audited", format!("{} since the start", count(self.records_audited, "record"))),
         ];
+        lines.extend(self.refill.as_ref().map(|refill| ("refill", paint.red(&refill_text(refill)))));
         lines.extend(self.run.as_ref().map(|run| ("run", run.text())));
         let mut text: String = lines.iter().map(|(name, value)| format!("{name:<11} {value}\n")).collect();
         let header = ["PEER", "STATE", "RANGES", "VERIFIED", "DIRTY", "OLDEST", "REPAIRING"];

@@ -123,9 +123,12 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     let http = listen("http.listen", config.http.listen)?;
     let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
     let local = identity(&config, claimed.directory_id())?;
-    let founded = stored_cluster(&config, &claimed, &local)?;
+    let mut founded = stored_cluster(&config, &claimed, &local)?;
     // From here on the directory changes: whatever can be refused has been.
     let directory = claimed.begin()?;
+    if let Some(founded) = &mut founded {
+        note_lost_engine(&directory, founded)?;
+    }
     let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(&config, files.engine))?);
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage) as Arc<dyn Storage>, durability(&config))?);
     let http_connections_max = files.http;
@@ -135,6 +138,21 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     // lets them hang.
     let system = ManuallyDrop::new(System::new());
     system.block_on(node.live(bridge, http))
+}
+
+/// A member whose engine's folder is gone or empty has lost its records, as if its whole disk were
+/// new. The CLUSTER file says so before a new engine hides it.
+fn note_lost_engine(directory: &DataDirectory, founded: &mut FoundedCluster) -> Result<(), StartError> {
+    let is_lost = match std::fs::read_dir(directory.engine_path()) {
+        Ok(mut files) => files.next().is_none(),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    };
+    if is_lost {
+        warn!(path = %directory.engine_path().display(), "the engine's files are gone: this node starts without records");
+        founded.replaces_lost_disk = true;
+        directory.write_file(StateFile::Cluster, &cluster_file(founded)?)?;
+    }
+    Ok(())
 }
 
 /// Has the system allow as many open files as it will, and both listeners take no more connections
@@ -280,6 +298,7 @@ impl Opened {
             gate: Arc::default(),
             aside: Blocking::Threads,
             indexes: Arc::default(),
+            unfilled: Arc::default(),
             metrics: self.metrics.clone(),
             storage_failed: guard.clone().recipient(),
             left: guard.clone().recipient(),
@@ -344,10 +363,11 @@ async fn start_actors(
 
 /// What the HTTP API of a worker works with.
 fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
-    let WorkerDoors { clients, surely, indexes, backups, views, .. } = doors;
+    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, views, .. } = doors;
     Store {
         put: Gathering::new(clients.put),
         get: Gathering::new(clients.get),
+        get_from_primaries: Gathering::new(get_from_primaries),
         delete: clients.delete,
         query: clients.query,
         query_index: clients.query_index,

@@ -3,5 +3,6 @@
 pub mod exchange;
 pub mod merkle;
 pub mod pace;
+pub mod refill;
 pub mod tree_log;
 pub mod tree_recovery;

@@ -21,8 +21,8 @@
 //!
 //! The writes that a sequencer puts in order need one clock that never goes back, also over
 //! restarts. By a lesser time an attempt that failed could win over what is written afterwards.
-//! The ceiling gives that only for attempts that the sequencer has stored. One that its disk has
-//! refused or lost, and another replica has taken, can still win if the wall clock is set back.
+//! The ceiling here covers only attempts that the node has stored. So a sequencer has a second
+//! ceiling, which is on its disk before an attempt leaves the node: see `sequencer_ceiling`.
 
 use xxhash_rust::xxh3::xxh3_64;
 

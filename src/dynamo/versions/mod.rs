@@ -5,6 +5,7 @@ pub mod context;
 pub mod hlc;
 pub mod minter;
 pub mod precedence;
+pub mod sequencer_ceiling;
 pub mod siblings;
 pub mod version;
 pub mod wall_clocks;

@@ -22,7 +22,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::hlc::HlcTime;
-use super::siblings::{Siblings, Version};
+use super::siblings::{Change, Mint, Siblings, Version};
+use super::version::{Dot, ReplicaId, VersionVector};
 
 /// What a write does not put up with: a replica that holds it objects, and does not take the write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +63,22 @@ pub fn later_tenure(held: &Siblings, tenure: u64) -> Option<u64> {
     winner(held).map(|version| version.tenure).filter(|held| *held > tenure)
 }
 
+/// A tombstone that outranks this version and no later one. `seen` is the context of the read that
+/// found the version.
+///
+/// It has the version's tenure and time, and the next replica id. No node mints under that id,
+/// because the lower half of a generation is drawn at random.
+#[must_use]
+pub fn tombstone_of(version: &Version, seen: &VersionVector) -> Siblings {
+    let Dot { replica, time } = version.dot;
+    let replica = ReplicaId { epoch: replica.epoch.saturating_add(1), ..replica };
+    // One span covers the earlier tombstones of that id too, so the clock does not grow with them.
+    let mint = Mint { dot: Dot { replica, time }, since: HlcTime::default() };
+    let mut tombstone = Siblings::default();
+    tombstone.write(seen, mint, Change { value: None, expires_at_ms: None, tenure: version.tenure });
+    tombstone
+}
+
 /// The version that stays.
 fn winner(siblings: &Siblings) -> Option<&Version> {
     siblings.versions().iter().max_by_key(|version| version.rank())
@@ -73,7 +90,7 @@ mod tests {
     use proptest::prelude::*;
     use proptest::sample::subsequence;
 
-    use super::{Insistence, Objection, later_tenure, objection};
+    use super::{Insistence, Objection, later_tenure, objection, tombstone_of};
     use crate::dynamo::versions::hlc::{Hlc, HlcTime};
     use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
     use crate::dynamo::versions::version::{Dot, ReplicaId};
@@ -167,6 +184,30 @@ mod tests {
                 asked.iter().for_each(|at| read.merge(&replicas[*at].held));
                 read.keep_latest();
                 prop_assert_eq!(number(&read), Some(value));
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_tombstone_of_a_version_spares_every_later_write(
+            ahead_ms in prop::collection::vec(0_u64..3, 2),
+            renewed_by in prop::option::of(0_usize..2),
+            tombstone_first in any::<bool>(),
+        ) {
+            let mut replicas: Vec<Replica> = (0..).zip(&ahead_ms).map(|(number, ahead)| Replica::numbered(number, *ahead)).collect();
+            put(&mut replicas, &[1, 0], 1, 0);
+            let expired = replicas[0].held.clone();
+            let tombstone = tombstone_of(&expired.versions()[0], expired.context());
+            if tombstone_first {
+                replicas[0].take(&tombstone, Insistence::Nothing);
+            }
+            if let Some(by) = renewed_by {
+                put(&mut replicas, &[by, 1 - by], 2, 0);
+            }
+            for replica in &mut replicas {
+                replica.take(&tombstone, Insistence::Nothing);
+                prop_assert_eq!(number(&replica.held), renewed_by.map(|_| 2));
             }
         }
     }

@@ -30,7 +30,7 @@ use crate::messages::backup::{
     StartBackupTask,
 };
 use crate::messages::client::{
-    Delete, Get, GetError, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
+    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
 };
 use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
@@ -76,6 +76,7 @@ pub(super) fn open() -> (Shared, Door) {
     door.open(Store {
         put: Gathering::new(replica.clone().recipient()),
         get: Gathering::new(replica.clone().recipient()),
+        get_from_primaries: Gathering::new(replica.clone().recipient()),
         delete: replica.clone().recipient(),
         query: replica.clone().recipient(),
         query_index: replica.clone().recipient(),
@@ -280,6 +281,14 @@ impl Handler<Modify> for Replica {
 
     fn handle(&mut self, _: Modify, _: &mut Self::Context) -> Self::Result {
         Err(ModifyError::NotFirst)
+    }
+}
+
+impl Handler<Together<GetFromPrimaries>> for Replica {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<GetFromPrimaries>, _: &mut Self::Context) {
+        requests.iter().enumerate().for_each(|(at, get)| answers.give(at, self.read(&get.0)));
     }
 }
 

@@ -94,12 +94,15 @@ impl Asked<'_> {
         let key = whole_key(&address, table)?;
         let item = with_key(asked.basics.form.read(body)?, table, key.clone())?;
         if let Some(precondition) = self.precondition {
-            let given = [("w", asked.w.is_some()), ("ttl_ms", asked.ttl_ms.is_some())];
-            check_alone(given)?;
+            check_without_w(asked.w)?;
             let tag = entity_tag(&item);
             let modification =
                 Modification { condition: Some(precondition.in_table(table)?), action: Action::Put(item) };
-            self.modify(table, &key, modification, asked.basics).await?;
+            let step = match asked.ttl_ms {
+                Some(ttl_ms) => Step::ChangeWithTtl { modification, ttl_ms },
+                None => Step::Change(modification),
+            };
+            self.modify(table, &key, step, asked.basics).await?;
             return Ok(Done::Body { body: document::of_change(1), context: None, tag: Some(tag) });
         }
         let tag = (table.conflict == Conflict::Lww).then(|| entity_tag(&item));
@@ -118,18 +121,12 @@ impl Asked<'_> {
     }
 
     /// Writes where the key's writes are put in order, if its item is then as it must be.
-    async fn modify(
-        &self,
-        table: &TableSchema,
-        key: &Key,
-        modification: Modification,
-        basics: Basics,
-    ) -> Result<(), KvError> {
+    async fn modify(&self, table: &TableSchema, key: &Key, step: Step, basics: Basics) -> Result<(), KvError> {
         let modify = Modify {
             trace: self.trace,
             table: table.name.to_string(),
             key: key.to_bytes(),
-            step: Step::Change(modification),
+            step,
             timeout_ms: basics.timeout_ms,
         };
         self.store.modify.send(modify).await.map_err(|_| failure::lost())?.map(drop).map_err(KvError::from)
@@ -143,9 +140,9 @@ impl Asked<'_> {
         check_n(&view, table, asked.basics)?;
         let key = whole_key(&address, table)?;
         if let Some(precondition) = self.precondition {
-            check_alone([("w", asked.w.is_some())])?;
+            check_without_w(asked.w)?;
             let modification = Modification { condition: Some(precondition.in_table(table)?), action: Action::Delete };
-            self.modify(table, &key, modification, asked.basics).await?;
+            self.modify(table, &key, Step::Change(modification), asked.basics).await?;
             return Ok(Done::Body { body: document::of_change(0), context: None, tag: None });
         }
         let delete = Delete {
@@ -276,10 +273,10 @@ fn with_key(mut item: Item, table: &TableSchema, key: Key) -> Result<Item, KvErr
     Ok(item)
 }
 
-/// A write that depends on what the item is goes another way, on which these mean nothing.
-fn check_alone<const N: usize>(given: [(&'static str, bool); N]) -> Result<(), KvError> {
-    match given.into_iter().find(|(_, is_given)| *is_given) {
-        Some((name, _)) => Err(KvError::parameter(name, "cannot go together with If-Match or If-None-Match")),
+/// A conditional write always waits for the table's W, because the next one relies on that.
+fn check_without_w(w: Option<u8>) -> Result<(), KvError> {
+    match w {
+        Some(_) => Err(KvError::parameter("w", "cannot go together with If-Match or If-None-Match")),
         None => Ok(()),
     }
 }

@@ -296,7 +296,7 @@ pub fn replica_operations(records: &mut Records) {
         WriteReplicaError::Outranked { time: HlcTime::from_u64(0x50_0000) },
     ];
     records.operation(&write, &(), &refused);
-    let read = ReadReplica { trace, epoch, key: key.clone(), slot: Slot::Own, binds: true };
+    let read = ReadReplica { trace, epoch, key: key.clone(), slot: Slot::Own, binds: true, is_for_repair: false };
     let refused = [
         ReadReplicaError::Corrupt,
         ReadReplicaError::Unreadable { reason: "no".to_owned() },
@@ -439,6 +439,7 @@ pub fn welcome() -> Welcome {
         owners: vec![0, 1, 0, 1, 0, 1, 0, 1],
         log_ids: [(node("n1"), 0x8877_6655_4433_2211), (node("n2"), 0x1122_3344_5566_7788)].into(),
         joined: None,
+        replaces_lost_disk: false,
     };
     Welcome {
         member: member("n1", 7400),
@@ -502,6 +503,7 @@ pub fn repair_operations(records: &mut Records) {
         bytes_repaired: 99_000,
         records_audited: 5_000,
         speed_percent: 50.0,
+        refill: None,
     };
     records.operation(&DescribeRepair, &status, &[AdminError::Stopping]);
     let not_durable = ControlRepairError::NotDurable { reason: "disk full".to_owned() };

@@ -51,6 +51,7 @@ fn welcome() -> Welcome {
         owners: vec![0],
         log_ids: [(member.member.id.clone(), 1)].into(),
         joined: None,
+        replaces_lost_disk: false,
     };
     Welcome { member, directory: 1, founded: Some(founded), nonce: [0; 16], proof: None }
 }

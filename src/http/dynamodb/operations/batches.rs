@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use super::capacity::Cost;
 use super::collections::Collections;
+use super::items::Returned;
 use super::table::Table;
 use super::{Store, capacity, expressions, legacy};
 use crate::http::dynamodb::endpoint::Reply;
@@ -190,7 +191,6 @@ impl Store {
         Ok(writings)
     }
 
-    /// Where the cost is told and there are indexes, it depends on what was there.
     async fn write_one(
         &self,
         table: &Table,
@@ -199,17 +199,13 @@ impl Store {
         tells_cost: bool,
     ) -> Result<Cost, ApiError> {
         let new = request.put_request.as_ref().map(|put| &put.item);
-        let has_indexes = !(table.settings.local_indexes.is_empty() && table.settings.global_indexes.is_empty());
-        if tells_cost && has_indexes {
-            let action = new.map_or(Action::Delete, |item| Action::Put(item.clone()));
-            let returned = self.modify(table, key, None, action, false).await?;
-            return Ok(Cost::of_write(table, returned.old.as_ref(), returned.new.as_ref()));
+        let action = new.map_or(Action::Delete, |item| Action::Put(item.clone()));
+        let modified = self.modify(table, key, None, action, false).await?;
+        if !tells_cost {
+            return Ok(Cost::default());
         }
-        match new {
-            Some(item) => self.put_by_quorum(table, item.to_bytes()).await?,
-            None => self.delete_by_quorum(table, key).await?,
-        }
-        Ok(if tells_cost { Cost::of_write(table, None, new) } else { Cost::default() })
+        let Returned { old, new } = Returned::of(modified)?;
+        Ok(Cost::of_write(table, old.as_ref(), new.as_ref()))
     }
 }
 
@@ -222,7 +218,7 @@ fn check_distinct<'a, K: Ord + 'a>(keys: impl IntoIterator<Item = &'a K>) -> Res
 }
 
 fn may_be_tried_again(error: &ApiError) -> bool {
-    matches!(error, ApiError::Throttling { .. } | ApiError::ServiceUnavailable { .. })
+    matches!(error, ApiError::Throttling { .. } | ApiError::ServiceUnavailable { .. } | ApiError::TransactionConflict)
 }
 
 fn write_unprocessed_keys(out: &mut JsonWriter, reading: &Reading, places: &[usize]) {

@@ -17,7 +17,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
 use crate::item::{Action, CodecError, Item, Key, Modification, Step};
-use crate::messages::client::{Delete, Get, Put};
+use crate::messages::client::{Get, GetFromPrimaries};
 use crate::messages::modify::{Modified, Modify, ReadSurely};
 
 /// What a write says of the item before and after.
@@ -27,6 +27,16 @@ pub(super) struct Returned {
 }
 
 impl Returned {
+    pub(super) fn of(Modified { old, new }: Modified) -> Result<Self, ApiError> {
+        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
+        Ok(Self { old: decode(old).map_err(failures::damaged)?, new: decode(new).map_err(failures::damaged)? })
+    }
+
+    /// Decodes the items only where the reply depends on them.
+    fn if_needed(modified: Modified, is_needed: bool) -> Result<Self, ApiError> {
+        if is_needed { Self::of(modified) } else { Ok(Self { old: None, new: None }) }
+    }
+
     /// What the write cost, where that is told.
     fn cost(&self, table: &Table, asked: Option<ReturnConsumedCapacity>) -> Cost {
         match capacity::is_asked(asked) {
@@ -77,13 +87,9 @@ impl Store {
         let table = self.table(&put.table_name).await?;
         let key = table.key_of_item(&put.item)?;
         put.item.validate()?;
-        let returned = if condition.is_none() && !returns && !capacity::is_asked(put.return_consumed_capacity) {
-            self.put_by_quorum(&table, put.item.to_bytes()).await?;
-            Returned { old: None, new: None }
-        } else {
-            let shows = shows_item(put.return_values_on_condition_check_failure);
-            Box::pin(self.modify(&table, &key, condition, Action::Put(put.item), shows)).await?
-        };
+        let shows = shows_item(put.return_values_on_condition_check_failure);
+        let modified = self.modify(&table, &key, condition, Action::Put(put.item), shows).await?;
+        let returned = Returned::if_needed(modified, returns || capacity::is_asked(put.return_consumed_capacity))?;
         let cost = returned.cost(&table, put.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
@@ -106,13 +112,9 @@ impl Store {
         let condition = asked.parsed().map_err(|error| error.in_envelope_of(Operation::DeleteItem))?;
         let table = self.table(&delete.table_name).await?;
         let key = table.key(&delete.key)?;
-        let returned = if condition.is_none() && !returns && !capacity::is_asked(delete.return_consumed_capacity) {
-            self.delete_by_quorum(&table, &key).await?;
-            Returned { old: None, new: None }
-        } else {
-            let shows = shows_item(delete.return_values_on_condition_check_failure);
-            self.modify(&table, &key, condition, Action::Delete, shows).await?
-        };
+        let shows = shows_item(delete.return_values_on_condition_check_failure);
+        let modified = self.modify(&table, &key, condition, Action::Delete, shows).await?;
+        let returned = Returned::if_needed(modified, returns || capacity::is_asked(delete.return_consumed_capacity))?;
         let cost = returned.cost(&table, delete.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
@@ -130,7 +132,8 @@ impl Store {
         let key = table.key(&asked.key)?;
         table.bind(&mut update)?;
         let shows = shows_item(asked.return_values_on_condition_check_failure);
-        let returned = self.modify(&table, &key, condition, Action::Update(update.clone()), shows).await?;
+        let returned =
+            Returned::of(self.modify(&table, &key, condition, Action::Update(update.clone()), shows).await?)?;
         let cost = returned.cost(&table, asked.return_consumed_capacity);
         let attributes = changed(asked.return_values, &update, returned);
         Ok(Reply::object(|out| {
@@ -161,27 +164,15 @@ impl Store {
             self.surely.send(read).await?
         } else {
             let get = Get { trace, table: name, key, r: None, timeout_ms: None };
-            self.get.ask(get).await.map_err(failures::stopped)?
+            self.get_from_primaries.ask(GetFromPrimaries(get)).await.map_err(failures::stopped)?
         };
         let reply = reply.map_err(failures::of_get)?;
         let newest = reply.versions.into_iter().max_by_key(|version| version.rank());
         Ok(newest.and_then(|version| version.value))
     }
 
-    pub(super) async fn put_by_quorum(&self, table: &Table, item: Bytes) -> Result<(), ApiError> {
-        let (trace, table) = (self.traces.next(), table.name.as_str().to_owned());
-        let put = Put { trace, table, item, context: None, ttl_ms: None, w: None, timeout_ms: None };
-        self.put.ask(put).await.map_err(failures::stopped)?.map_err(failures::of_put)?;
-        Ok(())
-    }
-
-    pub(super) async fn delete_by_quorum(&self, table: &Table, key: &Key) -> Result<(), ApiError> {
-        let (trace, table, key) = (self.traces.next(), table.name.as_str().to_owned(), key.to_bytes());
-        let delete = Delete { trace, table, key, context: None, w: None, timeout_ms: None };
-        self.delete.send(delete).await?.map_err(failures::of_put)?;
-        Ok(())
-    }
-
+    /// Writes an item at its sequencer. Writes without a condition go this way too, because a
+    /// conditional write would otherwise undo those that overlap with it.
     pub(super) async fn modify(
         &self,
         table: &Table,
@@ -189,7 +180,7 @@ impl Store {
         condition: Option<Condition>,
         action: Action,
         shows: bool,
-    ) -> Result<Returned, ApiError> {
+    ) -> Result<Modified, ApiError> {
         let modify = Modify {
             trace: self.traces.next(),
             table: table.name.as_str().to_owned(),
@@ -198,9 +189,7 @@ impl Store {
             timeout_ms: None,
         };
         let reply = self.modify.send(modify).await?;
-        let Modified { old, new } = reply.map_err(|error| failures::of_modify(error, shows))?;
-        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
-        Ok(Returned { old: decode(old).map_err(failures::damaged)?, new: decode(new).map_err(failures::damaged)? })
+        reply.map_err(|error| failures::of_modify(error, shows))
     }
 }
 

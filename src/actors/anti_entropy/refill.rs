@@ -1,0 +1,123 @@
+//! Fetches what this node lost with its disk, and gives it its vote back partition by partition.
+//!
+//! `dynamo::anti_entropy::refill` says from which replicas. The work shares the rates of
+//! anti-entropy, and stops while that is paused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use tokio::time::sleep;
+use tracing::{debug, info, warn};
+
+use super::ComparisonState;
+use super::exchange_range::fetch_partition;
+use crate::actors::unfilled::UnfilledPartitions;
+use crate::dynamo::anti_entropy::refill::{Fetched, sources};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::ring::topology::Phase;
+use crate::messages::cluster::View;
+use crate::messages::repair::RefillStatus;
+
+/// So many partitions are fetched at a time. Their records share the syncs of the disk.
+const PARTITIONS_AT_ONCE: usize = 4;
+
+/// The pause before partitions are tried again whose replicas did not answer.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Ends when no partition is unfilled, or when the actor stops.
+pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<UnfilledPartitions>) {
+    let mut progress: BTreeMap<_, _> = unfilled.all().into_iter().map(|left| (left, Fetched::default())).collect();
+    if progress.is_empty() {
+        return;
+    }
+    warn!(
+        "this node has lost its disk: it answers reads of a partition once it has fetched that from the other replicas"
+    );
+    let refill = Refill { state: &state, unfilled: &unfilled };
+    while !state.stopped.get() {
+        let held = refill.held();
+        if held.is_empty() {
+            // The other partitions come by a move, if they ever do. They were kept until now
+            // because only the answers of the peers have shown that this node's ring is recent.
+            unfilled.all().into_iter().for_each(|partition| refill.finish(partition));
+            return info!("this node has been refilled");
+        }
+        refill.set_gauge();
+        let left = progress.iter_mut().filter(|(partition, _)| held.contains(partition));
+        let fetch = |(partition, fetched): (&PartitionId, _)| refill.fetch(*partition, fetched);
+        stream::iter(left).for_each_concurrent(PARTITIONS_AT_ONCE, fetch).await;
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// How far the refill is. `None`: it is over.
+pub(super) fn status(view: &View, unfilled: &UnfilledPartitions) -> Option<RefillStatus> {
+    let held = held(view, unfilled);
+    let sources = held.iter().flat_map(|partition| sources(&view.topology, &view.local, *partition, view.widest()));
+    let away: BTreeSet<&NodeId> = sources.filter(|node| !view.reachable.contains(*node)).collect();
+    let waits_for = away.into_iter().cloned().collect();
+    (!held.is_empty()).then_some(RefillStatus { partitions_left: held.len() as u64, waits_for })
+}
+
+/// The unfilled partitions of which this node is a replica.
+fn held(view: &View, unfilled: &UnfilledPartitions) -> BTreeSet<PartitionId> {
+    let widest = view.widest();
+    unfilled.all().into_iter().filter(|partition| view.topology.holds(&view.local, *partition, widest)).collect()
+}
+
+/// Whether this node keeps a record. A node that is a replica only for a table with a greater N
+/// than the cluster's keeps no other tables of the partition.
+fn keeps(view: &View, key: &RecordKey) -> bool {
+    let n = view.declared(view.stored_table(key.table())).n().max(view.ring().n());
+    let is_unheard_of = view.stored_table(key.table()).is_none();
+    is_unheard_of
+        || view.topology.phase(key.partition()) != Phase::Settled
+        || view.topology.holds(&view.local, key.partition(), n)
+}
+
+struct Refill<'a> {
+    state: &'a ComparisonState,
+    unfilled: &'a UnfilledPartitions,
+}
+
+impl Refill<'_> {
+    /// Fetches a partition from those replicas that are still missing and can be reached.
+    async fn fetch(&self, partition: PartitionId, fetched: &mut Fetched) {
+        let view = Arc::clone(&self.state.view.borrow());
+        let fence = view.topology.fence(partition);
+        let sources = sources(&view.topology, &view.local, partition, view.widest());
+        for &source in &sources {
+            let is_due = self.state.works() && view.reachable.contains(source) && !fetched.has(source, fence);
+            let recipients = self.state.peers.borrow().get(source).cloned();
+            let Some(recipients) = recipients.filter(|_| is_due) else { continue };
+            match fetch_partition(self.state, source, &recipients, partition, |key| keeps(&view, key)).await {
+                Ok(()) => fetched.add(source, fence),
+                Err(error) => debug!(%source, %partition, %error, "a partition could not be fetched"),
+            }
+        }
+        let present_fence = self.state.view.borrow().topology.fence(partition);
+        if sources.iter().all(|source| fetched.has(source, present_fence)) {
+            self.finish(partition);
+            sources.iter().for_each(|source| self.state.look_again(source, partition));
+        }
+    }
+
+    fn finish(&self, partition: PartitionId) {
+        self.state.marks.borrow_mut().filled(partition);
+        self.unfilled.remove(partition);
+        self.set_gauge();
+    }
+
+    fn held(&self) -> BTreeSet<PartitionId> {
+        held(&self.state.view.borrow(), self.unfilled)
+    }
+
+    fn set_gauge(&self) {
+        self.state.metrics.repair.partitions_unfilled.set(i64::try_from(self.held().len()).unwrap_or(i64::MAX));
+    }
+}

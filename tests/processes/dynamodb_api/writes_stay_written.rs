@@ -1,0 +1,188 @@
+//! An acknowledged write of the DynamoDB API takes effect once and is never undone: not by a
+//! conditional write beside it, not by stand-ins, and not by a replica that has lost its disk.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Node, ask};
+use crate::dynamodb::{Answer, Connection, create_table, item};
+
+const TABLE: &str = "items";
+
+fn started(nodes: usize) -> Cluster {
+    let cluster = Cluster::start_with(nodes, &[("ring.partitions", "16")]);
+    create_table(&cluster.nodes[0].http, TABLE);
+    cluster
+}
+
+fn call(node: &Node, operation: &str, parameters: &Value) -> Answer {
+    Connection::open(&node.http).and_then(|mut open| open.ask(operation, parameters)).expect("an answer")
+}
+
+/// Asks again until the request succeeds. It must not matter how often it takes effect.
+fn insist(node: &Node, operation: &str, parameters: &Value) -> Value {
+    let mut answer = Value::Null;
+    node.wait_until(operation, || {
+        let asked = call(node, operation, parameters);
+        answer = asked.json();
+        asked.is_done()
+    });
+    answer
+}
+
+fn of_item(id: &str) -> Value {
+    json!({"TableName": TABLE, "Key": {"id": {"S": id}}})
+}
+
+fn read(id: &str, is_consistent: bool) -> Value {
+    json!({"TableName": TABLE, "Key": {"id": {"S": id}}, "ConsistentRead": is_consistent})
+}
+
+fn put(id: &str, n: usize) -> Value {
+    json!({"TableName": TABLE, "Item": {"id": {"S": id}, "n": {"N": n.to_string()}, "city": {"S": "Oslo"}}})
+}
+
+#[test]
+fn an_update_does_not_undo_a_plain_put() {
+    let cluster = started(3);
+    let mut touch = of_item("a");
+    touch["UpdateExpression"] = "REMOVE unused".into();
+    let is_over = AtomicBool::new(false);
+    let undone = thread::scope(|scope| {
+        for node in &cluster.nodes {
+            scope.spawn(|| {
+                while !is_over.load(Ordering::Relaxed) {
+                    call(node, "UpdateItem", &touch);
+                }
+            });
+        }
+        let is_undone = |n: &usize| {
+            let node = &cluster.nodes[n % 3];
+            let batch = json!({"RequestItems": {TABLE: [{"PutRequest": {"Item": put("a", *n)["Item"]}}]}});
+            let is_written = match n.is_multiple_of(2) {
+                true => call(node, "PutItem", &put("a", *n)).is_done(),
+                false => call(node, "BatchWriteItem", &batch).json()["UnprocessedItems"] == json!({}),
+            };
+            let found = call(node, "GetItem", &read("a", true));
+            is_written && found.is_done() && found.json()["Item"]["n"]["N"] != json!(n.to_string())
+        };
+        let undone = (0..150).find(is_undone);
+        is_over.store(true, Ordering::Relaxed);
+        undone
+    });
+    assert_eq!(undone, None);
+}
+
+/// Terraform takes its lock with a conditional put, and releases it with a plain delete.
+#[test]
+fn a_lock_that_is_released_by_a_plain_delete_has_one_holder() {
+    let cluster = started(3);
+    let (taken, stolen) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let contend = |me: usize| {
+        let node = &cluster.nodes[me % 3];
+        let mut acquire = put("lock", me);
+        acquire["ConditionExpression"] = "attribute_not_exists(id)".into();
+        while taken.load(Ordering::Relaxed) < 150 {
+            let acquired = call(node, "PutItem", &acquire);
+            if !acquired.is_done() && acquired.error() == "ConditionalCheckFailedException" {
+                continue;
+            }
+            let is_mine = acquired.is_done() && item(&node.http, TABLE, "lock")["n"]["N"] == json!(me.to_string());
+            stolen.fetch_add(usize::from(acquired.is_done() && !is_mine), Ordering::Relaxed);
+            taken.fetch_add(1, Ordering::Relaxed);
+            // A write with an unknown outcome may rightly take effect later, so the test ends there.
+            if !acquired.is_done() || !call(node, "DeleteItem", &of_item("lock")).is_done() {
+                taken.store(usize::MAX / 2, Ordering::Relaxed);
+            }
+        }
+    };
+    thread::scope(|scope| (0..9).for_each(|me| drop(scope.spawn(move || contend(me)))));
+    assert_eq!(stolen.into_inner(), 0);
+    assert_eq!(cluster.metric_sum("slipring_outranked_puts_total"), 0.0, "no write was applied a second time");
+}
+
+#[test]
+fn stand_ins_neither_acknowledge_nor_answer() {
+    let mut cluster = started(5);
+    insist(&cluster.nodes[0], "PutItem", &put("a", 1));
+    let place = ask(&cluster.nodes[0], &["where", TABLE, "a"]);
+    let replicas = place["replicas"].as_array().expect("replicas");
+    let primaries: Vec<usize> = replicas.iter().map(|row| cluster.at(row["node"].as_str().expect("a name"))).collect();
+    let other = (0..5).find(|at| !primaries.contains(at)).expect("a node that is no replica");
+    cluster.kill(&primaries[1..]);
+    let asked = &cluster.nodes[other];
+    primaries[1..].iter().for_each(|dead| asked.wait_until_sees(&cluster.nodes[*dead].name, false));
+    let requests = [
+        ("PutItem", put("a", 2)),
+        ("DeleteItem", of_item("a")),
+        ("GetItem", read("a", true)),
+        ("GetItem", read("a", false)),
+    ];
+    for (operation, parameters) in requests {
+        let answer = call(asked, operation, &parameters);
+        assert!(!answer.is_done(), "{operation} {parameters}: {}", answer.json());
+    }
+}
+
+#[test]
+fn a_replica_without_its_disk_has_no_vote_until_it_is_refilled() {
+    has_no_vote_until_it_is_refilled(Node::lose_disk);
+}
+
+#[test]
+fn a_replica_without_its_engine_has_no_vote_until_it_is_refilled() {
+    has_no_vote_until_it_is_refilled(|node| std::fs::remove_dir_all(node.data_dir.join("engine")).expect("it is gone"));
+}
+
+/// The first node holds the write, the second one misses it, and the third one loses it.
+fn has_no_vote_until_it_is_refilled(lose: fn(&Node)) {
+    let mut cluster = started(3);
+    cluster.kill(&[1]);
+    insist(&cluster.nodes[0], "PutItem", &put("a", 100));
+    cluster.kill(&[0, 2]);
+    lose(&cluster.nodes[2]);
+    cluster.nodes[1].start();
+    for _life in 0..2 {
+        cluster.nodes[2].start();
+        cluster.nodes[1..].iter().for_each(Node::wait_until_ready);
+        cluster.nodes[2].wait_until_sees(&cluster.nodes[1].name, true);
+        cluster.nodes[1].wait_until_sees(&cluster.nodes[2].name, true);
+        for (operation, parameters) in [("GetItem", read("a", true)), ("Scan", json!({"TableName": TABLE}))] {
+            let answer = call(&cluster.nodes[1], operation, &parameters);
+            assert!(!answer.is_done(), "{operation}: {}", answer.json());
+        }
+        let refill = &ask(&cluster.nodes[2], &["repair", "status"])["refill"];
+        assert_eq!(*refill, json!({"partitions_left": 16, "waits_for": [cluster.nodes[0].name]}));
+        let warnings = ask(&cluster.nodes[1], &["status"])["warnings"].to_string();
+        assert!(warnings.contains(&format!("{} has lost its disk", cluster.nodes[2].name)), "{warnings}");
+        cluster.kill(&[2]);
+    }
+    cluster.start_all();
+    let refilled = &cluster.nodes[2];
+    refilled.wait_until("it is refilled", || ask(refilled, &["repair", "status"])["refill"].is_null());
+    cluster.kill(&[0]);
+    assert_eq!(insist(&cluster.nodes[2], "GetItem", &read("a", true))["Item"]["n"]["N"], "100");
+}
+
+#[test]
+fn an_index_is_not_read_from_a_replica_that_has_lost_its_disk() {
+    // At one record a second the refill outlasts the test.
+    let mut cluster = Cluster::start_with(3, &[("ring.partitions", "16"), ("anti_entropy.records_per_s", "1")]);
+    create_table(&cluster.nodes[0].http, TABLE);
+    ask(&cluster.nodes[0], &["index", "create", TABLE, "by-city", "--key", "city"]);
+    (0..40).for_each(|n| drop(insist(&cluster.nodes[0], "PutItem", &put(&n.to_string(), n))));
+    let query = json!({
+        "TableName": TABLE, "IndexName": "by-city", "Select": "COUNT",
+        "KeyConditionExpression": "city = :city", "ExpressionAttributeValues": {":city": {"S": "Oslo"}},
+    });
+    for node in &cluster.nodes {
+        node.wait_until("it holds all items", || insist(node, "Query", &query)["Count"] == 40);
+    }
+    cluster.kill(&[2]);
+    cluster.nodes[2].lose_disk();
+    cluster.start_all();
+    assert_eq!(insist(&cluster.nodes[2], "Query", &query)["Count"], 40);
+    assert!(cluster.nodes[2].metric_sum("slipring_aae_partitions_unfilled") > 0.0);
+}
