@@ -22,12 +22,15 @@
 //! | 4 | [`admin`] | the admin program: commands, session, import and export |
 //! | 4 | [`http`] | the DynamoDB API, the KV API, `/health` and `/metrics` |
 //! | 4 | [`sim`] | whole clusters in virtual time: network, disks, faults, clients, checkers |
+//!
+//! The private module `record_reader` (layer 0) splits CSV and JSON into records of bounded size.
 
 pub mod actors;
 pub mod admin;
 pub mod backup;
 pub mod chart;
 pub mod client;
+mod record_reader;
 pub mod sim;
 pub mod storage;
 pub mod wire;

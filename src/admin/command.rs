@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use encoding_rs::Encoding;
 
 use super::archive_command::{ArchiveCommand, RestoreArguments};
+use super::column_type::TypedColumn;
 use super::encoding;
 use super::help_texts::{
     ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP, LINE_HELP,
@@ -634,6 +635,15 @@ pub struct ImportArguments {
     /// The encoding of the file, such as `windows-1252` [default: UTF-8, or what the file marks]
     #[arg(long, value_name = "NAME", value_parser = encoding::named)]
     pub encoding: Option<&'static Encoding>,
+    /// The type of a column of CSV: S, N, B, BOOL or JSON [default: as the table declares, or S]
+    #[arg(long = "type", value_name = "COLUMN:TYPE")]
+    pub types: Vec<TypedColumn>,
+    /// The decimal mark of the numbers in CSV, whose thousands may then be grouped
+    #[arg(long, value_name = "MARK", value_parser = [".", ","])]
+    pub decimal_mark: Option<String>,
+    /// Keep the apostrophe of a CSV cell such as `'=1+1`
+    #[arg(long)]
+    pub bare_cells: bool,
     /// How many records are under way at a time
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub concurrency: u16,
@@ -655,6 +665,9 @@ pub struct ExportArguments {
     /// Rename the partition key to this attribute, the inverse of `import --key`
     #[arg(long, value_name = "ATTR")]
     pub key: Option<String>,
+    /// Write no apostrophe before CSV cells that a spreadsheet would take for formulas
+    #[arg(long)]
+    pub bare_cells: bool,
     /// How long to try again when nodes are down or busy
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub retry_for: u64,

@@ -23,6 +23,9 @@ const INVALID: u8 = 0xFF;
 /// How many bytes are decoded at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
 
+/// A download may have been packed twice. A gzip file that unpacks to itself would never end.
+const GZIP_LAYERS_MAX: usize = 2;
+
 /// The encoding with this name, as `--encoding` takes it.
 ///
 /// # Errors
@@ -50,12 +53,17 @@ pub struct Text {
 /// The file cannot be read, or is packed with anything but gzip or in UTF-32, which nothing here
 /// reads ([`io::ErrorKind::Unsupported`]).
 pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encoding>) -> io::Result<Text> {
-    let mut first = Vec::new();
-    input.by_ref().take(4).read_to_end(&mut first)?;
-    if first.starts_with(&[0x1F, 0x8B]) {
-        let unpacked = MultiGzDecoder::new(Cursor::new(first).chain(input));
-        return Ok(Text { is_unpacked: true, ..open(Box::new(BufReader::new(unpacked)), declared)? });
+    let (mut first, mut layers) = (first_bytes(&mut input)?, 0);
+    while first.starts_with(&[0x1F, 0x8B]) {
+        layers += 1;
+        if layers > GZIP_LAYERS_MAX {
+            let reason = format!("it is packed with gzip more than {GZIP_LAYERS_MAX} times");
+            return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
+        }
+        input = Box::new(BufReader::new(MultiGzDecoder::new(Cursor::new(first).chain(input))));
+        first = first_bytes(&mut input)?;
     }
+    let is_unpacked = layers > 0;
     if let Some((packed, unpack)) = packed(&first) {
         let reason = format!("it is packed with {packed}: `{unpack} FILE | slipring-admin import TABLE -` imports it");
         return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
@@ -75,11 +83,16 @@ pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encodi
     };
     let whole = Cursor::new(first.split_off(mark_bytes)).chain(input);
     if encoding == UTF_8 {
-        return Ok(Text { reader: Box::new(whole), decoded_from: None, is_unpacked: false });
+        return Ok(Text { reader: Box::new(whole), decoded_from: None, is_unpacked });
     }
     let decoder = encoding.new_decoder_without_bom_handling();
     let decoded = Decoded { input: whole, decoder, ready: Cursor::default(), ended: false };
-    Ok(Text { reader: Box::new(BufReader::new(decoded)), decoded_from: Some(encoding), is_unpacked: false })
+    Ok(Text { reader: Box::new(BufReader::new(decoded)), decoded_from: Some(encoding), is_unpacked })
+}
+
+fn first_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut first = Vec::new();
+    input.take(4).read_to_end(&mut first).map(|_| first)
 }
 
 /// What a file is packed with, by its first bytes, and what unpacks it.
@@ -176,7 +189,8 @@ impl Checked {
         std::str::from_utf8(bytes).map_err(|error| match self.decoded_from {
             Some(encoding) => NotText::NotDecoded { encoding: encoding.name() },
             None => {
-                self.detector.feed(bytes, false);
+                let from = error.valid_up_to().saturating_sub(CHUNK_BYTES / 2);
+                self.detector.feed(&bytes[from..bytes.len().min(from + CHUNK_BYTES)], false);
                 let likely = self.detector.guess(None, Utf8Detection::Deny).name();
                 NotText::NotUtf8 { at: error.valid_up_to() + 1, likely }
             }

@@ -1,7 +1,7 @@
 //! `export`: a table as a file, item by item in the order of the scan, which stays the same while
 //! the ring does.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,10 +9,12 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::answer::{Answer, Format, Paint, View, output_failure, say};
+use super::column_type::{ColumnType, TypedColumn};
 use super::command::{ExportArguments, ExportForm};
 use super::exit::Exit;
 use super::export_form::{Form, Output};
 use super::failure::Failure;
+use super::formulas::Formulas;
 use super::import::progress::Progress;
 use super::output_file::OutputFile;
 use super::rename::rename;
@@ -20,7 +22,7 @@ use super::retry::{persist, send};
 use super::session::Session;
 use super::view::units::count;
 use crate::dynamo::versions::siblings::Version;
-use crate::item::Item;
+use crate::item::{Item, TableSchema};
 use crate::messages::client::{Scan, ScanCursor, ScanReply};
 
 /// How many items one request asks for.
@@ -66,9 +68,7 @@ impl ExportView {
 /// A slice could not be read in time, or the output not be written. No part of a file is left
 /// behind then.
 pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
-    let key = session.table(&arguments.table).await?.partition_key.name;
-    let rename_to = arguments.key.clone().unwrap_or_else(|| key.clone());
-    let keys = [key, rename_to];
+    let table = session.table(&arguments.table).await?;
     let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
     // A failed write belongs to the file. A reader that has gone away needs no message.
     let failure = |failure: Failure| match failure {
@@ -77,15 +77,15 @@ pub async fn run(session: &Session, arguments: &ExportArguments, format: Format)
     };
     match open(arguments.file.clone(), session.interactive).await.map_err(output_failure).map_err(failure)? {
         OutputFile::StandardOutput => {
-            let done = copy(session, arguments, io::stdout(), keys).await?;
+            let done = copy(session, arguments, io::stdout(), &table).await?;
             Ok(Answer::silent(done.exit()).note(done.text(format.paint).trim_end()))
         }
         OutputFile::Stream(file) => {
-            let done = copy(session, arguments, file, keys).await.map_err(failure)?;
+            let done = copy(session, arguments, file, &table).await.map_err(failure)?;
             Ok(Answer::of(&done, format).exit(done.exit()))
         }
         OutputFile::Part(part) => {
-            let done = copy(session, arguments, &*part, keys).await.map_err(failure)?;
+            let done = copy(session, arguments, &*part, &table).await.map_err(failure)?;
             part.complete().map_err(output_failure).map_err(failure)?;
             Ok(Answer::of(&done, format).exit(done.exit()))
         }
@@ -102,14 +102,19 @@ async fn copy<W: Write>(
     session: &Session,
     arguments: &ExportArguments,
     out: W,
-    keys: [String; 2],
+    table: &TableSchema,
 ) -> Result<ExportView, Failure> {
+    let key = &table.partition_key.name;
+    let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);
     let (form, is_packed) = form_of(arguments);
     let form = match form {
         ExportForm::Lines => Form::Lines,
         ExportForm::Dynamodb => Form::DynamoDb,
-        ExportForm::Csv => Form::Columns { separator: b',', names: columns(session, arguments, &keys).await? },
-        ExportForm::Tsv => Form::Columns { separator: b'\t', names: columns(session, arguments, &keys).await? },
+        ExportForm::Csv | ExportForm::Tsv => Form::Columns {
+            separator: if form == ExportForm::Csv { b',' } else { b'\t' },
+            names: columns(session, arguments, table, &keys).await?,
+            formulas: Formulas::of(arguments.bare_cells),
+        },
     };
     let mut items = Items::new(Output::begin(out, form, is_packed).map_err(output_failure)?, keys);
     let progress = Progress::new("exported", None);
@@ -136,22 +141,40 @@ fn form_of(arguments: &ExportArguments) -> (ExportForm, bool) {
     (arguments.form.unwrap_or(by_name), bare.is_some())
 }
 
-/// The names of all attributes: the key first, the others by name.
+/// The names of all attributes: the key first, the others by name. CSV has no types, so this also
+/// says how an import gets them back.
 async fn columns(
     session: &Session,
     arguments: &ExportArguments,
+    table: &TableSchema,
     [key, rename_to]: &[String; 2],
 ) -> Result<Vec<String>, Failure> {
-    let (mut names, mut slices) = (BTreeSet::new(), Slices::new(session, arguments));
+    // A column that mixes texts with other values has no type.
+    let mut types: BTreeMap<String, Option<ColumnType>> = BTreeMap::new();
+    let mut slices = Slices::new(session, arguments);
     while let Some(slice) = slices.next().await? {
         for version in slice.iter().flatten() {
-            let item = Item::from_bytes(version.value.as_deref().unwrap_or_default())?;
-            names.extend(item.iter().map(|(name, _)| name.clone()));
+            for (name, value) in Item::from_bytes(version.value.as_deref().unwrap_or_default())? {
+                let kind = ColumnType::of(&value);
+                let column = types.entry(name).or_insert(Some(kind));
+                *column = column.and_then(|so_far| so_far.join(kind));
+            }
         }
     }
-    names.remove(key);
-    names.remove(rename_to);
-    Ok(std::iter::once(rename_to.clone()).chain(names).collect())
+    types.retain(|name, _| name != key && name != rename_to);
+    notes_on_types(&types, table).for_each(|note| say(&note));
+    Ok(std::iter::once(rename_to.clone()).chain(types.into_keys()).collect())
+}
+
+fn notes_on_types(types: &BTreeMap<String, Option<ColumnType>>, table: &TableSchema) -> impl Iterator<Item = String> {
+    let declared = ColumnType::declared(table);
+    let typed = types.iter().filter_map(|(name, kind)| Some((name.as_str(), (*kind)?)));
+    let options = TypedColumn::options(typed.filter(|(name, kind)| declared.get(*name) != Some(kind)));
+    let mixed: Vec<&String> = types.iter().filter(|(_, kind)| kind.is_none()).map(|(name, _)| name).collect();
+    let lossy =
+        format!("the columns {mixed:?} mix texts with other values, which JSON Lines keeps apart and CSV does not");
+    let options = options.map(|options| format!("to get the types back, import the file with `{options}`"));
+    options.into_iter().chain(Some(lossy).filter(|_| !mixed.is_empty()))
 }
 
 /// A table, slice by slice.

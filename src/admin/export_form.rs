@@ -6,12 +6,14 @@
 //! | DynamoDB | `{"Item": {...}}` on a line, each value behind its type |
 //! | columns | fields between commas or tabs; an attribute that an item lacks is an empty field |
 
+use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Map, Value, json};
 
+use super::formulas::Formulas;
 use crate::item::{Item, item_to_dynamodb_json, item_to_json};
 
 /// What is written.
@@ -19,7 +21,7 @@ use crate::item::{Item, item_to_dynamodb_json, item_to_json};
 pub(super) enum Form {
     Lines,
     DynamoDb,
-    Columns { separator: u8, names: Vec<String> },
+    Columns { separator: u8, names: Vec<String>, formulas: Formulas },
 }
 
 /// A file in the making.
@@ -42,8 +44,8 @@ impl<W: Write> Output<W> {
             false => Sink::Plain(out),
         };
         let mut output = Self { form, sink };
-        if let Form::Columns { separator, names } = &output.form {
-            let line = fields(*separator, names.iter().map(String::as_str))?;
+        if let Form::Columns { separator, names, formulas } = &output.form {
+            let line = row(*separator, names.iter().map(|name| Some(formulas.escape(name))));
             output.sink.write_all(&line)?;
         }
         Ok(output)
@@ -63,17 +65,16 @@ impl<W: Write> Output<W> {
     }
 
     /// Writes a record; or says which of its attributes has no column.
-    pub(super) fn write(&mut self, object: Map<String, Value>) -> io::Result<Option<String>> {
+    pub(super) fn write(&mut self, mut object: Map<String, Value>) -> io::Result<Option<String>> {
         let line = match &self.form {
             Form::Lines => format!("{}\n", Value::Object(object)).into_bytes(),
             Form::DynamoDb => format!("{}\n", json!({ "Item": object })).into_bytes(),
-            Form::Columns { separator, names } => {
-                if let Some(name) = object.keys().find(|name| !names.contains(name)) {
+            Form::Columns { separator, names, formulas } => {
+                let values: Vec<Option<Value>> = names.iter().map(|name| object.remove(name)).collect();
+                if let Some(name) = object.keys().next() {
                     return Ok(Some(name.clone()));
                 }
-                let texts: Vec<String> =
-                    names.iter().map(|name| object.get(name).map(text).unwrap_or_default()).collect();
-                fields(*separator, texts.iter().map(String::as_str))?
+                row(*separator, values.iter().map(|value| value.as_ref().map(|value| text(value, *formulas))))
             }
         };
         self.sink.write_all(&line).map(|()| None)
@@ -97,17 +98,29 @@ impl<W: Write> Sink<W> {
     }
 }
 
-fn fields<'a>(separator: u8, texts: impl Iterator<Item = &'a str>) -> io::Result<Vec<u8>> {
-    let mut writer = csv::WriterBuilder::new().delimiter(separator).from_writer(Vec::new());
-    writer.write_record(texts)?;
-    writer.into_inner().map_err(|error| error.into_error())
+/// An absent value is an empty cell, and an empty text is `""`. A cell with any usual separator is
+/// quoted, because a spreadsheet may split at another one and so find a formula within the cell.
+fn row<'a>(separator: u8, cells: impl Iterator<Item = Option<Cow<'a, str>>>) -> Vec<u8> {
+    let needs_quotes =
+        |text: &str| text.trim_start().is_empty() || text.contains(['"', '\r', '\n', ',', '\t', ';', '|']);
+    let mut line = Vec::new();
+    for cell in cells {
+        match cell {
+            Some(text) if needs_quotes(&text) => line.extend(format!("\"{}\"", text.replace('"', "\"\"")).bytes()),
+            cell => line.extend(cell.unwrap_or_default().bytes()),
+        }
+        line.push(separator);
+    }
+    line.pop();
+    line.push(b'\n');
+    line
 }
 
-/// A text as it is, all else as JSON.
-fn text(value: &Value) -> String {
+/// Values other than texts are written as JSON. A negative number is not a formula.
+fn text(value: &Value, formulas: Formulas) -> Cow<'_, str> {
     match value {
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
+        Value::String(text) => formulas.escape(text),
+        other => other.to_string().into(),
     }
 }
 
@@ -117,7 +130,7 @@ mod tests {
 
     use serde_json::json;
 
-    use super::{Form, Output};
+    use super::{Form, Formulas, Output};
     use crate::item::item_from_json;
 
     fn written(form: Form, is_packed: bool) -> Vec<u8> {
@@ -131,6 +144,10 @@ mod tests {
         file
     }
 
+    fn columns(separator: u8, names: Vec<String>) -> Form {
+        Form::Columns { separator, names, formulas: Formulas::Escaped }
+    }
+
     fn text(form: Form) -> String {
         String::from_utf8(written(form, false)).unwrap()
     }
@@ -140,17 +157,14 @@ mod tests {
         assert_eq!(text(Form::Lines), "{\"id\":\"a,b\",\"n\":1.5,\"tags\":[\"x\"]}\n{\"id\":\"c\"}\n");
         assert!(text(Form::DynamoDb).ends_with("\n{\"Item\":{\"id\":{\"S\":\"c\"}}}\n"));
         let names = ["id", "n", "tags"].map(str::to_owned).to_vec();
-        assert_eq!(
-            text(Form::Columns { separator: b',', names: names.clone() }),
-            "id,n,tags\n\"a,b\",1.5,\"[\"\"x\"\"]\"\nc,,\n"
-        );
-        assert!(text(Form::Columns { separator: b'\t', names }).starts_with("id\tn\ttags\na,b\t1.5\t"));
+        assert_eq!(text(columns(b',', names.clone())), "id,n,tags\n\"a,b\",1.5,\"[\"\"x\"\"]\"\nc,,\n");
+        assert!(text(columns(b'\t', names)).starts_with("id\tn\ttags\n\"a,b\"\t1.5\t"));
     }
 
     #[test]
     fn an_attribute_without_a_column_is_named() {
         let names = vec!["id".to_owned()];
-        let mut output = Output::begin(Vec::new(), Form::Columns { separator: b',', names }, false).unwrap();
+        let mut output = Output::begin(Vec::new(), columns(b',', names), false).unwrap();
         let object = output.object(&item_from_json(&json!({"id": "a", "n": 1})).unwrap());
         assert_eq!(output.write(object).unwrap(), Some("n".to_owned()));
     }

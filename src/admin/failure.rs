@@ -152,6 +152,7 @@ impl Failure {
             Self::Write(error) => write_exit(error),
             Self::Read(error) => read_exit(error),
             Self::Describe(CallError::BadAnswer { .. } | CallError::NotSent { .. }) => Exit::Failed,
+            Self::Describe(CallError::Refused(AdminError::TooManyTasks { .. })) => Exit::Throttled,
             Self::Describe(_) => Exit::Unavailable,
             Self::Control(error) => control_exit(error),
             Self::Change(error) => change_exit(error),

@@ -138,12 +138,14 @@ Interrupted or failed in part, run it again: what is there already is left alone
 Examples:
   import kv records.jsonl --key id
   import kv iso_639-3.json --key alpha_3 --concurrency 64
-  import kv customers.csv --key id --encoding windows-1252";
+  import kv customers.csv --key id --encoding windows-1252
+  import stock stock.csv --type count:N --type sold:BOOL --type tags:JSON";
 
 /// What follows the help of `export`.
 pub(super) const EXPORT_HELP: &str = "\
 Of an item with siblings each is written, on a line of its own (exit code 10). A file whose name ends in `.gz` is packed. CSV and TSV have \
-a column for every attribute that any item has, lists and maps as JSON in it; the table is read twice for them.
+a column for every attribute that any item has, lists and maps as JSON in it; the table is read twice for them. \
+A text that begins with = + - or @ gets an apostrophe before it, which `import` removes.
 
 Examples:
   export kv

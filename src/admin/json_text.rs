@@ -4,6 +4,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::item::UniqueJson;
+use crate::record_reader::Position;
 
 /// How much of a long line is shown on either side of the mark, in characters.
 const EXCERPT_CHARS: usize = 50;
@@ -75,6 +76,25 @@ impl JsonTextError {
         let foreign = if error.is_eof() { None } else { foreign_value(line_text, at_byte) };
         let reason = foreign.as_ref().unwrap_or(reason);
         Self::within(line_text, at_byte, error.line(), text.contains('\n'), reason, error.is_eof())
+    }
+
+    /// `text` stands where something else was `expected`.
+    pub(super) fn expected(text: &str, expected: &str, incomplete: bool) -> Self {
+        let reason = format!("{}expected {expected}", if incomplete { "the text ends too early: " } else { "" });
+        Self { incomplete, ..Self::at(text.trim_end(), 0, &reason) }
+    }
+
+    /// Counts the place from the beginning of a file in which the parsed text begins at `start`.
+    pub(super) fn located(mut self, start: Position) -> Self {
+        if self.line == 1 {
+            let indent = if self.column + start.column <= EXCERPT_CHARS { start.column } else { 0 };
+            self.excerpt.insert_str(0, &" ".repeat(indent));
+            self.mark_at += indent;
+            self.column += start.column;
+        }
+        self.line += usize::try_from(start.line - 1).unwrap_or_default();
+        self.several_lines |= self.line > 1;
+        self
     }
 
     fn at(text: &str, at_byte: usize, reason: &str) -> Self {

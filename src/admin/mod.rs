@@ -14,6 +14,7 @@
 //! | `link`, `session` | the connection that renews itself, and what commands share |
 //! | `run` | carries out each command |
 //! | `import`, `export`, `rename`, `retry` | tables in and out, through failures of nodes |
+//! | `column_type`, `formulas` | what the cells of CSV mean |
 //! | `output_file`, `part_files` | a file that appears once it is complete; devices and pipes |
 //! | `members`, `tasks` | nodes that join and leave, and partitions that move |
 //! | `tables` | tables: list, describe, create, alter, drop; who decides about them |
@@ -28,6 +29,7 @@ pub mod answer;
 pub mod archive_command;
 mod archives;
 mod backups;
+pub mod column_type;
 pub mod command;
 mod conclusion;
 pub mod encoding;
@@ -35,6 +37,7 @@ pub mod exit;
 mod export;
 mod export_form;
 pub mod failure;
+mod formulas;
 mod help_texts;
 pub mod import;
 mod indexes;

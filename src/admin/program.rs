@@ -15,6 +15,7 @@ use super::repl;
 use super::run::run;
 use super::session::Session;
 use super::usage::UsageError;
+use crate::record_reader::JsonScanner;
 
 /// Runs the program with the arguments of the process.
 // Inlined, so that the commands are compiled with the admin program and not for the node.
@@ -63,7 +64,7 @@ async fn one(session: &Session, command: &Command, format: Format) -> Exit {
 /// failed.
 async fn script(session: &Session, mut format: Format) -> Exit {
     let mut worst = Exit::Ok;
-    for (number, line) in (1_u64..).zip(io::stdin().lock().lines()) {
+    for (number, line) in (1_u64..).zip(script_lines(io::stdin().lock())) {
         let request = match line {
             // Editors on Windows put this mark before the first line.
             Ok(line) => parse_line(line.trim_start_matches('\u{feff}')).map_err(Failure::from),
@@ -88,4 +89,16 @@ async fn script(session: &Session, mut format: Format) -> Exit {
         }
     }
     worst
+}
+
+/// Like [`BufRead::lines`], but a line that is too long for any command is an error.
+fn script_lines(input: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
+    let mut scanner = JsonScanner::new(Vec::new(), input);
+    let mut next_line = move || -> io::Result<Option<String>> {
+        let line = scanner.line()?;
+        line.check_length()?;
+        let text = str::from_utf8(&line.bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        Ok(text.lines().next().map(str::to_owned))
+    };
+    std::iter::from_fn(move || next_line().transpose())
 }

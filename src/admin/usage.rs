@@ -130,6 +130,14 @@ pub enum UsageError {
         /// What is wrong with them.
         reason: String,
     },
+    /// The file has an error after which its records cannot be told apart.
+    #[error("{path}: nothing was imported: {reason}")]
+    Malformed {
+        /// The path as it was typed.
+        path: String,
+        /// The error and its line.
+        reason: String,
+    },
     /// The file is not in the encoding that it is read in.
     #[error("{path}: line {line} {reason}")]
     NotText {

@@ -17,6 +17,12 @@ pub enum AdminError {
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
+    /// The node has so many open backups, restores, exports and imports that it begins no other.
+    #[error("the node has {limit} open backups, restores, exports and imports: try again when one has ended")]
+    TooManyTasks {
+        /// The most tasks that a node keeps open.
+        limit: usize,
+    },
 }
 
 /// The answer to [`DescribeStatus`].

@@ -222,10 +222,8 @@ fn by_number() -> TableSchema {
 
 #[test]
 fn tables_of_text_are_read_field_by_field() {
-    let expected = [
-        Ok(json!({"key": "1", "name": "Zoë, \"Z\"", "zip": "007"})),
-        Ok(json!({"key": "2", "name": "two\nlines", "zip": ""})),
-    ];
+    let expected =
+        [Ok(json!({"key": "1", "name": "Zoë, \"Z\"", "zip": "007"})), Ok(json!({"key": "2", "name": "two\nlines"}))];
     for separator in [",", "\t", ";"] {
         let text = "id|name|zip\r\n1|\"Zoë, \"\"Z\"\"\"|007\r\n2|\"two\nlines\"|\r\n".replace('|', separator);
         assert_eq!(imported(&text, &TableSchema::kv()), expected, "{text}");

@@ -21,6 +21,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("chart", 0),
     ("calendar", 0),
     ("message_pack", 0),
+    ("record_reader", 0),
     ("messages", 1),
     ("storage", 2),
     ("wire", 2),

@@ -80,6 +80,7 @@ mod dynamodb_api {
     mod changes_in_turn;
     mod clients;
     mod compatibility;
+    mod exports_and_imports;
     mod hostile_requests;
     mod indexes;
     mod items_expire;
@@ -97,6 +98,7 @@ mod kv_api;
 /// `slipring-admin`.
 mod admin_tool {
     mod admin_end_to_end;
+    mod csv_files;
     mod import_export;
     mod import_settles_with_all_replicas;
 }

@@ -40,6 +40,9 @@ use crate::system::tasks::{self, Later};
 /// So many tasks are remembered.
 const TASKS_MAX: usize = 32;
 
+/// A request that would open more tasks is refused. DynamoDB allows as many imports.
+const OPEN_TASKS_MAX: usize = 50;
+
 /// The time between two looks for instants that are not read any more.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -62,6 +65,14 @@ impl BackupManager {
             tasks::spawn(async move { answers.give(at, answer(&backups, asked).await) });
         }
     }
+}
+
+/// A task that is known already needs no room, because its request is a repetition.
+fn check_room(backups: &Backups, number: u64) -> Result<(), AdminError> {
+    let tasks = backups.tasks.borrow();
+    let open = tasks.values().filter(|(_, progress)| !progress.is_over()).count();
+    let has_room = open < OPEN_TASKS_MAX || tasks.contains_key(&number);
+    if has_room { Ok(()) } else { Err(AdminError::TooManyTasks { limit: OPEN_TASKS_MAX }) }
 }
 
 fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
@@ -185,6 +196,7 @@ impl Handler<StartBackupTask> for BackupManager {
     type Result = Result<(), AdminError>;
 
     fn handle(&mut self, StartBackupTask { number, task }: StartBackupTask, _: &mut Self::Context) -> Self::Result {
+        check_room(&self.0, number)?;
         start(&self.0, number, task);
         Ok(())
     }
@@ -265,7 +277,11 @@ impl Handler<AskTransfers> for BackupManager {
         let backups = Rc::clone(&self.0);
         Box::pin(async move {
             let found = match asked {
-                AskTransfers::Begin(transfer) => begin_transfer(&backups, *transfer).await,
+                AskTransfers::Begin(transfer) => {
+                    let _intake = backups.transfer_intake.lock().await;
+                    check_room(&backups, transfer.id)?;
+                    begin_transfer(&backups, *transfer).await
+                }
                 AskTransfers::Show(id) => show_transfers(&backups, Some(id)).await,
                 AskTransfers::List => show_transfers(&backups, None).await,
             };

@@ -10,7 +10,7 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::Instant;
 
 use super::backup_peer::BackupPeer;
@@ -34,6 +34,9 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Storage};
+
+/// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
+const TRANSFERS_AT_ONCE: usize = 2;
 
 /// What a `BackupManager` is told.
 pub struct BackupParts {
@@ -139,6 +142,10 @@ pub(super) struct Backups {
     pub(super) tasks: RefCell<BTreeMap<u64, (BackupTask, Rc<Progress>)>>,
     /// One task at a time works with the folder.
     pub(super) turn: Mutex<()>,
+    /// Held while a new transfer is counted and registered, so that none slips past the limit.
+    pub(super) transfer_intake: Mutex<()>,
+    /// A transfer holds a permit while it has records in memory.
+    pub(super) transfer_permits: Semaphore,
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
     writes: Mutex<Writes>,
 }
@@ -193,6 +200,8 @@ impl Backups {
             clients: RefCell::default(),
             tasks: RefCell::default(),
             turn: Mutex::default(),
+            transfer_intake: Mutex::default(),
+            transfer_permits: Semaphore::new(TRANSFERS_AT_ONCE),
             snapshots,
             parts,
         }

@@ -44,6 +44,7 @@ pub(super) async fn run_transfer(
 }
 
 async fn export_table(backups: &Backups, transfer: Transfer, at_ms: u64) -> Result<TransferEnd, BackupError> {
+    let _permit = backups.transfer_permits.acquire().await;
     let (archive, _) = holding(backups, transfer.table.name.as_str(), Some(at_ms)).await?;
     let mut entries = replay(backups, archive, at_ms).await?;
     let (buckets, wall) = (backups.buckets()?, Arc::clone(&backups.parts.wall));
@@ -60,7 +61,10 @@ async fn import_table(
 ) -> Result<TransferEnd, BackupError> {
     let (buckets, Transfer { bucket, prefix, table, .. }) = (backups.buckets()?, transfer.clone());
     let mut end = TransferEnd::default();
+    // The table exists while the import waits for its permit, so that its name is taken.
+    let mut permit = None;
     let entries = async {
+        permit.replace(backups.transfer_permits.acquire().await);
         let checked =
             backups.blocking(move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, table, form));
         let (import, counted) = checked.await?.map_err(BackupError::ImportRefused)?;

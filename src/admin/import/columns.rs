@@ -1,95 +1,179 @@
-//! The records of a table of text: CSV, or the same with tabs or semicolons. The first line names
-//! the columns.
+//! The records of CSV, with commas, tabs, semicolons or bars between the cells. The header is the
+//! row that names the key's column.
 //!
-//! A value is the text of its field, whatever it looks like: `007` stays as it is. Only key
-//! attributes become what the table says that they are.
+//! A value is the text of its cell, so `007` stays as it is. `column_types.rs` converts it later.
+//! An empty cell is an absent attribute. `""` is an empty text, as PostgreSQL writes it, unless the
+//! file quotes its header too and so seems to quote everything.
 
-use std::io::{self, BufRead, Cursor, Read as _};
+use std::collections::BTreeSet;
+use std::io::{self, Cursor, Read};
 
-use encoding_rs::Encoding;
 use serde_json::{Map, Value};
 
-use super::Input;
-use super::records::{FileError, Place, Record, RecordError};
+use super::prefix::Prefix;
+use super::record::{FileError, Place, Record, RecordError};
 use crate::admin::encoding::Checked;
+use crate::admin::formulas::Formulas;
+use crate::item::MAX_NAME_BYTES;
+use crate::record_reader::{Cell, CsvReader, Row};
 
-const SEPARATORS: [u8; 3] = [b',', b'\t', b';'];
+const SEPARATORS: [u8; 4] = [b',', b'\t', b';', b'|'];
 
-/// What a file turned out to be.
-pub(super) enum Found {
-    Columns(Box<Columns>),
-    /// No column has the name of the key. Nothing of the file has been taken away.
-    Other {
-        input: Input,
-        /// What the columns are called, if it is such a table after all.
-        names: Option<String>,
-    },
+/// How many rows of a title may stand above the header.
+const TITLE_ROWS_MAX: usize = 10;
+
+/// Where the header of a file is.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    separator: u8,
+    pub(super) title_rows: usize,
+    pub(super) header_line: u64,
 }
 
-/// The records of such a table, in order.
+/// The records of a CSV file, in order. An error ends them.
 pub(super) struct Columns {
-    reader: csv::Reader<Input>,
-    names: Vec<String>,
-    fields: csv::ByteRecord,
+    rows: CsvReader<Box<dyn Read + Send>>,
+    /// A column without a name has an empty one.
+    pub(super) names: Vec<String>,
+    /// The columns up to the last one that has a name.
+    named: usize,
+    header: Vec<Cell>,
+    quotes_everything: bool,
+    formulas: Formulas,
     checked: Checked,
+    has_failed: bool,
 }
 
-/// Looks at the first line: a column with the name `key` makes a table of the file.
-///
-/// # Errors
-///
-/// The file cannot be read, or two columns have one name.
-pub(super) fn open(mut input: Input, key: &str, from: Option<&'static Encoding>) -> Result<Found, FileError> {
-    let mut first = Vec::new();
-    input.read_until(b'\n', &mut first)?;
-    let candidates: Vec<(u8, Vec<String>)> = match first.trim_ascii_start().first() {
-        None | Some(b'{' | b'[') => Vec::new(),
-        Some(_) => SEPARATORS.iter().filter_map(|separator| Some((*separator, names(&first, *separator)?))).collect(),
-    };
-    let input: Input = Box::new(Cursor::new(first).chain(input));
-    if let Some((separator, names)) = candidates.iter().find(|(_, names)| names.iter().any(|name| name == key)) {
-        if let Some(twice) = names.iter().enumerate().find(|(at, name)| names[..*at].contains(name)) {
-            return Err(FileError::ColumnTwice { name: twice.1.clone() });
-        }
-        // A record that is too short or too long spoils only itself.
-        let reader = csv::ReaderBuilder::new().delimiter(*separator).flexible(true).from_reader(input);
-        let (names, checked) = (names.clone(), Checked::new(from));
-        let columns = Columns { reader, names, fields: csv::ByteRecord::new(), checked };
-        return Ok(Found::Columns(Box::new(columns)));
+impl Layout {
+    /// Looks for a row with the cell `key` in the beginning of a file.
+    pub(super) fn find(prefix: &[u8], key: &str, formulas: Formulas) -> Option<Self> {
+        let found = SEPARATORS.into_iter().filter_map(|separator| Self::find_with(separator, prefix, key, formulas));
+        found.min_by_key(|layout| layout.header_line)
     }
-    let names = candidates.into_iter().find(|(_, names)| names.len() > 1).map(|(_, names)| names.join(", "));
-    Ok(Found::Other { input, names })
+
+    /// A title is narrower than the header. Otherwise a row of values that contains the text `key`
+    /// would be taken for the header of a file that lacks the column.
+    fn find_with(separator: u8, prefix: &[u8], key: &str, formulas: Formulas) -> Option<Self> {
+        let (mut rows, mut widest) = (CsvReader::new(prefix, separator), 0);
+        for title_rows in 0..=TITLE_ROWS_MAX {
+            let row = rows.next_row().ok()??;
+            if row.cells.first().is_some_and(|cell| cell.text.starts_with(b"{")) {
+                return None;
+            }
+            let width = row.cells.iter().filter(|cell| !cell.is_blank()).count();
+            let is_key =
+                |cell: &Cell| str::from_utf8(&cell.text).is_ok_and(|text| name_of(cell, text, formulas) == key);
+            if width > widest && row.cells.iter().any(is_key) {
+                return Some(Self { separator, title_rows, header_line: row.line });
+            }
+            widest = widest.max(width);
+        }
+        None
+    }
 }
 
-fn names(line: &[u8], separator: u8) -> Option<Vec<String>> {
-    let mut reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line);
-    let names = reader.records().next()?.ok()?;
-    Some(names.iter().map(|name| name.trim().to_owned()).collect())
+/// The names in the first row, for the message about a file that lacks the key's column.
+pub(super) fn first_names(prefix: &[u8]) -> Option<String> {
+    let mut rows = SEPARATORS.into_iter().filter_map(|separator| CsvReader::new(prefix, separator).next_row().ok()?);
+    let row = rows.find(|row| row.cells.len() > 1)?;
+    let names: Vec<_> = row.cells.iter().map(|cell| String::from_utf8_lossy(cell.text.trim_ascii())).collect();
+    Some(format!("{:.1000}", names.join(", ")))
+}
+
+/// In `"id", "name"` the space hides the quotes from the reader, so they are removed here.
+fn name_of<'a>(cell: &Cell, text: &'a str, formulas: Formulas) -> &'a str {
+    let name = text.trim();
+    let unquoted = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).filter(|_| !cell.is_quoted);
+    formulas.unescape(unquoted.unwrap_or(name))
 }
 
 impl Columns {
-    fn object(&mut self) -> Result<Map<String, Value>, RecordError> {
-        let Self { names, fields, checked, .. } = self;
-        if fields.len() != names.len() {
-            return Err(RecordError::OtherColumns { found: fields.len(), named: names.len() });
+    pub(super) fn open(
+        prefix: Prefix<impl Read + Send + 'static>,
+        layout: Layout,
+        formulas: Formulas,
+        mut checked: Checked,
+    ) -> Result<Self, FileError> {
+        let input: Box<dyn Read + Send> = Box::new(Cursor::new(prefix.bytes).chain(prefix.rest));
+        let mut rows = CsvReader::new(input, layout.separator);
+        for _ in 0..layout.title_rows {
+            rows.next_row()?;
         }
-        let value =
-            |(name, field): (&String, &[u8])| Ok((name.clone(), Value::String(checked.text(field)?.to_owned())));
-        names.iter().zip(fields.iter()).map(value).collect()
+        let Row { line, cells: header, .. } = rows.next_row()?.unwrap_or_default();
+        let name = |cell: &Cell| checked.text(&cell.text).map(|text| name_of(cell, text, formulas).to_owned());
+        let names: Result<Vec<String>, _> = header.iter().map(name).collect();
+        let names = names.map_err(|reason| FileError::NotText { line, reason })?;
+        check_names(&names)?;
+        if header.len() > 1 && header[1..].iter().all(|cell| cell.text.starts_with(b" ")) {
+            rows.skip_leading_spaces();
+        }
+        let named = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+        let is_quoted = |cell: &Cell| cell.is_quoted || cell.text.is_empty() || cell.text.ends_with(b"\"");
+        let quotes_everything = header.iter().all(is_quoted);
+        Ok(Self { rows, names, named, header, quotes_everything, formulas, checked, has_failed: false })
     }
+
+    /// The separator of the cells, which a line `sep=` may have changed.
+    pub(super) fn separator(&self) -> u8 {
+        self.rows.delimiter()
+    }
+
+    fn next_record(&mut self) -> io::Result<Option<Record>> {
+        while let Some(row) = self.rows.next_row()? {
+            // Files that were joined with `cat` repeat their header.
+            if self.named == 1 || row.cells != self.header {
+                let (object, read_bytes) = (self.object(&row), self.rows.read_bytes());
+                return Ok(Some(Record { place: Place::Line(row.line), object, read_bytes, is_text: true }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn object(&mut self, row: &Row) -> Result<Map<String, Value>, RecordError> {
+        if row.has_stray_quote {
+            return Err(RecordError::StrayQuote);
+        }
+        // An extra cell is refused even if it is empty: an unquoted comma may have shifted the row.
+        if !(self.named..=self.names.len()).contains(&row.cells.len()) {
+            return Err(RecordError::OtherColumns { found: row.cells.len(), named: self.named });
+        }
+        let mut object = Map::new();
+        for (at, (name, cell)) in self.names.iter().zip(&row.cells).enumerate() {
+            if name.is_empty() && !cell.is_blank() {
+                return Err(RecordError::UnnamedColumn { column: at + 1 });
+            }
+            let is_absent = cell.text.is_empty() && (!cell.is_quoted || self.quotes_everything);
+            if !name.is_empty() && !is_absent {
+                object.insert(name.clone(), self.formulas.unescape(self.checked.text(&cell.text)?).into());
+            }
+        }
+        Ok(object)
+    }
+}
+
+fn check_names(names: &[String]) -> Result<(), FileError> {
+    let mut seen = BTreeSet::new();
+    for name in names.iter().filter(|name| !name.is_empty()) {
+        if name.len() > MAX_NAME_BYTES {
+            let reason = format!("the name of a column is longer than {MAX_NAME_BYTES} bytes");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason).into());
+        }
+        if !seen.insert(name) {
+            return Err(FileError::ColumnTwice { name: name.clone() });
+        }
+    }
+    Ok(())
 }
 
 impl Iterator for Columns {
     type Item = io::Result<Record>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        match self.reader.read_byte_record(&mut self.fields) {
-            Ok(true) => {}
-            Ok(false) => return None,
-            Err(error) => return Some(Err(error.into())),
+        if self.has_failed {
+            return None;
         }
-        let place = Place::Line(self.fields.position().map_or(0, csv::Position::line));
-        let (object, read_bytes) = (self.object(), self.reader.position().byte());
-        Some(Ok(Record { place, object, read_bytes, is_text: true }))
+        let record = self.next_record();
+        self.has_failed = record.is_err();
+        record.transpose()
     }
 }

@@ -12,12 +12,15 @@
 use serde_json::{Map, Value};
 
 /// The attributes of a record in DynamoDB JSON; or the record as it was.
-pub(super) fn typed(record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {
+pub(super) fn typed(mut record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {
     if is_typed(&record, key) {
         return Ok(record);
     }
-    match enclosed(&record) {
-        Some(item) if is_typed(item, key) => Ok(item.clone()),
+    if !enclosed(&record).is_some_and(|item| is_typed(item, key)) {
+        return Err(record);
+    }
+    match record.remove("Item").or_else(|| record.get_mut("PutRequest")?.get_mut("Item").map(Value::take)) {
+        Some(Value::Object(item)) => Ok(item),
         _ => Err(record),
     }
 }

@@ -1,56 +1,54 @@
 //! `import`: the records of a file into a table, so that a second time changes nothing.
 //!
 //! ```text
-//!   file ── Text ── Records   on a thread of its own
-//!   prepare                   in the file's order: rename, check, is it the first of its key?
-//!   store                     many at a time, and again while nodes are down:
-//!                             get, and unless it is equal, put with the context of the get
+//!   source     unpack, decode, and split into records      ┐ on a thread of its own,
+//!   prepare    rename, convert, check, each key once       ┘ one record at a time
+//!   store      many at a time, and again while nodes are down:
+//!              get, and unless it is equal, put with the context of the get
 //! ```
 
 mod advice;
+mod column_types;
 mod columns;
+mod decimal_mark;
+mod document;
 mod dynamodb_json;
+mod prefix;
 pub mod progress;
+mod record;
 pub mod records;
+mod source;
 mod store;
 mod summary;
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
-use futures_util::stream::{self, Stream, StreamExt as _};
-use tokio::sync::mpsc;
+use futures_util::stream::{self, StreamExt as _};
+use tokio::sync::{mpsc, oneshot};
 
-use self::columns::Found;
+pub use self::column_types::CellError;
+use self::decimal_mark::DecimalMark;
 use self::progress::Progress;
-use self::records::{FileError, Record, Records};
-use self::store::Store;
+use self::record::FileError;
+pub use self::source::Contents;
+use self::source::{Input, Kind, Options, Source};
+use self::store::{Candidate, Store};
 pub use self::summary::{FailureRow, ImportView, Prepared, Preparer, Refused};
-use super::answer::{Answer, Format};
+use super::answer::{Answer, Format, say};
 use super::command::ImportArguments;
 use super::exit::Exit;
 use super::failure::Failure;
+use super::formulas::Formulas;
 use super::session::Session;
 use super::usage::UsageError;
 #[doc(hidden)]
 pub use crate::admin::encoding;
-use crate::admin::encoding::Text;
 
-/// How many records are read ahead.
+/// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
-
-type Input = Box<dyn BufRead + Send>;
-
-/// The records of a file, in order.
-pub struct Contents {
-    /// Each record, or what the system says instead.
-    pub records: Box<dyn Iterator<Item = io::Result<Record>> + Send>,
-    /// Whether the file is read as it is stored: neither unpacked nor decoded.
-    pub is_as_stored: bool,
-}
 
 /// Finds out what a file is, and reads the records whose attribute `key` becomes the partition key.
 ///
@@ -58,19 +56,8 @@ pub struct Contents {
 ///
 /// The file cannot be read, or is nothing that is known here.
 pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Result<Contents, FileError> {
-    let Text { reader, decoded_from, is_unpacked } = encoding::open(input, declared)?;
-    let is_as_stored = decoded_from.is_none() && !is_unpacked;
-    Ok(match columns::open(reader, key, decoded_from)? {
-        Found::Columns(records) => Contents { records, is_as_stored },
-        Found::Other { input, names } => {
-            // A damaged first line may look like names of columns: what has records is no table.
-            let records = Records::decoded(input, key, decoded_from).map_err(|error| match (error, names) {
-                (FileError::NotRecords(_), Some(names)) => FileError::NoKeyColumn { key: key.to_owned(), names },
-                (error, _) => error,
-            })?;
-            Contents { records: Box::new(records), is_as_stored }
-        }
-    })
+    let options = Options { encoding: declared, key: key.to_owned(), formulas: Formulas::Escaped };
+    Ok(Source::read(input, &options)?.contents)
 }
 
 /// Imports a file.
@@ -82,73 +69,87 @@ pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Res
 pub async fn run(session: &Session, arguments: &ImportArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.table(&arguments.table).await?;
     let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
-    let (input, total_bytes) = open(&arguments.file, session)?;
-    let (records, is_as_stored) = read_ahead(arguments, input, attribute.clone()).await?;
-    // How much of the file is read is known in its own bytes only.
-    let progress = Progress::new("done", total_bytes.filter(|_| is_as_stored));
-    let retry_for = Duration::from_secs(arguments.retry_for);
-    let store = Store::new(session, Preparer::new(table, attribute), retry_for, progress);
+    let source = open(session, arguments, attribute.clone()).await?;
+    let progress = Progress::new("done", source.total_bytes);
+    let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress);
+    let preparer = Preparer::new(table, attribute).with_types(&arguments.types, decimal_mark(arguments, &source));
+    let (mut candidates, mut preparer) = read_ahead(source.contents, preparer);
     {
-        let going_on = records.take_while(|_| std::future::ready(!store.has_stopped()));
-        let stored = going_on.map(|record| store.take(record)).buffer_unordered(arguments.concurrency.into());
+        let candidates = stream::poll_fn(|context| candidates.poll_recv(context));
+        let going_on = candidates.take_while(|_| std::future::ready(!store.has_stopped()));
+        let stored = going_on.map(|candidate| store.take(candidate)).buffer_unordered(arguments.concurrency.into());
         let mut stored = std::pin::pin!(stored);
         while stored.next().await.is_some() {}
     }
     store.settle().await;
-    let advice = store.advice();
-    let view = store.finish();
-    let answer = Answer::of(&view, format).exit(view.exit());
-    Ok(match (view.exit(), advice) {
+    let (view, exit) = store.finish();
+    // After a stop the thread may still wait for its input, so it is not waited for.
+    let preparer = preparer.try_recv().ok();
+    let answer = Answer::of(&view, format).exit(exit);
+    let answer = preparer.iter().filter_map(Preparer::note_on_types).fold(answer, Answer::note);
+    Ok(match (exit, preparer.as_ref().and_then(Preparer::advice)) {
         (Exit::Ok, _) => answer,
         (_, Some(advice)) if view.succeeded() == 0 => answer.note(advice),
         _ => answer.note("run the import again once the cause is gone: what is written already is left alone"),
     })
 }
 
-fn open(path: &Path, session: &Session) -> Result<(Input, Option<u64>), Failure> {
-    if path == Path::new("-") {
-        if session.input_taken {
-            return Err(UsageError::InputTaken.into());
+async fn open(session: &Session, arguments: &ImportArguments, key: String) -> Result<Source, Failure> {
+    if arguments.file == Path::new("-") && session.input_taken {
+        return Err(UsageError::InputTaken.into());
+    }
+    let (file, path) = (arguments.file.clone(), arguments.file.display().to_string());
+    let options = Options { encoding: arguments.encoding, key, formulas: Formulas::of(arguments.bare_cells) };
+    let opened = tokio::task::spawn_blocking(move || Source::open(&file, &options)).await;
+    let opened = opened.unwrap_or_else(|error| Err(FileError::Io(error.into())));
+    let source = opened.map_err(|error| file_failure(path.clone(), error))?;
+    let names = match &source.kind {
+        Kind::Csv { names, layout, .. } => {
+            if layout.title_rows > 0 {
+                say(&format!("the header is in line {}: the lines above it are skipped", layout.header_line));
+            }
+            names.as_slice()
         }
-        return Ok((Box::new(BufReader::new(io::stdin())), None));
+        Kind::JsonLines | Kind::JsonDocument => &[],
+    };
+    if let Some(unknown) = arguments.types.iter().find(|column| !names.contains(&column.name)) {
+        let reason = format!("`--type` names {:?}, and the file has no such column of CSV", unknown.name);
+        return Err(UsageError::BadColumns { path, reason }.into());
     }
-    let failure = |source| Failure::File { path: path.display().to_string(), source };
-    let file = File::open(path).map_err(failure)?;
-    let metadata = file.metadata().map_err(failure)?;
-    if metadata.is_dir() {
-        return Err(failure(io::ErrorKind::IsADirectory.into()));
-    }
-    Ok((Box::new(BufReader::new(file)), metadata.is_file().then_some(metadata.len())))
+    Ok(source)
 }
 
-/// Reads in a thread of its own: a slow input must not hold up the answers of the node.
-async fn read_ahead(
-    arguments: &ImportArguments,
-    input: Input,
-    key: String,
-) -> Result<(impl Stream<Item = io::Result<Record>> + use<>, bool), Failure> {
-    let path = arguments.file.display().to_string();
-    let stopped = |source: io::Error| Failure::File { path: path.clone(), source };
-    let declared = arguments.encoding;
-    let opened = tokio::task::spawn_blocking(move || read(input, declared, &key)).await;
-    let Contents { records, is_as_stored } = match opened.map_err(|error| stopped(error.into()))? {
-        Ok(opened) => opened,
-        Err(FileError::Io(source)) => return Err(stopped(source)),
-        Err(FileError::NotRecords(reason)) => return Err(UsageError::NotRecords { path, reason }.into()),
-        Err(FileError::NotText { line, reason }) => return Err(UsageError::NotText { path, line, reason }.into()),
-        Err(error @ (FileError::NoKeyColumn { .. } | FileError::ColumnTwice { .. })) => {
-            return Err(UsageError::BadColumns { path, reason: error.to_string() }.into());
+fn decimal_mark(arguments: &ImportArguments, source: &Source) -> DecimalMark {
+    let Kind::Csv { separator, .. } = source.kind else { return DecimalMark::Assumed };
+    DecimalMark::of(arguments.decimal_mark.as_ref().and_then(|mark| mark.chars().next()), separator)
+}
+
+fn file_failure(path: String, error: FileError) -> Failure {
+    match error {
+        FileError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
+            UsageError::Malformed { path, reason: error.to_string() }.into()
         }
-    };
-    let (sender, receiver) = mpsc::channel(READ_AHEAD);
+        FileError::Io(source) => Failure::File { path, source },
+        FileError::NotRecords(reason) => UsageError::NotRecords { path, reason }.into(),
+        FileError::NotText { line, reason } => UsageError::NotText { path, line, reason }.into(),
+        FileError::NoKeyColumn { .. } | FileError::ColumnTwice { .. } => {
+            UsageError::BadColumns { path, reason: error.to_string() }.into()
+        }
+    }
+}
+
+/// Reads and prepares in a thread of its own, because a slow input must not hold up the answers of
+/// the node. The preparer comes back before the channel of candidates closes.
+fn read_ahead(contents: Contents, mut preparer: Preparer) -> (mpsc::Receiver<Candidate>, oneshot::Receiver<Preparer>) {
+    let ((sender, candidates), (give_back, returned)) = (mpsc::channel(READ_AHEAD), oneshot::channel());
     std::thread::spawn(move || {
-        // The receiver is gone once the import has stopped.
-        for record in records {
-            if sender.blocking_send(record).is_err() {
-                break;
+        for record in contents.records {
+            // The receiver is gone once the import has stopped.
+            if sender.blocking_send(Candidate::of(record, &mut preparer)).is_err() {
+                return;
             }
         }
+        let _ = give_back.send(preparer);
     });
-    let records = stream::unfold(receiver, async |mut receiver| receiver.recv().await.map(|record| (record, receiver)));
-    Ok((records, is_as_stored))
+    (candidates, returned)
 }

@@ -1,128 +1,31 @@
-//! The records of a file, whichever of three shapes it has.
+//! The records of a JSON file. The beginning of the file decides how it is read.
 //!
 //! ```text
-//!   JSON Lines              {"id": 1}⏎{"id": 2}⏎                 read line by line, a bad line
-//!                                                                spoils only itself
-//!   an array                [{"id": 1}, {"id": 2}]               read as a whole
-//!   an object with one      {"records": [{"id": 1}, {"id": 2}]}  read as a whole
+//!   JSON Lines       {"id": 1}⏎{"id": 2}⏎      a bad line spoils only itself
+//!   anything else    [{"id": 1}, {"id": 2}]    see `document.rs`
 //! ```
-//!
-//! Values that follow each other without being one to a line, as `jq` prints them, are read as a
-//! whole too.
 
-use std::collections::VecDeque;
-use std::fmt;
 use std::io::{self, BufRead};
 
 use encoding_rs::Encoding;
 use serde_json::{Map, Value};
-use thiserror::Error;
 
-use crate::admin::encoding::{Checked, NotText};
-use crate::admin::json_text::{self, JsonTextError};
+use super::document::{Document, Wrapper, is_json};
+use super::prefix::Prefix;
+pub use super::record::{FileError, Place, Record, RecordError};
+use crate::admin::encoding::Checked;
+use crate::admin::json_text;
+use crate::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
 
-/// One record, or why it is none.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Record {
-    /// Where it stands.
-    pub place: Place,
-    /// Its attributes.
-    pub object: Result<Map<String, Value>, RecordError>,
-    /// How many bytes of the file have been read up to its end.
-    pub read_bytes: u64,
-    /// Whether its file has only texts: keys become what the table says that they are.
-    pub is_text: bool,
-}
-
-/// Where a record stands in its file, counted from 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// A line of JSON Lines.
-    Line(u64),
-    /// A place in an array.
-    Index(u64),
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line(number) => write!(f, "line {number}"),
-            Self::Index(number) => write!(f, "record {number}"),
-        }
-    }
-}
-
-/// Why something is not a record. The others are read all the same.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum RecordError {
-    /// A line that is not in the encoding of the file.
-    #[error(transparent)]
-    NotText(#[from] NotText),
-    /// A line that is not JSON.
-    #[error("{}", .0.short())]
-    Malformed(JsonTextError),
-    /// JSON that is not an object.
-    #[error("is {found}, not an object")]
-    NotAnObject {
-        /// What it is.
-        found: &'static str,
-    },
-    /// A line of a table with fewer or more fields than the first line.
-    #[error("has {found} fields, and the first line names {named} columns")]
-    OtherColumns {
-        /// The fields of this line.
-        found: usize,
-        /// The columns.
-        named: usize,
-    },
-}
-
-/// Why a file as a whole cannot be read.
-#[derive(Debug, Error)]
-pub enum FileError {
-    /// The system says so.
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    /// It has none of the three shapes.
-    #[error("{0}")]
-    NotRecords(JsonTextError),
-    /// It looks like a table of text, and no column has the name of the key.
-    #[error(
-        "it looks like a table with the columns {names}: `--key COLUMN` says which of them is the key, instead of {key}"
-    )]
-    NoKeyColumn {
-        /// The name that was looked for.
-        key: String,
-        /// The columns.
-        names: String,
-    },
-    /// A table of text with two columns of one name.
-    #[error("two columns are called {name:?}")]
-    ColumnTwice {
-        /// The name.
-        name: String,
-    },
-    /// It is read as a whole, and is not in its encoding.
-    #[error("line {line} {reason}")]
-    NotText {
-        /// The first line that is not.
-        line: u64,
-        /// What it is instead.
-        reason: NotText,
-    },
-}
-
-/// The records of a file, in order.
+/// The records of a file, in order. An error ends them.
 pub struct Records<R> {
-    reader: R,
-    checked: Checked,
-    /// Lines that were read to find out the shape.
-    peeked: VecDeque<(u64, Vec<u8>)>,
-    /// The records of a file that is read as a whole.
-    whole: std::vec::IntoIter<Value>,
-    read_bytes: u64,
-    lines: u64,
-    indexes: u64,
+    shape: Shape<R>,
+    has_failed: bool,
+}
+
+enum Shape<R> {
+    Lines { scanner: JsonScanner<R>, checked: Checked },
+    Document { document: Document<R>, records: u64 },
 }
 
 impl<R: BufRead> Records<R> {
@@ -131,101 +34,47 @@ impl<R: BufRead> Records<R> {
     ///
     /// # Errors
     ///
-    /// The file cannot be read or has none of the shapes.
+    /// The file cannot be read, or its beginning has none of the shapes.
     pub fn open(reader: R, key: &str) -> Result<Self, FileError> {
         Self::decoded(reader, key, None)
     }
 
-    /// The same for a file that was in another encoding than UTF-8.
+    /// Like [`open`](Self::open), for a file that was decoded from another encoding than UTF-8.
     ///
     /// # Errors
     ///
-    /// The file cannot be read or has none of the shapes.
+    /// The file cannot be read, or its beginning has none of the shapes.
     pub fn decoded(reader: R, key: &str, from: Option<&'static Encoding>) -> Result<Self, FileError> {
-        let (checked, whole) = (Checked::new(from), Vec::new().into_iter());
-        let peeked = VecDeque::new();
-        let mut records = Self { reader, checked, peeked, whole, read_bytes: 0, lines: 0, indexes: 0 };
-        let Some((number, first)) = records.next_line()? else { return Ok(records) };
-        // An object that is not text spoils only itself: no file is read as a whole for it.
-        if std::str::from_utf8(&first).is_err() && is_braced(&first) {
-            records.peeked.push_back((number, first));
-            return Ok(records);
-        }
-        match serde_json::from_slice::<Value>(&first) {
-            Ok(Value::Array(_)) | Err(_) => records.read_whole(number, first, key)?,
-            Ok(mut value) => match take_sole_array(&mut value, key) {
-                None => records.peeked.push_back((number, first)),
-                Some(array) => match records.next_line()? {
-                    None => {
-                        let text = std::str::from_utf8(&first).unwrap_or_default();
-                        // The shape was found without looking for members that stand twice.
-                        json_text::parse(text).map_err(FileError::NotRecords)?;
-                        records.whole = array.into_iter();
-                    }
-                    Some(second) => records.peeked.extend([(number, first), second]),
-                },
-            },
-        }
-        Ok(records)
+        Self::after(Prefix::read(reader)?, key, from)
     }
 
-    fn read_whole(&mut self, number: u64, first: Vec<u8>, key: &str) -> Result<(), FileError> {
-        let mut text = vec![b'\n'; usize::try_from(number).unwrap_or(1).saturating_sub(1)];
-        text.extend(&first);
-        self.read_bytes += self.reader.read_to_end(&mut text)? as u64;
-        let text = match self.checked.text(&text) {
-            Ok(text) => text.to_owned(),
-            Err(_) => return self.read_lines(&text),
+    pub(super) fn after(mut prefix: Prefix<R>, key: &str, from: Option<&'static Encoding>) -> Result<Self, FileError> {
+        let is_lines = begins_with_a_line(&mut prefix, key)? || has_damaged_first_line(&mut prefix, key, from)?;
+        let (scanner, checked) = (JsonScanner::new(prefix.bytes, prefix.rest), Checked::new(from));
+        let shape = match is_lines {
+            true => Shape::Lines { scanner, checked },
+            false => Shape::Document { document: Document::new(scanner, checked, key), records: 0 },
         };
-        match json_text::parse_all(&text) {
-            Ok(mut values) if values.len() == 1 => self.whole = of_document(values.remove(0), key).into_iter(),
-            Ok(values) => self.whole = values.into_iter(),
-            Err(error) => {
-                let is_lines = text.lines().any(|line| matches!(serde_json::from_str(line), Ok(Value::Object(_))));
-                if !is_lines {
-                    return Err(FileError::NotRecords(error));
-                }
-                let lines = text.split('\n').map(|line| line.as_bytes().to_vec());
-                self.peeked = (1..).zip(lines).filter(|(_, line)| !is_blank(line)).collect();
-            }
-        }
-        Ok(())
+        Ok(Self { shape, has_failed: false })
     }
 
-    /// A file with bytes that are not text is read line by line, if lines are what it consists of.
-    fn read_lines(&mut self, text: &[u8]) -> Result<(), FileError> {
-        let lines = (1..).zip(text.split(|byte| *byte == b'\n'));
-        let is_record = |line: &[u8]| matches!(serde_json::from_slice(line), Ok(Value::Object(_)));
-        if text.split(|byte| *byte == b'\n').any(is_record) {
-            self.peeked = lines.filter(|(_, line)| !is_blank(line)).map(|(line, text)| (line, text.to_vec())).collect();
-            return Ok(());
-        }
-        // What has been seen of the whole file helps to guess.
-        for (line, text) in lines {
-            if let Err(reason) = self.checked.text(text) {
-                return Err(FileError::NotText { line, reason });
-            }
-        }
-        Ok(())
+    pub(super) fn is_lines(&self) -> bool {
+        matches!(self.shape, Shape::Lines { .. })
     }
 
-    /// The next line that is not blank, with its number, without a byte order mark.
-    fn next_line(&mut self) -> io::Result<Option<(u64, Vec<u8>)>> {
-        loop {
-            let mut line = Vec::new();
-            let read = self.reader.read_until(b'\n', &mut line)?;
-            if read == 0 {
-                return Ok(None);
+    fn next_record(&mut self) -> Result<Option<Record>, FileError> {
+        let (place, value, read_bytes) = match &mut self.shape {
+            Shape::Lines { scanner, checked } => {
+                let Some(line) = next_line(scanner)? else { return Ok(None) };
+                (Place::Line(line.start.line), parse_line(&line, checked), scanner.position().offset)
             }
-            self.read_bytes += read as u64;
-            self.lines += 1;
-            if self.lines == 1 && line.starts_with("\u{feff}".as_bytes()) {
-                line.drain(..3);
+            Shape::Document { document, records } => {
+                let Some(value) = document.next_value()? else { return Ok(None) };
+                *records += 1;
+                (Place::Index(*records), value, document.read_bytes())
             }
-            if !is_blank(&line) {
-                return Ok(Some((self.lines, line)));
-            }
-        }
+        };
+        Ok(Some(Record { place, object: value.and_then(of_value), read_bytes, is_text: false }))
     }
 }
 
@@ -233,59 +82,79 @@ impl<R: BufRead> Iterator for Records<R> {
     type Item = io::Result<Record>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (place, object) = if let Some(value) = self.whole.next() {
-            self.indexes += 1;
-            (Place::Index(self.indexes), of_value(value))
-        } else {
-            let line = match self.peeked.pop_front() {
-                Some(line) => Ok(Some(line)),
-                None => self.next_line(),
-            };
-            let (number, line) = match line.transpose()? {
-                Ok(line) => line,
-                Err(error) => return Some(Err(error)),
-            };
-            let value = self.checked.text(&line).map_err(RecordError::from);
-            let value = value.and_then(|text| json_text::parse(text.trim_end()).map_err(RecordError::Malformed));
-            (Place::Line(number), value.and_then(of_value))
-        };
-        Some(Ok(Record { place, object, read_bytes: self.read_bytes, is_text: false }))
+        if self.has_failed {
+            return None;
+        }
+        let record = self.next_record().map_err(|error| match error {
+            FileError::Io(error) => error,
+            error => io::Error::new(io::ErrorKind::InvalidData, error),
+        });
+        self.has_failed = record.is_err();
+        record.transpose()
     }
 }
 
-fn is_braced(line: &[u8]) -> bool {
-    line.trim_ascii_start().starts_with(b"{") && line.trim_ascii_end().ends_with(b"}")
+/// Whether the first line is a whole record. Only then is nothing more read ahead, so that the
+/// lines of a slow pipe are imported as they come.
+fn begins_with_a_line<R: BufRead>(prefix: &mut Prefix<R>, key: &str) -> io::Result<bool> {
+    let first = prefix.first_line();
+    // An object that is not text spoils only itself.
+    if first.is_empty() || (str::from_utf8(first).is_err() && first.starts_with(b"{") && first.ends_with(b"}")) {
+        return Ok(true);
+    }
+    if first.starts_with(b"[") || !is_json(first) {
+        return Ok(false);
+    }
+    Ok(Wrapper::find(first, End::Complete, key).is_none() || prefix.read_line()?)
 }
 
-fn is_blank(line: &[u8]) -> bool {
-    line.iter().all(u8::is_ascii_whitespace)
-}
-
-/// The array that is all there is in an object, or that a known tool puts beside what it says of
-/// it, unless it belongs to the key.
-fn take_sole_array(value: &mut Value, key: &str) -> Option<Vec<Value>> {
-    let object = value.as_object_mut().filter(|object| !object.contains_key(key))?;
-    let array = match object.len() {
-        1 => object.values_mut().next(),
-        // `aws dynamodb scan` and `query`.
-        _ if object.contains_key("ScannedCount") => object.get_mut("Items"),
-        _ if object.get("type").is_some_and(|kind| kind == "FeatureCollection") => object.get_mut("features"),
-        _ => None,
-    };
-    match array {
-        Some(Value::Array(array)) => Some(std::mem::take(array)),
-        _ => None,
+/// Reads the beginning of the file as a document. If that fails, the file is JSON Lines when a
+/// later line is an object, and is refused otherwise.
+fn has_damaged_first_line<R: BufRead>(
+    prefix: &mut Prefix<R>,
+    key: &str,
+    from: Option<&'static Encoding>,
+) -> Result<bool, FileError> {
+    let is_whole_file = prefix.read_more()?;
+    let mut text = prefix.bytes.as_slice();
+    if !is_whole_file {
+        // The prefix may end within a character.
+        text = &text[..text.iter().rposition(u8::is_ascii).map_or(0, |last| last + 1)];
+    }
+    let mut trial = Document::new(JsonScanner::new(Vec::new(), text), Checked::new(from), key);
+    let is_object = |line: &[u8]| line.trim_ascii_start().starts_with(b"{") && is_json(line);
+    let has_objects = || text.trim_ascii_start().split(|byte| *byte == b'\n').skip(1).any(is_object);
+    match std::iter::from_fn(|| trial.next_value().transpose()).find_map(Result::err) {
+        None => Ok(false),
+        Some(FileError::NotRecords(error)) if error.is_incomplete() && !is_whole_file => Ok(false),
+        Some(_) if prefix.first_line() != b"[" && has_objects() => Ok(true),
+        Some(error) => Err(error),
     }
 }
 
-fn of_document(mut value: Value, key: &str) -> Vec<Value> {
-    match take_sole_array(&mut value, key) {
-        Some(array) => array,
-        None => match value {
-            Value::Array(values) => values,
-            other => vec![other],
-        },
+/// The next line that is not blank. Of a line that is too long, the rest is skipped.
+fn next_line<R: BufRead>(scanner: &mut JsonScanner<R>) -> io::Result<Option<JsonText>> {
+    loop {
+        let line = scanner.line()?;
+        if line.end == End::TooLong {
+            while scanner.line()?.end == End::TooLong {}
+        } else if line.bytes.is_empty() {
+            return Ok(None);
+        } else if line.bytes.trim_ascii().is_empty() {
+            continue;
+        }
+        return Ok(Some(line));
     }
+}
+
+fn parse_line(line: &JsonText, checked: &mut Checked) -> Result<Value, RecordError> {
+    if line.end == End::TooLong {
+        return Err(RecordError::TooLong);
+    }
+    if has_too_many_values(&line.bytes) {
+        return Err(RecordError::TooManyValues);
+    }
+    json_text::parse(checked.text(&line.bytes)?.trim_end()).map_err(RecordError::Malformed)
 }
 
 fn of_value(value: Value) -> Result<Map<String, Value>, RecordError> {

@@ -9,12 +9,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use super::progress::Progress;
-use super::records::Record;
-use super::summary::{ImportView, Prepared, Preparer};
+use super::record::Record;
+use super::summary::{FailureRow, ImportView, Prepared, Preparer};
+use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::retry::{Patience, send};
 use crate::admin::session::Session;
 use crate::dynamo::versions::siblings::Version;
+use crate::item::TableName;
 use crate::messages::admin::DescribeStatus;
 use crate::messages::client::{Get, GetReply, Put, PutReply};
 
@@ -27,7 +29,6 @@ const MERGES_MAX: usize = 4;
 /// An import under way.
 pub(super) struct Store<'a> {
     session: &'a Session,
-    preparer: RefCell<Preparer>,
     table: String,
     retry_for: Duration,
     progress: Progress,
@@ -36,7 +37,30 @@ pub(super) struct Store<'a> {
     uncertain: RefCell<Vec<Prepared>>,
     last_success: Cell<Instant>,
     stopped: Cell<bool>,
+    /// The rest of the file cannot be read.
+    is_unreadable: Cell<bool>,
     read_bytes: Cell<u64>,
+}
+
+/// What has become of a record before anything is sent.
+pub(super) enum Candidate {
+    /// The file has been read up to `read_bytes`. An item that came before is `None`.
+    Read {
+        read_bytes: u64,
+        item: Result<Option<Prepared>, FailureRow>,
+    },
+    Unreadable(io::Error),
+}
+
+impl Candidate {
+    pub(super) fn of(record: io::Result<Record>, preparer: &mut Preparer) -> Self {
+        record.map_or_else(Self::Unreadable, |record| {
+            let (place, read_bytes) = (record.place, record.read_bytes);
+            // A reason may quote a name or a value of any length.
+            let failure = |reason: String| FailureRow { place: place.to_string(), reason: format!("{reason:.500}") };
+            Self::Read { read_bytes, item: preparer.prepare(record).map_err(|refused| failure(refused.to_string())) }
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,17 +72,17 @@ enum Outcome {
 }
 
 impl<'a> Store<'a> {
-    pub fn new(session: &'a Session, preparer: Preparer, retry_for: Duration, progress: Progress) -> Self {
+    pub fn new(session: &'a Session, table: &TableName, retry_for: Duration, progress: Progress) -> Self {
         Self {
             session,
-            table: preparer.table.name.as_str().to_owned(),
-            preparer: RefCell::new(preparer),
+            table: table.as_str().to_owned(),
             retry_for,
             progress,
             summary: RefCell::default(),
             uncertain: RefCell::default(),
             last_success: Cell::new(Instant::now()),
             stopped: Cell::new(false),
+            is_unreadable: Cell::new(false),
             read_bytes: Cell::new(0),
         }
     }
@@ -69,23 +93,22 @@ impl<'a> Store<'a> {
     }
 
     /// Takes a record in, in the order of the file. The future stores it.
-    pub fn take(&self, record: io::Result<Record>) -> impl Future<Output = ()> {
-        let prepared = match record {
-            Ok(record) => {
-                self.read_bytes.set(record.read_bytes);
-                let place = record.place;
-                self.preparer.borrow_mut().prepare(record).map_err(|refused| (place.to_string(), refused.to_string()))
+    pub fn take(&self, candidate: Candidate) -> impl Future<Output = ()> {
+        let prepared = match candidate {
+            Candidate::Read { read_bytes, item } => {
+                self.read_bytes.set(read_bytes);
+                item
             }
-            Err(error) => {
-                self.stopped.set(true);
-                Err(("the rest of the file".to_owned(), format!("cannot be read: {error}")))
+            Candidate::Unreadable(error) => {
+                self.is_unreadable.set(true);
+                Err(FailureRow { place: "the rest of the file".to_owned(), reason: format!("cannot be read: {error}") })
             }
         };
         async {
             match prepared {
                 Ok(Some(prepared)) => self.store(prepared).await,
                 Ok(None) => self.summary.borrow_mut().unchanged += 1,
-                Err((place, reason)) => self.fail(place, reason),
+                Err(FailureRow { place, reason }) => self.fail(place, reason),
             }
             self.progress.advance(self.read_bytes.get(), self.summary.borrow().succeeded());
         }
@@ -203,19 +226,17 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// See [`Preparer::advice`].
-    pub fn advice(&self) -> Option<String> {
-        self.preparer.borrow().advice().map(str::to_owned)
-    }
-
-    pub fn finish(self) -> ImportView {
+    pub fn finish(self) -> (ImportView, Exit) {
         self.progress.finish();
         let mut view = self.summary.into_inner();
         if view.failed > REPORTED_MAX {
             self.progress.say(&format!("… and {} more", view.failed - REPORTED_MAX));
         }
         view.stopped = self.stopped.get();
-        view
+        // The exit code for a stop blames the cluster, which an unreadable file must not do.
+        let exit = view.exit();
+        view.stopped |= self.is_unreadable.get();
+        (view, exit)
     }
 }
 

@@ -9,9 +9,12 @@ use thiserror::Error;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::advice;
+use super::column_types::{CellError, ColumnTypes};
+use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::{attributes, typed};
-use super::records::{Place, Record, RecordError};
+use super::record::{Place, Record, RecordError};
 use crate::admin::answer::{Paint, View};
+use crate::admin::column_type::TypedColumn;
 use crate::admin::exit::Exit;
 use crate::admin::rename::{RenameError, rename};
 use crate::admin::view::units::{count, grouped};
@@ -40,6 +43,9 @@ pub enum Refused {
     /// It is not an item.
     #[error("is not an item: {0}")]
     Json(#[from] JsonError),
+    /// A cell of CSV does not have the type of its column.
+    #[error(transparent)]
+    Cell(#[from] CellError),
     /// It breaks a limit.
     #[error("is not a valid item: {0}")]
     Item(#[from] ItemError),
@@ -62,12 +68,24 @@ pub struct Preparer {
     /// Of each key (its hash) the item's hash and the record's place.
     seen: HashMap<u128, (u64, Place)>,
     advice: Option<String>,
+    types: ColumnTypes,
 }
 
 impl Preparer {
     /// For records whose `attribute` becomes the partition key.
     pub fn new(table: TableSchema, attribute: String) -> Self {
-        Self { table, attribute, seen: HashMap::new(), advice: None }
+        Self { types: ColumnTypes::of(&table), table, attribute, seen: HashMap::new(), advice: None }
+    }
+
+    /// Gives these columns of CSV their types.
+    pub(super) fn with_types(mut self, columns: &[TypedColumn], decimal_mark: DecimalMark) -> Self {
+        self.types.decimal_mark = decimal_mark;
+        columns.iter().for_each(|column| self.types.set(column));
+        self
+    }
+
+    pub(super) fn note_on_types(&self) -> Option<String> {
+        self.types.note()
     }
 
     /// The item to store; none where an equal record has come before.
@@ -86,7 +104,7 @@ impl Preparer {
         let object = rename(object, &self.attribute, &self.table.partition_key.name)?.into();
         let mut item = if is_typed { item_from_dynamodb_json(&object)? } else { item_from_json(&object)? };
         if record.is_text {
-            self.table.type_keys(&mut item)?;
+            item = self.types.convert(item)?;
         }
         item.validate()?;
         let key = self.table.key_of(&item).inspect_err(|_| {
@@ -120,7 +138,8 @@ pub struct ImportView {
     pub unchanged: u64,
     /// Records that were not written, or perhaps not.
     pub failed: u64,
-    /// Whether it stopped before the end of the file, because nothing succeeded any more.
+    /// Whether it stopped before the end of the file, because nothing succeeded any more or the
+    /// rest cannot be read.
     pub stopped: bool,
     /// The first of the failures.
     pub failures: Vec<FailureRow>,

@@ -6,6 +6,9 @@
 //!                         manifest-files.json       a line for each of those files
 //!                         manifest-summary.json     written last
 //! ```
+//!
+//! Each manifest has its MD5 beside it twice: in base64 as `.md5`, which the service writes, and in
+//! hex as `.checksum`, which is the name in the service's guide.
 
 use std::io::Write as _;
 
@@ -80,7 +83,9 @@ pub fn export(
         "exportType": "FULL_EXPORT",
     });
     for (name, text) in [("manifest-files", files.listed.concat()), ("manifest-summary", summary.to_string())] {
-        folder.put(&format!("{name}.checksum"), hex::encode(Md5::digest(&text)).as_bytes())?;
+        let hash = Md5::digest(&text);
+        folder.put(&format!("{name}.md5"), STANDARD.encode(hash).as_bytes())?;
+        folder.put(&format!("{name}.checksum"), hex::encode(hash).as_bytes())?;
         folder.put(&format!("{name}.json"), text.as_bytes())?;
     }
     Ok(end)

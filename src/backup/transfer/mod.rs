@@ -3,11 +3,21 @@
 //! | file | idea |
 //! |---|---|
 //! | `export` | writes the files of an export |
-//! | `import` | reads DynamoDB JSON and CSV |
+//! | `import` | turns the files under a prefix into entries |
+//! | `listing` | finds those files |
+//! | `export_manifests` | what the manifests of an export say about its files |
+//! | `file_reader` | fetches a file part by part, and checks its MD5 |
+//! | `records` | the items of a file in DynamoDB JSON or CSV |
+//! | `item_parser` | parses an item within the memory that an item may take |
 //! | `register` | remembers the transfers, beside the backups |
 
 mod export;
+mod export_manifests;
+mod file_reader;
 mod import;
+mod item_parser;
+mod listing;
+mod records;
 mod register;
 #[cfg(test)]
 mod tests;

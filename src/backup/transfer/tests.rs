@@ -85,8 +85,7 @@ fn what_is_damaged_or_lies_outside_is_refused_by_name() {
     for (prefix, form, said) in [
         ("AWS", GZIP, "000000.json.gz"),
         ("AWS", ImportForm::default(), "InputCompressionType"),
-        ("endless", ImportForm::default(), "endless: a record is longer"),
-        ("missing", GZIP, "no file"),
+        ("endless", ImportForm::default(), "endless: line 1: a record is longer"),
         ("link", GZIP, "no ordinary file"),
         ("../", GZIP, "`..`"),
     ] {

@@ -99,6 +99,26 @@ impl Store {
     ) -> Result<(TableSchema, u64), ApiError> {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
         let archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
+        self.time_in(name, &archives, at_ms, invalid)
+    }
+
+    /// The table and the time of an export. A restore may read an archive that has ended, but an
+    /// export would pass its items off as those of the present table.
+    pub(super) async fn export_time(&self, name: &str, at: Option<Timestamp>) -> Result<(TableSchema, u64), ApiError> {
+        self.table_to_back_up(name).await?;
+        let at_ms = at.map(|Timestamp(at_ms)| at_ms);
+        let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
+        archives.retain(|archive| archive.is_on);
+        self.time_in(name, &archives, at_ms, |message| ApiError::InvalidExportTime { message: message.into() })
+    }
+
+    fn time_in(
+        &self,
+        name: &str,
+        archives: &[ArchiveSummary],
+        at_ms: Option<u64>,
+        invalid: fn(String) -> ApiError,
+    ) -> Result<(TableSchema, u64), ApiError> {
         for archive in archives.iter().rev() {
             let holds = |[from, until]: &&[u64; 2]| at_ms.is_none_or(|at_ms| (*from..=*until).contains(&at_ms));
             if let Some([_, until]) = archive.spans.iter().rfind(holds) {

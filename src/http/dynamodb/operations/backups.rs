@@ -73,8 +73,17 @@ pub(super) fn no_such_table(name: &str) -> ApiError {
 
 /// What was read in the place for backups.
 pub(super) fn of_place<T>(answer: Result<Result<T, String>, AdminError>) -> Result<T, ApiError> {
-    let read = answer.map_err(|error| ApiError::ServiceUnavailable { message: error.to_string().into() })?;
+    let read = answer.map_err(of_manager)?;
     read.map_err(|why| ApiError::InternalServerError { message: why.into() })
+}
+
+/// The error that a client gets when the backup manager does not take a request.
+fn of_manager(error: AdminError) -> ApiError {
+    let message = error.to_string().into();
+    match error {
+        AdminError::Stopping => ApiError::ServiceUnavailable { message },
+        AdminError::TooManyTasks { .. } => ApiError::LimitExceeded { message },
+    }
 }
 
 /// The error that a client gets for a task that has failed.
@@ -331,7 +340,7 @@ impl Store {
 
     async fn begin(&self, number: u64, task: BackupTask) -> Result<(), ApiError> {
         let begun = self.backups.start.send(StartBackupTask { number, task }).await?;
-        begun.map_err(|error| ApiError::ServiceUnavailable { message: error.to_string().into() })
+        begun.map_err(of_manager)
     }
 
     /// What came of a task, if it is over.

@@ -41,8 +41,7 @@ impl Store {
         if let Some(known) = self.transfers(AskTransfers::Show(asked.id)).await?.pop() {
             return repeated(&known, asked.request, caller);
         }
-        let invalid = |message: String| ApiError::InvalidExportTime { message: message.into() };
-        let (table, at_ms) = self.archived_time(&export.table, export.time, invalid).await?;
+        let (table, at_ms) = self.export_time(&export.table, export.time).await?;
         self.begin_transfer(asked, table, Direction::Export { at_ms }, caller).await
     }
 

@@ -1,0 +1,74 @@
+//! Fetches a file of an import part by part, unpacks it, and compares its MD5 with the manifest's.
+
+use std::io::{self, BufRead as _, Cursor, Read};
+use std::ops::Range;
+
+use flate2::read::MultiGzDecoder;
+use md5::{Digest as _, Md5};
+
+use super::export_manifests::is_same_md5;
+use super::listing::InputFile;
+use crate::backup::folder::{Folder, FolderError};
+
+/// So many bytes are fetched at once.
+const PART_BYTES: u64 = 4 * 1024 * 1024;
+
+const GZIP_MARK: &[u8] = b"\x1F\x8B";
+
+struct Parts {
+    folder: Folder,
+    name: String,
+    left: Range<u64>,
+    part: Cursor<Vec<u8>>,
+    /// The hash of the parts so far, and the MD5 that the whole file must have.
+    check: Option<(Md5, String)>,
+}
+
+/// The text of a file. Its errors wrap a [`FolderError`] where the bucket has failed.
+pub(super) fn open_text(bucket: &Folder, file: &InputFile, is_gzip: bool) -> Result<Box<dyn Read + Send>, FolderError> {
+    let folder = bucket.within(&file.folder)?;
+    let left = 0..folder.file_bytes(&file.name)?;
+    let check = file.expected.as_ref().map(|expected| (Md5::new(), expected.md5_checksum.clone()));
+    let mut parts = Parts { folder, name: file.name.clone(), left, part: Cursor::default(), check };
+    parts.fetch()?;
+    match (parts.part.get_ref().starts_with(GZIP_MARK), is_gzip) {
+        (true, true) => Ok(Box::new(MultiGzDecoder::new(parts))),
+        (true, false) => Err(parts.invalid("it is packed: set InputCompressionType to GZIP")),
+        (false, true) if !parts.part.get_ref().is_empty() => Err(parts.invalid("it is not packed with gzip")),
+        (false, _) => Ok(Box::new(parts)),
+    }
+}
+
+impl Parts {
+    fn fetch(&mut self) -> Result<(), FolderError> {
+        let bytes = (self.left.end - self.left.start).min(PART_BYTES);
+        let part = if bytes > 0 { self.folder.part(&self.name, self.left.start, bytes as usize)? } else { Vec::new() };
+        if part.len() as u64 != bytes {
+            return Err(self.invalid("it was cut while it was read"));
+        }
+        self.left.start += bytes;
+        if let Some((hash, _)) = &mut self.check {
+            hash.update(&part);
+        }
+        self.part = Cursor::new(part);
+        let is_last = self.left.is_empty();
+        let differs = |(hash, expected): (Md5, String)| !is_same_md5(&hash.finalize(), expected.as_bytes());
+        if self.check.take_if(|_| is_last).is_some_and(differs) {
+            return Err(self.invalid("its MD5 is not the one in the export's manifest"));
+        }
+        Ok(())
+    }
+
+    fn invalid(&self, reason: &str) -> FolderError {
+        self.folder.invalid(&self.name, &reason)
+    }
+}
+
+impl Read for Parts {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.part.fill_buf()?.is_empty() && !self.left.is_empty() {
+            self.fetch().map_err(io::Error::other)?;
+        }
+        self.part.read(buffer)
+    }
+}

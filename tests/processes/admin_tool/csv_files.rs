@@ -1,0 +1,60 @@
+//! A table goes to a CSV file and comes back.
+
+use serde_json::json;
+
+use crate::cluster::{Cluster, Node, admin, ask, refusal};
+
+/// The standard error of a command that succeeds.
+fn notes(node: &Node, arguments: &[&str]) -> String {
+    let output = admin(node, arguments);
+    let notes = String::from_utf8(output.stderr).expect("text");
+    assert!(output.status.success(), "{notes}");
+    notes
+}
+
+#[test]
+fn an_export_has_no_formulas_and_names_the_types_that_bring_it_back() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("stock.csv").display().to_string();
+    ask(node, &["create", "stock", "--key", "id", "--conflict", "lww"]);
+    ask(node, &["index", "create", "stock", "by-count", "--key", "count:N"]);
+    ask(node, &["put", "stock", "a", r#"{"count": -5, "sold": true, "tags": ["x"], "note": "=1+1"}"#]);
+    ask(node, &["put", "stock", "b", r#"{"price": 1.5, "note": ""}"#]);
+
+    let said = notes(node, &["export", "stock", &file]);
+    assert!(std::fs::read_to_string(&file).unwrap().contains("\na,-5,'=1+1,,true,"));
+    let types = "--type price:N --type sold:BOOL --type tags:JSON";
+    assert!(said.contains(types), "{said}");
+    let typed: Vec<&str> = ["import", "stock", &file].into_iter().chain(types.split(' ')).collect();
+    assert_eq!(ask(node, &typed)["unchanged"], 2);
+    assert!(notes(node, &["import", "stock", &file]).contains(types));
+    assert_eq!(refusal(node, &["import", "stock", &file, "--type", "prize:N"]).0, 2);
+
+    ask(node, &["export", "stock", &file, "--bare-cells"]);
+    assert!(std::fs::read_to_string(&file).unwrap().contains("\na,-5,=1+1,,true,"));
+}
+
+#[test]
+fn nothing_is_imported_from_a_file_with_an_open_quote() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "key,note\n1,fine\n2,\"he said hello\n3,fine\n").unwrap();
+    let (exit, said) = refusal(node, &["import", "kv", file.path().to_str().unwrap()]);
+    assert!(exit == 2 && said.contains("line 3: a quote"), "{exit}: {said}");
+    assert_eq!(ask(node, &["scan", "kv"])["items"], json!([]));
+}
+
+#[test]
+fn an_ambiguous_number_needs_the_decimal_mark() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "key;count\na;12.000\n").unwrap();
+    let import = ["import", "kv", file.path().to_str().unwrap(), "--type", "count:N"];
+    assert!(refusal(node, &import).1.contains("line 2: has \"12.000\""));
+    ask(node, &[&import[..], &["--decimal-mark", ","]].concat());
+    assert_eq!(ask(node, &["get", "kv", "a"])["siblings"][0]["count"], 12_000);
+}
