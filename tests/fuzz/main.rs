@@ -9,5 +9,6 @@ mod backups;
 mod expressions;
 mod frames;
 mod harness;
+mod imports;
 mod items;
 mod mutation;

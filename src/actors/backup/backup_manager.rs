@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   operator ── StartBackupTask ──▶ BackupManager
-//!                                     ├─ PauseWrites, HoldInstant, ResumeWrites, ReadHeld ──▶ all members
+//!                                     ├─ PauseWrites, HoldInstant, ResumeWrites ──▶ all members
+//!                                     ├─ ReadHeld ──▶ the replicas
 //!                                     └─ packs, and last a manifest ──▶ backup.directory
 //! ```
 //!
