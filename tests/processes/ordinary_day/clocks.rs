@@ -84,7 +84,7 @@ impl Clocks {
 }
 
 /// The library that shows another clock.
-fn compiled(folder: &Path) -> PathBuf {
+pub(super) fn compiled(folder: &Path) -> PathBuf {
     let (source, library) = (folder.join("clock.c"), folder.join("clock.so"));
     std::fs::write(&source, include_str!("clock.c")).expect("a file");
     let linker = Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).arg(&source).output();

@@ -1,17 +1,19 @@
-//! The data directory of a released version opens whole: three nodes of a playground, and what its
-//! tables exported then.
+//! The data directory of each released version opens whole: three nodes of a playground, and what
+//! its tables exported then. Its backups and archives verify and restore.
 //!
-//! The nodes know each other by the playground's ports. So the test runs in a network of its own,
+//! The nodes know each other by the playground's ports. So each test runs in a network of its own,
 //! where it may.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-
-const NAME: &str = "ordinary_day::released_data::a_released_data_directory_opens_whole";
+use serde_json::Value;
+use tempfile::TempDir;
 
 /// Tells the inner process from the outer one.
 const INSIDE: &str = "SLIPRING_TEST_INSIDE_NETWORK";
@@ -24,6 +26,47 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_released_data_directory_opens_whole() {
+    in_own_network("a_released_data_directory_opens_whole", || {
+        let release = Release::unpack("6910282");
+        for _ in 0..2 {
+            let _playground = release.start();
+            release.assert_whole();
+        }
+    });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn released_indexes_backups_and_archives_still_work() {
+    /// 2026-12-26T17:00:00Z, a few minutes after the directory was written.
+    const THEN_S: i64 = 1_798_304_400;
+    in_own_network("released_indexes_backups_and_archives_still_work", || {
+        let mut release = Release::unpack("4bc2f75");
+        release.set_clock(THEN_S);
+        {
+            let _playground = release.start();
+            release.assert_whole();
+            release.assert_indexes_are_right("orders");
+            assert_eq!(release.ask(&["describe", "orders"])["ttl_attribute"], "until");
+
+            assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], serde_json::json!([]));
+            release.ask(&["backup", "restore", "released", "--table", "kv=kv-copy", "--table", "orders=copy"]);
+            release.assert_holds("kv-copy", "kv");
+            release.assert_holds("copy", "orders");
+            release.assert_indexes_are_right("copy");
+
+            assert_eq!(release.ask(&["archive", "verify", "orders"])[0]["problems"], serde_json::json!([]));
+            release.ask(&["restore", "orders", "--at", "2026-12-26T16:57:30Z", "--as", "earlier"]);
+            release.assert_holds("earlier", "orders");
+        }
+        let _playground = release.start();
+        release.assert_whole();
+    });
+}
+
+/// Runs the test with this name again in a network of its own, and there tells the story.
+fn in_own_network(name: &str, story: fn()) {
+    static USUAL_PORTS: Mutex<()> = Mutex::new(());
     if std::env::var_os(INSIDE).is_some() {
         return story();
     }
@@ -34,10 +77,12 @@ fn a_released_data_directory_opens_whole() {
     };
     if !in_network("true").output().is_ok_and(|output| output.status.success()) {
         println!("no network of one's own here: the playground's usual ports are used");
+        let _ports = USUAL_PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         return story();
     }
     let program = std::env::current_exe().expect("this program");
-    let mut test = in_network(&format!("exec '{}' {NAME} --exact --nocapture", program.display()));
+    let mut test =
+        in_network(&format!("exec '{}' ordinary_day::released_data::{name} --exact --nocapture", program.display()));
     let ended = test.env(INSIDE, "1").output().expect("the test starts again");
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success() && said.contains("1 passed"), "{said}\n{}", String::from_utf8_lossy(&ended.stderr));
@@ -45,14 +90,6 @@ fn a_released_data_directory_opens_whole() {
 
 /// Ends its nodes with it.
 struct Playground(Child);
-
-impl Playground {
-    fn start(folder: &Path) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-node"));
-        command.args(["playground", "--nodes", "3", "--dir"]).arg(folder);
-        Self(command.stdout(Stdio::null()).stdin(Stdio::null()).spawn().expect("the playground starts"))
-    }
-}
 
 impl Drop for Playground {
     fn drop(&mut self) {
@@ -62,40 +99,104 @@ impl Drop for Playground {
     }
 }
 
-/// What a command prints, or `None` where it fails. Some succeed in part: an export says so of
-/// items with siblings.
-fn admin(arguments: &[&str]) -> Option<String> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
-    let output = command.args(["--connect", "127.0.0.1:7400"]).args(arguments).output().expect("slipring-admin starts");
-    matches!(output.status.code(), Some(0 | PARTIAL)).then(|| String::from_utf8(output.stdout).expect("text"))
+/// The unpacked data directory of a release.
+struct Release {
+    folder: TempDir,
+    /// The lines that each table exported.
+    expected: BTreeMap<String, Vec<String>>,
+    /// Variables for the nodes and the admin program.
+    environment: Vec<(&'static str, OsString)>,
 }
 
-fn story() {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let expected = std::fs::read(data.join("6910282.json")).expect("what was exported");
-    let expected: BTreeMap<String, Vec<String>> = serde_json::from_slice(&expected).expect("tables and their lines");
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xzf").arg(data.join("6910282.tar.gz")).arg("-C").arg(folder.path());
-    assert!(unpack.status().expect("tar starts").success());
+impl Release {
+    fn unpack(commit: &str) -> Self {
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+        let expected = std::fs::read(released.join(format!("{commit}.json"))).expect("what was exported");
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut unpack = Command::new("tar");
+        unpack.arg("-xzf").arg(released.join(format!("{commit}.tar.gz"))).arg("-C").arg(folder.path());
+        assert!(unpack.status().expect("tar starts").success());
+        Self {
+            folder,
+            expected: serde_json::from_slice(&expected).expect("tables and their lines"),
+            environment: Vec::new(),
+        }
+    }
 
-    for life in ["the first", "the second"] {
-        let _playground = Playground::start(&folder.path().join("data"));
+    /// Shows the programs this time, because an archive keeps a time for 35 days only.
+    #[cfg(target_os = "linux")]
+    fn set_clock(&mut self, time_s: i64) {
+        let now_s = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_secs().cast_signed();
+        let ahead = self.folder.path().join("ahead");
+        std::fs::write(&ahead, (time_s - now_s).to_string()).expect("a file");
+        let library = super::clocks::compiled(self.folder.path());
+        self.environment = vec![("LD_PRELOAD", library.into()), ("CLOCK_AHEAD", ahead.into())];
+    }
+
+    fn start(&self) -> Playground {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-node"));
+        command.args(["playground", "--nodes", "3", "--dir"]).arg(self.folder.path().join("data"));
+        command.envs(self.environment.clone()).stdout(Stdio::null()).stdin(Stdio::null());
+        let playground = Playground(command.spawn().expect("the playground starts"));
+        self.wait_for(&["status"], |status| status["reachable"] == 3);
+        playground
+    }
+
+    /// What a command prints, or its complaint. Some succeed in part: an export says so of items
+    /// with siblings.
+    fn admin(&self, arguments: &[&str]) -> Result<Value, String> {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
+        command.envs(self.environment.clone()).args(["--connect", "127.0.0.1:7400", "--json"]).args(arguments);
+        let output = command.output().expect("slipring-admin starts");
+        match output.status.code() {
+            Some(0 | PARTIAL) => Ok(serde_json::from_slice(&output.stdout).expect("JSON")),
+            _ => Err(format!("{output:?}")),
+        }
+    }
+
+    fn ask(&self, arguments: &[&str]) -> Value {
+        self.admin(arguments).unwrap_or_else(|complaint| panic!("{arguments:?}: {complaint}"))
+    }
+
+    fn wait_for(&self, arguments: &[&str], holds: impl Fn(&Value) -> bool) {
         let begun = Instant::now();
-        while !admin(&["status", "--json"]).is_some_and(|status| status.contains("\"reachable\":3")) {
-            assert!(begun.elapsed() < PATIENCE, "the nodes never saw each other");
+        loop {
+            let answer = self.admin(arguments);
+            if answer.as_ref().is_ok_and(&holds) {
+                return;
+            }
+            assert!(begun.elapsed() < PATIENCE, "{arguments:?}: {answer:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
-        for (table, lines) in &expected {
-            let file = folder.path().join("export.jsonl");
-            admin(&["export", table, file.to_str().expect("a path")]).expect("the export succeeds");
-            let exported = std::fs::read_to_string(&file).expect("the export");
-            let mut exported: Vec<&str> = exported.lines().collect();
-            exported.sort_unstable();
-            let mut lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-            lines.sort_unstable();
-            assert!(!lines.is_empty());
-            assert_eq!(exported, lines, "{table}, in {life} life");
+    }
+
+    fn assert_whole(&self) {
+        self.expected.keys().for_each(|table| self.assert_holds(table, table));
+    }
+
+    /// `table` holds what `original` exported.
+    fn assert_holds(&self, table: &str, original: &str) {
+        let file = self.folder.path().join("export.jsonl");
+        self.ask(&["export", table, file.to_str().expect("a path")]);
+        let exported = std::fs::read_to_string(&file).expect("the export");
+        let mut exported: Vec<&str> = exported.lines().collect();
+        exported.sort_unstable();
+        let mut lines: Vec<&str> = self.expected[original].iter().map(String::as_str).collect();
+        lines.sort_unstable();
+        assert!(!lines.is_empty());
+        assert_eq!(exported, lines, "{table}");
+    }
+
+    /// Both indexes of `orders` have an entry for each item on each of the three nodes.
+    #[cfg(target_os = "linux")]
+    fn assert_indexes_are_right(&self, table: &str) {
+        let is_active = |index: &Value| index["state"] == "active";
+        self.wait_for(&["index", "list", table], |list| list.as_array().is_some_and(|list| list.iter().all(is_active)));
+        for index in ["by-city", "by-total"] {
+            let entries = 3 * self.expected["orders"].len();
+            self.wait_for(&["index", "verify", table, index], |found| {
+                found["wrong"] == 0 && found["entries"] == entries
+            });
         }
     }
 }
