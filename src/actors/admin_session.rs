@@ -165,6 +165,7 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
         warnings.push(format!("{} cannot be reached from here: see `nodes`", down.join(", ")));
     }
     warnings.extend(warnings_of_quorum(view));
+    warnings.extend(view.tables.iter().filter(|table| table.settings.later.is_restoring).map(warning_of_restore));
     if effective != view.quorum {
         let (n, members) = (view.quorum.n(), effective.n());
         warnings.push(format!("N = {n}, but the cluster has {members} member(s): each item has {members} copies"));
@@ -181,6 +182,17 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
         warnings.push(format!("{keys} hint(s) wait for nodes that were away: see `hints`"));
     }
     warnings
+}
+
+fn warning_of_restore(table: &TableSchema) -> String {
+    let state = match table.unfinished_restore() {
+        None => "its restore was interrupted, so repeat that command".to_owned(),
+        Some(restore) => match &restore.last_error {
+            None => format!("{} is restoring it, see `tasks`", restore.node),
+            Some(error) => format!("{} is trying again to restore it, after this error: {error}", restore.node),
+        },
+    };
+    format!("the table `{}` is neither served nor backed up: {state}", table.name)
 }
 
 /// Where too few nodes are up for R and W, by tables that have their own and by the others.

@@ -2,7 +2,7 @@
 
 use super::answer::{Answer, Format};
 use super::archive_command::{ArchiveCommand, RestoreArguments};
-use super::backups::watch_task;
+use super::backups::{watch_task, with_expiry_notes};
 use super::exit::Exit;
 use super::failure::Failure;
 use super::session::Session;
@@ -42,5 +42,6 @@ pub(super) async fn restore(
     let task = BackupTask::RestoreTime { table, at_ms: at, target: target.clone(), settings: None };
     let done = watch_task(session, task, format).await?;
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
-    Ok(Answer::of(&RestoredView { table: target, source: done.name, at, items }, format))
+    let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format);
+    Ok(with_expiry_notes(session, &[&target], answer).await)
 }

@@ -61,7 +61,23 @@ pub(super) async fn run(session: &Session, command: &BackupCommand, format: Form
     })?;
     let view = BackupView::from(summary);
     let exit = if view.problems.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
-    Ok(Answer::of(&view, format).exit(exit))
+    let answer = Answer::of(&view, format).exit(exit);
+    if !matches!(command, BackupCommand::Restore { .. }) {
+        return Ok(answer);
+    }
+    let restored: Vec<&str> = view.tables.iter().map(|table| table.table.as_str()).collect();
+    Ok(with_expiry_notes(session, &restored, answer).await)
+}
+
+/// Says which of the `restored` tables had an expiry, which the restore has turned off.
+pub(super) async fn with_expiry_notes(session: &Session, restored: &[&str], answer: Answer) -> Answer {
+    // The restore has succeeded even if the node does not answer this.
+    let tables = session.tables().await.unwrap_or_default();
+    let notes = tables.iter().filter(|table| restored.contains(&table.name.as_str())).filter_map(|table| {
+        let (name, attribute) = (&table.name, table.settings.later.restore.as_ref()?.ttl_attribute.as_ref()?);
+        Some(format!("expiry is off in `{name}`: `alter {name} --ttl-attribute {attribute}` turns it on again"))
+    });
+    notes.fold(answer, Answer::note)
 }
 
 /// Has the node carry out a task, and waits for its end.
@@ -71,7 +87,7 @@ pub(super) async fn watch_task(session: &Session, task: BackupTask, format: Form
     let watcher = Watcher { shows: std::io::stderr().is_terminal() && !format.json };
     loop {
         let Some(progress) = session.link.ask(&DescribeBackupTask { number }).await? else {
-            let reason = "the node was started anew meanwhile, and does not know it any more: see `backup list`";
+            let reason = "the node was started anew meanwhile, and does not know it any more: see `backup list`, or `tasks` for a restore, which goes on";
             return Err(Failure::Backup { reason: reason.to_owned() });
         };
         watcher.show(&progress);

@@ -550,6 +550,9 @@ pub struct AlterArguments {
     /// written from then on
     #[arg(long, value_name = "HOW", group = "alteration")]
     pub expired: Option<ExpiredItems>,
+    /// Gives up an unfinished restore, and serves the items that the table has so far
+    #[arg(long, group = "alteration")]
+    pub end_restore: bool,
 }
 
 /// What readers find of an item whose time is over and that is not deleted yet.

@@ -68,7 +68,8 @@ impl ExportView {
 /// A slice could not be read in time, or the output not be written. No part of a file is left
 /// behind then.
 pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.table(&arguments.table).await?;
+    let table = session.served_table(&arguments.table).await?;
+    let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
     let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
     // A failed write belongs to the file. A reader that has gone away needs no message.
     let failure = |failure: Failure| match failure {

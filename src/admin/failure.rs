@@ -352,6 +352,7 @@ fn refused_exit(error: &ChangeError) -> Exit {
 fn put_exit(error: &PutError) -> Exit {
     match error {
         PutError::NoSuchTable { .. } => Exit::NotFound,
+        PutError::Restoring { .. } => Exit::Conflict,
         PutError::InvalidItem { .. } | PutError::InvalidKey { .. } | PutError::InvalidQuorum(_) => Exit::Usage,
         PutError::InvalidContext(ContextError::AnotherKey) => Exit::Conflict,
         PutError::InvalidContext(_) => Exit::Usage,
@@ -374,6 +375,7 @@ fn put_exit(error: &PutError) -> Exit {
 fn get_exit(error: &GetError) -> Exit {
     match error {
         GetError::NoSuchTable { .. } => Exit::NotFound,
+        GetError::Restoring { .. } => Exit::Conflict,
         GetError::InvalidKey { .. } | GetError::InvalidQuorum(_) => Exit::Usage,
         GetError::Overloaded(_) => Exit::Throttled,
         GetError::Damaged => Exit::VerificationFailed,

@@ -45,7 +45,7 @@ async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<
 }
 
 async fn create(session: &Session, arguments: &CreateIndexArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.table(&arguments.name.table).await?;
+    let table = session.served_table(&arguments.name.table).await?;
     let attribute = |asked: &super::command::KeyAttributeArgument| -> Result<KeyAttribute, UsageError> {
         let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
         let known = table.settings.attributes.iter().chain(own).find(|known| known.name == asked.name);
@@ -112,7 +112,7 @@ async fn configure(session: &Session, table: &TableSchema, changes: Vec<SettingC
 /// Until every node that answers is done.
 async fn check(session: &Session, name: &IndexName, mends: bool, format: Format) -> Result<Answer, Failure> {
     let IndexName { table, index } = name.clone();
-    session.table(&table).await?;
+    let table = session.bind(&session.served_table(&table).await?).await?;
     let check = CheckIndex { number: session.trace().0, table, index, mends };
     loop {
         let nodes = session.link.ask(&check).await?;

@@ -5,10 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::failure::Failure;
 use super::link::Link;
+use crate::client::CallError;
 use crate::dynamo::versions::context::Context;
-use crate::item::TableSchema;
+use crate::item::{TableBinding, TableSchema};
 use crate::messages::TraceId;
-use crate::messages::client::ListTables;
+use crate::messages::client::{GetError, ListTables, Where};
 
 /// One run of the program.
 pub struct Session {
@@ -90,6 +91,30 @@ impl Session {
             Some(table) => Ok(table.clone()),
             None => Err(Failure::NoSuchTable { table: name.to_owned(), hint: hint(name, &names) }),
         }
+    }
+
+    /// The schema of a table that is not being restored.
+    pub(super) async fn served_table(&self, name: &str) -> Result<TableSchema, Failure> {
+        let table = self.table(name).await?;
+        if table.settings.later.is_restoring {
+            return Err(CallError::Refused(GetError::Restoring { table: name.to_owned() }).into());
+        }
+        Ok(table)
+    }
+
+    /// What a long command calls a table in its requests, so that none of them reaches a later
+    /// table of the same name.
+    pub(super) async fn bind(&self, table: &TableSchema) -> Result<String, Failure> {
+        let binding = TableBinding::of(table).to_string();
+        // A node that knows the binding refuses the empty key, and asks no replica.
+        let probe = Where { trace: self.trace(), table: binding.clone(), key: bytes::Bytes::new() };
+        let is_unknown =
+            matches!(self.link.ask(&probe).await, Err(Failure::Read(CallError::Refused(GetError::NoSuchTable { .. }))));
+        // A released node has the table, and does not understand bindings.
+        if is_unknown && self.table(table.name.as_str()).await?.id == table.id {
+            return Ok(table.name.to_string());
+        }
+        Ok(binding)
     }
 
     /// All tables, as the node has them now.

@@ -83,6 +83,9 @@ pub(super) async fn alter(session: &Session, arguments: &AlterArguments, format:
         r: choice(arguments.r, arguments.default_r),
         w: choice(arguments.w, arguments.default_w),
     };
+    if arguments.end_restore {
+        end_restore(session, &arguments.table).await?;
+    }
     let resizes = alteration.n != QuorumChoice::Keep;
     let numbers = [alteration.n, alteration.r, alteration.w];
     if numbers.iter().any(|choice| *choice != QuorumChoice::Keep) {
@@ -108,9 +111,20 @@ pub(super) async fn alter(session: &Session, arguments: &AlterArguments, format:
     Ok(if resizes { answer.note(note) } else { answer })
 }
 
+/// Serves a table with the items that it has so far. A table that is served already stays as it is.
+async fn end_restore(session: &Session, table: &str) -> Result<(), Failure> {
+    let schema = session.table(table).await?;
+    if !schema.settings.later.is_restoring {
+        return Ok(());
+    }
+    let change = TableChange::configure_bound(&schema, vec![SettingChange::Restoring(None)]);
+    session.link.change(&ChangeTables { change }).await?;
+    until_shown(session, table, |shown| shown.is_none_or(|shown| !shown.settings.later.is_restoring)).await
+}
+
 /// Has the items of a table expire by an attribute, or by none.
 async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> Result<(), Failure> {
-    let schema = session.table(table).await?;
+    let schema = session.served_table(table).await?;
     if schema.conflict == Conflict::Siblings && attribute.is_some() {
         return Err(UsageError::NoTtlAttribute { table: table.to_owned() }.into());
     }
@@ -122,7 +136,7 @@ async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> R
 
 /// Shows or hides what has expired and is not deleted yet.
 async fn show_expired(session: &Session, table: &str, expired: ExpiredItems) -> Result<(), Failure> {
-    let schema = session.table(table).await?;
+    let schema = session.served_table(table).await?;
     let hides = expired == ExpiredItems::Hidden;
     if schema.settings.ttl_attribute.is_none() && hides {
         return Err(UsageError::NothingExpires { table: table.to_owned() }.into());

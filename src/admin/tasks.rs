@@ -6,16 +6,22 @@ use super::command::{TaskCommand, TaskName};
 use super::failure::Failure;
 use super::session::Session;
 use super::view::tasks::{TaskDetailsView, TaskView, TasksView};
+use crate::messages::backup::DescribeBackupTask;
 use crate::messages::index::DescribeIndexes;
 use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use crate::metadata::RingChange;
 
-/// What moves, and what is being built.
+/// What moves, and what is being built or restored.
 pub(super) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
     // A node of an earlier version does not know the question, and builds none.
     let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
     tasks.0.extend(indexes.iter().flat_map(TaskView::of_index));
+    for table in session.tables().await?.iter().filter(|table| table.settings.later.is_restoring) {
+        let number = table.unfinished_restore().map_or(0, |restore| restore.run);
+        let progress = session.link.ask(&DescribeBackupTask { number }).await?;
+        tasks.0.push(TaskView::of_restore(table, progress.and_then(|progress| progress.percent)));
+    }
     Ok(Answer::of(&tasks, format))
 }
 

@@ -37,6 +37,9 @@ pub struct Manifest {
     pub partitions: u32,
     /// Its tables.
     pub tables: Vec<TableBackup>,
+    /// Tables that it lacks, because they were being restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
     /// The packs that it needs, with their lengths. Some are of earlier backups.
     pub packs: BTreeMap<PackName, u64>,
 }
@@ -97,7 +100,17 @@ impl Manifest {
     #[must_use]
     pub fn new(name: BackupName, cluster: String, taken_at_ms: u64, partitions: u32) -> Self {
         let (tables, packs) = (Vec::new(), BTreeMap::new());
-        Self { format: FORMAT, name, title: String::new(), cluster, taken_at_ms, partitions, tables, packs }
+        Self {
+            format: FORMAT,
+            name,
+            title: String::new(),
+            cluster,
+            taken_at_ms,
+            partitions,
+            tables,
+            left_out: Vec::new(),
+            packs,
+        }
     }
 
     /// The bytes of its file.

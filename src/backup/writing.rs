@@ -105,6 +105,11 @@ impl BackupWriter {
         self
     }
 
+    /// Records the tables that the backup lacks, because they are being restored.
+    pub fn leave_out(&mut self, tables: Vec<String>) {
+        self.manifest.left_out = tables;
+    }
+
     /// Says of which instant it is, and which tables there were.
     pub fn at(&mut self, taken_at_ms: u64, tables: impl IntoIterator<Item = TableSchema>) {
         self.manifest.taken_at_ms = taken_at_ms;

@@ -35,6 +35,12 @@ pub(super) fn follows_from_an_attribute(item: &Item, at_ms: u64) -> bool {
     item.iter().any(|(_, value)| matches!(value, AttributeValue::N(until) if first_ms_after(until) == Some(at_ms)))
 }
 
+/// Whether `attribute` is the reason why the item is hidden from `at_ms` on.
+#[must_use]
+pub fn is_hidden_by(item: &Item, attribute: &str, at_ms: u64) -> bool {
+    matches!(item.get(attribute), Some(AttributeValue::N(until)) if first_ms_after(until) == Some(at_ms))
+}
+
 /// The first instant after a time in seconds, in ms.
 fn first_ms_after(until: &Number) -> Option<u64> {
     // What is larger is no time that a clock will show.

@@ -47,8 +47,10 @@ mod key_bytes;
 mod modification;
 mod number;
 mod path;
+mod restore;
 mod schema;
 mod size;
+mod table_binding;
 mod table_name;
 mod table_settings;
 mod transaction;
@@ -67,7 +69,9 @@ pub use key_attribute::{KeyAttribute, OtherKey};
 pub use key_bytes::KeyBytesError;
 pub use modification::{Action, Modification, Refused};
 pub use number::{MAX_DIGITS, Number, NumberBytesError, NumberError};
+pub use restore::{Restore, RestoreOrigin, RestoreSource};
 pub use schema::{Conflict, MAX_KEY_NAME_BYTES, SchemaError, TableId, TableSchema};
+pub use table_binding::TableBinding;
 pub use table_name::{TableName, TableNameError};
 pub use table_settings::{
     Archiving, Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, LaterSettings, MAX_GLOBAL_INDEXES,

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::key::{Key, KeyError, KeyKind};
 use super::key_attribute::KeyAttribute;
+use super::restore::Restore;
 use super::table_name::TableName;
 use super::table_settings::{SettingChange, SettingError, TableSettings};
 use super::value::{AttributeValue, Item};
@@ -97,6 +98,12 @@ pub enum SchemaError {
 }
 
 impl TableSchema {
+    /// The restore that is still filling the table, unless a released version has begun it.
+    #[must_use]
+    pub fn unfinished_restore(&self) -> Option<&Restore> {
+        self.settings.later.restore.as_deref().filter(|_| self.settings.later.is_restoring)
+    }
+
     /// The archive that its changes go into.
     #[must_use]
     pub fn archive_id(&self) -> Option<u64> {

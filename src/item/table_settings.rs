@@ -10,6 +10,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::key_attribute::KeyAttribute;
+use super::restore::Restore;
 
 /// The most global secondary indexes of a table: quota of the developer guide.
 pub const MAX_GLOBAL_INDEXES: usize = 20;
@@ -80,7 +81,7 @@ impl Serialize for TableSettings {
 
 /// Settings that came after the others. A node of an earlier version cannot read a table that has
 /// any.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LaterSettings {
     /// By the names of indexes whose keys have several attributes in one part.
     pub further_keys: BTreeMap<String, FurtherKeys>,
@@ -92,8 +93,32 @@ pub struct LaterSettings {
     #[serde(default)]
     pub is_restoring: bool,
     /// Its changes are archived, so that it can be restored as it was at any time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub archive: Option<Archiving>,
+    /// The restore or import that fills the table, or has filled it.
+    #[serde(default)]
+    pub restore: Option<Box<Restore>>,
+}
+
+/// Fields are known by their position, so only those at the end can be left out.
+impl Serialize for LaterSettings {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let has_restore = self.restore.is_some();
+        let has_archive = has_restore || self.archive.is_some();
+        let fields = 4 + usize::from(has_archive) + usize::from(has_restore);
+        let mut out = serializer.serialize_struct("LaterSettings", fields)?;
+        out.serialize_field("further_keys", &self.further_keys)?;
+        out.serialize_field("hides_expired", &self.hides_expired)?;
+        out.serialize_field("limits", &self.limits)?;
+        out.serialize_field("is_restoring", &self.is_restoring)?;
+        if has_archive {
+            out.serialize_field("archive", &self.archive)?;
+        }
+        if has_restore {
+            out.serialize_field("restore", &self.restore)?;
+        }
+        out.end()
+    }
 }
 
 /// Where the changes of a table go.
@@ -227,6 +252,8 @@ pub enum SettingChange {
     Restored,
     /// Its changes are archived, or not.
     Archive(Option<Archiving>),
+    /// This restore fills the table. `None` ends a restore without finishing it.
+    Restoring(Option<Box<Restore>>),
 }
 
 /// Why the settings stay as they are.
@@ -322,6 +349,10 @@ impl TableSettings {
             }
             SettingChange::HideExpired(hides) => self.later.hides_expired = *hides,
             SettingChange::Restored => self.later.is_restoring = false,
+            SettingChange::Restoring(restore) => {
+                self.later.is_restoring = restore.is_some();
+                self.later.restore.clone_from(restore);
+            }
             SettingChange::Archive(archive) => self.later.archive = *archive,
         }
         Ok(())

@@ -200,6 +200,11 @@ pub enum BackupTask {
         /// Names it.
         id: u64,
     },
+    /// Goes on with a restore or an import that was interrupted. Nodes begin this by themselves.
+    Resume {
+        /// The id in the records of its tables.
+        restore: u64,
+    },
 }
 
 /// Which tasks have you begun that are not over? The answer has their numbers, too.
@@ -289,6 +294,9 @@ pub struct BackupSummary {
     /// What a client calls it; mostly nothing.
     #[serde(default)]
     pub title: String,
+    /// Tables that it lacks, because they were being restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
 }
 
 /// What is in a backup of this node?

@@ -15,7 +15,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::Role;
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::dynamo::versions::siblings::{Siblings, Version, Versions};
-use crate::item::TableSchema;
+use crate::item::{TableBinding, TableSchema};
 
 /// Write an item. Its key attributes say which.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ pub struct PutReply {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum PutError {
     /// No such table. Nothing was written.
-    #[error("there is no table `{table}`")]
+    #[error("{}", no_such_table(table))]
     NoSuchTable {
         /// The name asked for.
         table: String,
@@ -121,6 +121,12 @@ pub enum PutError {
     /// again.
     #[error("the ring has moved on since the write was decided; nothing was written")]
     RingMoved,
+    /// The table does not have all its items yet, so it is not served. Nothing was written.
+    #[error("{}", restoring(table))]
+    Restoring {
+        /// The name of the table.
+        table: String,
+    },
 }
 
 /// What became of a write that was not acknowledged by W replicas.
@@ -163,7 +169,7 @@ pub struct GetReply {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum GetError {
     /// No such table.
-    #[error("there is no table `{table}`")]
+    #[error("{}", no_such_table(table))]
     NoSuchTable {
         /// The name asked for.
         table: String,
@@ -198,6 +204,12 @@ pub enum GetError {
         got: u32,
         /// Who did not answer, and why.
         failures: Vec<ReplicaFailure>,
+    },
+    /// The table does not have all its items yet, so it is not served. Nothing was read.
+    #[error("{}", restoring(table))]
+    Restoring {
+        /// The name of the table.
+        table: String,
     },
 }
 
@@ -344,6 +356,45 @@ fn reasons(needed: u32, got: u32, failures: &[ReplicaFailure]) -> String {
         list.push("the others were not asked, because they are too few".to_owned());
     }
     if list.is_empty() { String::new() } else { format!(" ({})", list.join("; ")) }
+}
+
+/// `table` is a name, or the text of a binding.
+fn no_such_table(table: &str) -> String {
+    match TableBinding::parse(table) {
+        Some(binding) => format!("the table `{}` was dropped meanwhile", binding.name),
+        None => format!("there is no table `{table}`"),
+    }
+}
+
+fn restoring(table: &str) -> String {
+    format!("the table `{table}` is being restored, and is not served until it has all its items")
+}
+
+/// Why a request reaches no table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TableRefusal {
+    /// No table has this name or binding.
+    Missing(String),
+    /// The table with this name is being restored.
+    Restoring(String),
+}
+
+impl From<TableRefusal> for PutError {
+    fn from(refusal: TableRefusal) -> Self {
+        match refusal {
+            TableRefusal::Missing(table) => Self::NoSuchTable { table },
+            TableRefusal::Restoring(table) => Self::Restoring { table },
+        }
+    }
+}
+
+impl From<TableRefusal> for GetError {
+    fn from(refusal: TableRefusal) -> Self {
+        match refusal {
+            TableRefusal::Missing(table) => Self::NoSuchTable { table },
+            TableRefusal::Restoring(table) => Self::Restoring { table },
+        }
+    }
 }
 
 impl From<crate::item::KeyError> for PutError {

@@ -8,11 +8,12 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::client::TableRefusal;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring, RingError};
-use crate::item::{TableId, TableSchema};
+use crate::item::{TableBinding, TableId, TableSchema};
 pub use crate::metadata::MemberAddress;
 use crate::metadata::{Enrolled, Metadata};
 
@@ -126,6 +127,30 @@ impl View {
         match self.tables.binary_search_by(|table| table.name.as_str().cmp(name)) {
             Ok(at) => self.tables.get(at),
             Err(_) => Some(TableSchema::transactions()).filter(|table| table.name.as_str() == name),
+        }
+    }
+
+    /// The table that serves a request, which names it plainly or by a [`TableBinding`]. A table
+    /// that is being restored serves only the task that restores it.
+    ///
+    /// # Errors
+    ///
+    /// [`TableRefusal`] if the table is not there, or is being restored.
+    pub fn served_table(&self, asked: &str) -> Result<&TableSchema, TableRefusal> {
+        let (table, binding) = match self.table(asked) {
+            Some(table) if !table.settings.later.is_restoring => return Ok(table),
+            Some(table) => (Some(table), None),
+            None => {
+                let binding = TableBinding::parse(asked);
+                let bound =
+                    |binding: &TableBinding| self.table(binding.name.as_str()).filter(|table| table.id == binding.id);
+                (binding.as_ref().and_then(bound), binding)
+            }
+        };
+        match table {
+            Some(table) if binding.is_some_and(|binding| binding.holds_for(table)) => Ok(table),
+            Some(table) if table.settings.later.is_restoring => Err(TableRefusal::Restoring(table.name.to_string())),
+            _ => Err(TableRefusal::Missing(asked.to_owned())),
         }
     }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::membership::StagedChange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{SettingChange, TableName, TableSchema};
+use crate::item::{SettingChange, TableBinding, TableName, TableSchema};
 
 /// What shall become of a table's R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +62,22 @@ pub enum TableChange {
         /// The table.
         table: TableName,
     },
+    /// Makes all of these changes, or none.
+    Guarded {
+        /// Unless each of these holds, the change is refused as one of a missing table.
+        bindings: Vec<TableBinding>,
+        /// The changes, in order.
+        changes: Vec<TableChange>,
+    },
+}
+
+impl TableChange {
+    /// Changes the settings of this very table, and never those of a later one with its name.
+    #[must_use]
+    pub fn configure_bound(table: &TableSchema, changes: Vec<SettingChange>) -> Self {
+        let changes = vec![Self::Configure { table: table.name.clone(), changes }];
+        Self::Guarded { bindings: vec![TableBinding::of(table)], changes }
+    }
 }
 
 /// One change of who belongs to the cluster and who owns what.

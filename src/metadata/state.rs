@@ -14,7 +14,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::{SettingChange, TableId, TableName, TableSchema};
+use crate::item::{SettingChange, TableBinding, TableId, TableName, TableSchema};
 use crate::message_pack;
 
 /// So many proposals are remembered: more than there are in the time in which a proposer repeats
@@ -194,10 +194,7 @@ impl Metadata {
     fn change(&mut self, command: &Command) -> Result<(), CommandError> {
         let changed = match command {
             Command::Enrol { node, log_id } => self.enrol(node, *log_id)?,
-            Command::ChangeTables(TableChange::Create(schema)) => self.create(schema)?,
-            Command::ChangeTables(TableChange::Alter(alteration)) => self.alter(alteration)?,
-            Command::ChangeTables(TableChange::Configure { table, changes }) => self.configure(table, changes)?,
-            Command::ChangeTables(TableChange::Drop { table }) => self.drop_table(table)?,
+            Command::ChangeTables(change) => self.change_tables(change)?,
             Command::ChangeRing(RingChange::Dismiss { node }) => self.dismiss(node)?,
             Command::ChangeRing(RingChange::Readdress { node, address }) => self.readdress(node, address)?,
             Command::ChangeRing(RingChange::Stage(change)) => self.stage(change)?,
@@ -430,6 +427,30 @@ impl Metadata {
     fn levels(&self) -> Vec<usize> {
         let default = [usize::from(self.defaults[0])];
         self.tables.iter().filter_map(|table| table.n).map(usize::from).chain(default).collect()
+    }
+
+    fn change_tables(&mut self, change: &TableChange) -> Result<bool, CommandError> {
+        match change {
+            TableChange::Create(schema) => self.create(schema),
+            TableChange::Alter(alteration) => self.alter(alteration),
+            TableChange::Configure { table, changes } => self.configure(table, changes),
+            TableChange::Drop { table } => self.drop_table(table),
+            TableChange::Guarded { bindings, changes } => self.change_guarded(bindings, changes),
+        }
+    }
+
+    fn change_guarded(&mut self, bindings: &[TableBinding], changes: &[TableChange]) -> Result<bool, CommandError> {
+        for binding in bindings {
+            if !binding.holds_for(&self.tables[self.existing(&binding.name)?]) {
+                return Err(CommandError::NoSuchTable { table: binding.name.clone() });
+            }
+        }
+        let (mut next, mut changed) = (self.clone(), false);
+        for change in changes {
+            changed |= next.change_tables(change)?;
+        }
+        *self = next;
+        Ok(changed)
     }
 
     fn create(&mut self, schema: &TableSchema) -> Result<bool, CommandError> {

@@ -20,6 +20,8 @@ pub struct BackupMetrics {
     pub archive_lag: Gauge<u64, AtomicU64>,
     /// How often changes were missing from an archive.
     pub gaps: Counter,
+    /// Tables whose restore or import is not finished.
+    pub restoring: Gauge<u64, AtomicU64>,
 }
 
 impl BackupMetrics {
@@ -37,6 +39,8 @@ impl BackupMetrics {
         registry.register("archive_lag_seconds", lag, metrics.archive_lag.clone());
         let gaps = "Spans of time that cannot be restored, because changes were missing from an archive";
         registry.register("archive_gaps", gaps, metrics.gaps.clone());
+        let restoring = "Tables that are not served, because their restore or import is not finished";
+        registry.register("tables_restoring", restoring, metrics.restoring.clone());
         metrics
     }
 

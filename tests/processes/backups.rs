@@ -289,15 +289,18 @@ fn a_restore_that_was_broken_off_goes_on() {
         }
     });
     cluster.nodes[0].kill();
+    // Without its manifest the restore cannot go on by itself.
+    let [manifest, away] = ["backups/whole.backup", "away"].map(|name| folder.path().join(name));
+    std::fs::rename(&manifest, &away).expect("renamed");
     cluster.start_all();
     let node = &cluster.nodes[0];
-    let before = run(all_items_of(node, "again"));
-    assert!((1..ITEMS as usize).contains(&before.len()), "{}", before.len());
+    assert_eq!(ask(node, &["describe", "again"])["restore"]["in_progress"], true);
     // No backup holds half a table.
     assert!(refusal(node, &["backup", "create", "half", "--table", "again"]).1.contains("still being restored"));
     ask(node, &["backup", "create", "others"]);
-    let shown = ask(node, &["backup", "show", "others"]).to_string();
+    let shown = ask(node, &["backup", "show", "others"])["tables"].to_string();
     assert!(shown.contains("notes") && !shown.contains("again"), "{shown}");
+    std::fs::rename(&away, &manifest).expect("renamed");
     ask(node, &["backup", "restore", "whole", "--table", "notes=again"]);
     let after = run(all_items_of(node, "again"));
     assert_eq!(after.len() as u64, ITEMS);
@@ -370,8 +373,7 @@ fn backups_are_taken_by_themselves_and_the_oldest_go() {
     assert_eq!(ask(node, &["backup", "verify", "by-hand"])["problems"], json!([]));
 }
 
-/// Items that are older than `--expired hidden` have no expiry of their own. A restore gives them
-/// one.
+/// A restore turns expiry off, also for items that were given a time by `--expired hidden`.
 #[test]
 fn a_table_that_has_begun_to_hide_expired_items_is_restored() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -381,15 +383,19 @@ fn a_table_that_has_begun_to_hide_expired_items_is_restored() {
     ask(node, &["create", "sessions", "--key", "id", "--conflict", "lww"]);
     ask(node, &["alter", "sessions", "--ttl-attribute", "until"]);
     let (lasting, plain) = (json!({"id": "lasting", "until": now_s + 86_400}), json!({"id": "plain"}));
-    for item in [&json!({"id": "over", "until": now_s - 86_400}), &lasting, &plain] {
+    let over = json!({"id": "over", "until": now_s - 86_400});
+    for item in [&over, &plain] {
         ask(node, &["put", "sessions", item["id"].as_str().expect("a key"), &item.to_string()]);
     }
     ask(node, &["alter", "sessions", "--expired", "hidden"]);
+    ask(node, &["put", "sessions", "lasting", &lasting.to_string()]);
     ask(node, &["backup", "create", "nightly"]);
     ask(node, &["backup", "restore", "nightly", "--table", "sessions=again"]);
     assert_eq!(ask(node, &["get", "again", "lasting"])["siblings"], json!([lasting]));
     assert_eq!(ask(node, &["get", "again", "plain"])["siblings"], json!([plain]));
-    assert_eq!(refusal(node, &["get", "again", "over"]).0, 3);
+    assert_eq!(ask(node, &["get", "again", "over"])["siblings"], json!([over]));
+    let expiry = |table| ask(node, &["where", table, "lasting"])["replicas"][0]["versions"][0]["expires_at_ms"].take();
+    assert_eq!([expiry("sessions").is_null(), expiry("again").is_null()], [false, true]);
 }
 
 #[test]

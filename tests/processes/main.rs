@@ -16,6 +16,7 @@ mod http_client;
 mod machine;
 mod pages;
 mod python;
+mod restores;
 
 /// Reads, writes and their quorums.
 mod quorum {

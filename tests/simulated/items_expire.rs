@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use slipring::item::{
-    Action, AttributeValue, Conflict, Item, Key, KeyValue, LaterSettings, Modification, SettingChange, Step, TableName,
-    TableSchema, TableSettings,
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, LaterSettings, Modification, SettingChange, Step,
+    TableBinding, TableName, TableSchema, TableSettings,
 };
 use slipring::messages::TraceId;
-use slipring::messages::client::{Get, Put, Where};
+use slipring::messages::client::{Get, ListTables, Put, Where};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::Modify;
 use slipring::metadata::TableChange;
@@ -156,10 +156,22 @@ fn nothing_expires_until_its_table_is_restored() {
     let ending = play(&plan(), async |scene: &mut Scene| {
         create_table(scene, LaterSettings { is_restoring: true, ..LaterSettings::default() }).await;
         let mut client = scene.client("restorer", 0);
-        let now_s = now_ms(&mut client).await / 1_000;
-        put(&mut client, "over", Some(now_s - 100)).await;
+        let tables = client.ask(&ListTables).await.expect("it is sent").expect("an answer");
+        let table = TableBinding::of(tables.iter().find(|table| table.name.as_str() == TABLE).expect("the table"));
+        let (trace, table) = (TraceId(4), table.to_string());
+        let put = |name: &str, until_s: u64| {
+            let item = [("key", AttributeValue::S(name.to_owned())), ("until", AttributeValue::N(until_s.into()))];
+            let (table, item) = (table.clone(), Item::from_iter(item).to_bytes());
+            Put { trace, table, item, context: None, ttl_ms: None, w: None, timeout_ms: None }
+        };
+        let get = |name: &str| Get { trace, table: table.clone(), key: key(name), r: None, timeout_ms: None };
+        client.ask(&put("clock", 0)).await.expect("it is sent").expect("it is acknowledged");
+        let clock = client.ask(&get("clock")).await.expect("it is sent").expect("an answer");
+        let now_s = clock.versions[0].dot.time.unix_ms() / 1_000;
+        client.ask(&put("over", now_s - 100)).await.expect("it is sent").expect("it is acknowledged");
         scene.wait(Duration::from_secs(120)).await;
-        assert!(is_there(&mut client, "over").await, "the restore would miss it");
+        let found = client.ask(&get("over")).await.expect("it is sent").expect("an answer");
+        assert!(!found.versions.is_empty(), "the restore would miss it");
 
         let table = TableName::new(TABLE).expect("a name");
         let change = TableChange::Configure { table, changes: vec![SettingChange::Restored] };

@@ -9,13 +9,17 @@ use tokio::time::{Instant, sleep};
 use super::archives::{OpenArchive, attend, find, is_on, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
-use super::restore_backup::restore_tables;
+use super::restore_plan::Target;
+use super::restore_tables::{plan_restore, restore_tables};
 use super::tasks::Progress;
 use crate::backup::Entries;
 use crate::backup::archive::{Chain, Heading, Replay, Timeline};
-use crate::item::{Archiving, SettingChange, TableId, TableName, TableSchema, TableSettings};
+use crate::item::{
+    Archiving, RestoreOrigin, RestoreSource, SettingChange, TableId, TableName, TableSchema, TableSettings,
+};
 use crate::messages::archive::ListArchives;
 use crate::messages::backup::BackupSummary;
+use crate::messages::cluster::View;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
@@ -43,7 +47,7 @@ pub(super) async fn set_archive(
     let new = archive.map(|archive| archive.id).filter(|_| present.is_none());
     table.settings.later.archive = archive;
     let table_name = table.name.clone();
-    let change = TableChange::Configure { table: table_name.clone(), changes: vec![SettingChange::Archive(archive)] };
+    let change = TableChange::configure_bound(&table, vec![SettingChange::Archive(archive)]);
     if let Some(id) = new {
         let (place, storage) = (backups.location()?, Arc::clone(&backups.parts.storage));
         let (cluster, writer, timeline) = (backups.cluster(), view.local.clone(), Timeline::default());
@@ -125,6 +129,23 @@ pub(super) async fn holding(
     })
 }
 
+/// The archive with this id, if it holds the time. No other archive of a `table` stands in for it.
+pub(super) async fn holding_by_id(
+    backups: &Backups,
+    table: &TableName,
+    id: u64,
+    at_ms: u64,
+) -> Result<OpenArchive, BackupError> {
+    let (table, (place, ids)) = (table.to_string(), open_place(backups).await?);
+    let found = if ids.contains(&id) { open(backups, &place, id).await? } else { None };
+    let Some(archive) = found else { return Err(ArchiveError::NotFound { table }.into()) };
+    let spans = archive.head.heading.timeline.spans();
+    if spans.iter().any(|[from, until]| (*from..=*until).contains(&at_ms)) {
+        return Ok(archive);
+    }
+    Err(ArchiveError::TimeNotHeld { table, at_ms, spans }.into())
+}
+
 /// Reads all that the time needs.
 pub(super) async fn replay(
     backups: &Backups,
@@ -144,29 +165,41 @@ pub(super) struct TimeRestoreRequest<'a> {
     pub(super) at_ms: Option<u64>,
     /// Replaces the settings that the archive has.
     pub(super) settings: Option<&'a TableSettings>,
+    /// The cluster as it was when the request arrived.
+    pub(super) asked_in: &'a View,
 }
 
 pub(super) async fn restore_time(
     backups: &Backups,
-    TimeRestoreRequest { table: name, target, at_ms, settings }: TimeRestoreRequest<'_>,
+    TimeRestoreRequest { table: name, target, at_ms, settings, asked_in }: TimeRestoreRequest<'_>,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let new = TableName::new(target)?;
-    if backups
-        .view()
-        .table(target)
-        .is_some_and(|table| !table.settings.later.is_restoring && table.id != TableId::BUILT_IN)
+    let (archive, at_ms) = match begun_from(asked_in, target, name)
+        .filter(|(_, origin)| at_ms.is_none_or(|at_ms| at_ms == origin.at_ms))
     {
-        return Err(RestoreError::TargetExists { table: new }.into());
-    }
-    let (archive, at_ms) = holding(backups, name, at_ms).await?;
-    let source = archive.head.heading.table.clone();
-    let settings = settings.unwrap_or(&source.settings).clone();
-    let schema = TableSchema { name: new, id: TableId::default(), settings, ..source };
+        // "The latest time" of a repeated request is the one that the first request has chosen.
+        Some((id, origin)) => (holding_by_id(backups, &origin.table, id, origin.at_ms).await?, origin.at_ms),
+        None => holding(backups, name, at_ms).await?,
+    };
+    let original = archive.head.heading.table.clone();
+    let origin = RestoreOrigin { source: RestoreSource::Archive(archive.id), table: original.name.clone(), at_ms };
+    let settings = settings.unwrap_or(&original.settings).clone();
+    let schema = TableSchema { name: new, id: TableId::default(), settings, ..original };
+    let plan = plan_restore(backups, vec![Target { schema, origin }], asked_in, progress).await?;
     let entries = async {
         let replayed = replay(backups, archive, at_ms).await;
         Ok(vec![replayed.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)))?])
     };
-    let tables = restore_tables(backups, &[schema], entries, progress).await?;
+    let tables = restore_tables(backups, &plan, entries, progress).await?;
     Ok(BackupSummary { name: name.to_owned(), taken_at_ms: at_ms, tables, ..BackupSummary::default() })
+}
+
+/// The archive and the origin of the unfinished restore of `target`, if it restores `table`.
+fn begun_from<'a>(view: &'a View, target: &str, table: &str) -> Option<(u64, &'a RestoreOrigin)> {
+    let origin = &view.table(target)?.unfinished_restore()?.origin;
+    match origin.source {
+        RestoreSource::Archive(id) if origin.table.as_str() == table => Some((id, origin)),
+        _ => None,
+    }
 }

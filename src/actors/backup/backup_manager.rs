@@ -21,6 +21,7 @@ use super::context::Backups;
 pub use super::context::{AttachClients, BackupParts, RestoreClients};
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
+use super::resume_restore::{self, Resumptions};
 use super::run_task::{list, run_task, show};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
 use super::tasks::Progress;
@@ -84,7 +85,7 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
     if tasks.len() >= TASKS_MAX {
         tasks.retain(|_, (_, progress)| !progress.is_over());
     }
-    let progress = Rc::new(Progress::default());
+    let progress = Rc::new(Progress::of_task(number));
     tasks.insert(number, (task.clone(), Rc::clone(&progress)));
     let backups = Rc::clone(backups);
     tasks::spawn(async move { progress.end(run_task(&backups, task, &progress).await) });
@@ -96,6 +97,12 @@ impl Actor for BackupManager {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         ctx.run_interval(LOOK_INTERVAL, |manager, _| manager.0.snapshots.release_unread());
+        let mut resumptions = Resumptions::default();
+        ctx.run_interval(resume_restore::LOOK_INTERVAL, move |Self(backups), _| {
+            for restore in resumptions.due(backups) {
+                start(backups, backups.draw(), BackupTask::Resume { restore });
+            }
+        });
         ctx.spawn(archives::keep_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_log(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {

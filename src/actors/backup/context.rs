@@ -32,6 +32,7 @@ use crate::messages::client::{Get, Put, Scan};
 use crate::messages::cluster::View;
 use crate::messages::metadata::ChangeTables;
 use crate::messages::together::Together;
+use crate::metadata::TableChange;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Storage};
 
@@ -148,6 +149,7 @@ pub(super) struct Backups {
     pub(super) transfer_permits: Semaphore,
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
     writes: Mutex<Writes>,
+    has_caught_up: Cell<bool>,
 }
 
 /// The way to this node's storage, for one batch at a time.
@@ -193,6 +195,7 @@ impl Backups {
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {
             archives: RefCell::default(),
+            has_caught_up: Cell::default(),
             writes: Mutex::new(Writes { committer, outcome, ticket: 0 }),
             view: RefCell::new(Arc::clone(&parts.view)),
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
@@ -274,6 +277,16 @@ impl Backups {
 
     pub(super) fn tables(&self) -> &Recipient<ChangeTables> {
         &self.parts.tables
+    }
+
+    /// Whether the view has all that was agreed on before this node started. The first call
+    /// proposes an empty change, because a node that was killed may have forgotten the last ones.
+    pub(super) async fn catch_up_with_metadata(&self) -> bool {
+        if !self.has_caught_up.get() {
+            let change = TableChange::Guarded { bindings: Vec::new(), changes: Vec::new() };
+            self.has_caught_up.set(matches!(self.tables().send(ChangeTables { change }).await, Ok(Ok(_))));
+        }
+        self.has_caught_up.get()
     }
 
     pub(super) fn clients(&self) -> Result<RestoreClients, BackupError> {

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use actix::MailboxError;
 use thiserror::Error;
 
-use crate::backup::{BackupNameError, FolderError, ManifestError};
+use crate::backup::{BackupName, BackupNameError, FolderError, ManifestError};
 use crate::calendar::utc;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -30,6 +30,8 @@ pub(super) enum BackupError {
     TableName(#[from] TableNameError),
     #[error("there is no table `{table}`")]
     NoSuchTable { table: String },
+    #[error("the table `{table}` was dropped meanwhile")]
+    TableDropped { table: TableName },
     #[error("the table `{table}` is still being restored")]
     TableRestoring { table: String },
     #[error("the table `{table}` cannot be changed: {error}")]
@@ -40,8 +42,10 @@ pub(super) enum BackupError {
     DamagedItem { table: TableName, key: RecordKey },
     #[error("too few members still show the instant of the backup ({})", each_member(missing))]
     TooFewSnapshots { missing: Vec<(NodeId, HeldError)> },
-    #[error("the export or import is not in the register, or has ended")]
-    NoOpenTransfer,
+    #[error("backup.directory of this node has no record of the export or import")]
+    NoSuchTransfer,
+    #[error("the export or import has ended")]
+    TransferEnded,
     #[error("nothing was imported: {0}")]
     ImportRefused(FolderError),
     #[error(transparent)]
@@ -108,10 +112,18 @@ pub(super) enum ArchiveError {
 pub(super) enum RestoreError {
     #[error("the backup has no table `{table}`")]
     NotInBackup { table: String },
-    #[error("there is a table `{table}` already: restore it under another name: `--table {table}=NEW`")]
+    #[error("there is a table `{table}` already: restore under another name")]
     TableExists { table: TableName },
-    #[error("there is a table `{table}` already: name another one with `--as`")]
-    TargetExists { table: TableName },
+    #[error("the table `{table}` has been restored from there already: drop it, or restore under another name")]
+    RestoredAlready { table: TableName },
+    #[error("the table `{table}` is being restored from another source: drop it, or restore under another name")]
+    OtherRestore { table: TableName },
+    #[error("the backup {name} was replaced by another one of that name during the restore")]
+    BackupReplaced { name: BackupName },
+    #[error("the table `{table}` was dropped meanwhile, or its restore was ended or taken over")]
+    Lost { table: TableName },
+    #[error("{cause}; `{table}` is not served yet, and the node keeps trying: see `tasks`")]
+    Unfinished { table: TableName, cause: Box<BackupError> },
     #[error("the table `{table}` is not empty: restore it under another name: `--table {table}=NEW`")]
     NotEmpty { table: TableName },
     #[error("the table `{table}` is not whole yet, and {node} is restoring a backup: wait until it is done")]
@@ -120,9 +132,9 @@ pub(super) enum RestoreError {
     DamagedBackup { problems: Vec<String> },
     #[error("nothing was restored: {0}")]
     UnreadableArchive(Box<BackupError>),
-    #[error("the table `{table}` cannot be created: {error}")]
-    NotCreated { table: TableName, error: ChangeError },
-    #[error("the table `{table}` was created, and this node does not know it yet: try again")]
+    #[error("the tables cannot be prepared: {0}")]
+    NotClaimed(ChangeError),
+    #[error("the table `{table}` was dropped at once, or this node has not heard of it in time: see `tasks`")]
     NotKnownYet { table: TableName },
     #[error("items of the table `{table}` cannot be written: {error}")]
     NotWritten { table: TableName, error: PutError },
@@ -142,7 +154,7 @@ impl BackupError {
     pub(super) fn kind(&self) -> FailureKind {
         match self {
             Self::NoLocation | Self::BackupName(_) | Self::TableName(_) => FailureKind::Invalid,
-            Self::NoSuchTable { .. } => FailureKind::TableNotFound,
+            Self::NoSuchTable { .. } | Self::TableDropped { .. } => FailureKind::TableNotFound,
             Self::TableRestoring { .. } => FailureKind::TableInUse,
             Self::TableNotChanged { error, .. } => kind_of_change(error),
             Self::DamagedItem { .. } => FailureKind::Damaged,
@@ -152,9 +164,11 @@ impl BackupError {
             Self::ImportRefused(error) | Self::Location(error) => kind_of_location(error),
             Self::Archive(error) => error.kind(),
             Self::Restore(error) => error.kind(),
-            Self::NoOpenTransfer | Self::StorageRead(_) | Self::StorageWrite(_) | Self::Interrupted => {
-                FailureKind::Internal
-            }
+            Self::NoSuchTransfer
+            | Self::TransferEnded
+            | Self::StorageRead(_)
+            | Self::StorageWrite(_)
+            | Self::Interrupted => FailureKind::Internal,
         }
     }
 }
@@ -174,12 +188,13 @@ impl ArchiveError {
 impl RestoreError {
     fn kind(&self) -> FailureKind {
         match self {
-            Self::NotInBackup { .. } => FailureKind::TableNotFound,
-            Self::TableExists { .. } | Self::TargetExists { .. } | Self::NotEmpty { .. } => FailureKind::TableExists,
-            Self::UnderWay { .. } | Self::Differs { .. } => FailureKind::TableInUse,
+            Self::NotInBackup { .. } | Self::Lost { .. } => FailureKind::TableNotFound,
+            Self::TableExists { .. } | Self::RestoredAlready { .. } | Self::NotEmpty { .. } => FailureKind::TableExists,
+            Self::BackupReplaced { .. } => FailureKind::BackupNotFound,
+            Self::UnderWay { .. } | Self::OtherRestore { .. } | Self::Differs { .. } => FailureKind::TableInUse,
             Self::DamagedBackup { .. } | Self::NotAnItem { .. } => FailureKind::Damaged,
-            Self::UnreadableArchive(cause) => cause.kind(),
-            Self::NotCreated { error, .. } | Self::NotConcluded { error, .. } => kind_of_change(error),
+            Self::UnreadableArchive(cause) | Self::Unfinished { cause, .. } => cause.kind(),
+            Self::NotClaimed(error) | Self::NotConcluded { error, .. } => kind_of_change(error),
             Self::NotKnownYet { .. } | Self::NotWritten { .. } | Self::NotRead { .. } => {
                 FailureKind::ClusterUnavailable
             }

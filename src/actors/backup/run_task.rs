@@ -6,11 +6,13 @@ use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify
 use super::context::Backups;
 use super::error::BackupError;
 use super::restore_backup::{RestoreRequest, restore_backup};
+use super::resume_restore::resume_restore;
 use super::take_backup::{BackupRequest, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{BackupName, Folder, FolderError, check, delete_backup, delete_left_over};
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
+use crate::messages::cluster::View;
 
 /// Tells people what came of it. Backups and restores go one at a time.
 pub(super) async fn run_task(
@@ -19,8 +21,10 @@ pub(super) async fn run_task(
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let is_apart = matches!(task, BackupTask::Archive { .. } | BackupTask::Transfer { .. });
+    // Tables may be dropped, created or restored while the task waits for its turn.
+    let asked_in = backups.view();
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
-    let outcome = work_on(backups, &task, progress).await;
+    let outcome = work_on(backups, &task, &asked_in, progress).await;
     backups.parts.metrics.backups.count(&task, outcome.is_ok(), backups.now_ms());
     match &outcome {
         Ok(summary) => info!(backup = %summary.name, ?task, "a task of a backup is done"),
@@ -29,15 +33,20 @@ pub(super) async fn run_task(
     outcome
 }
 
-async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> Result<BackupSummary, BackupError> {
+async fn work_on(
+    backups: &Backups,
+    task: &BackupTask,
+    asked_in: &View,
+    progress: &Progress,
+) -> Result<BackupSummary, BackupError> {
     match task {
         BackupTask::Create { name, tables, title } => {
-            let taken = take_backup(backups, BackupRequest { name, title, tables }, progress).await?;
+            let taken = take_backup(backups, BackupRequest { name, title, tables, asked_in }, progress).await?;
             clear_up(backups).await;
             Ok(taken)
         }
         BackupTask::Restore { name, tables, settings } => {
-            let request = RestoreRequest { backup: name, tables, settings: settings.as_deref() };
+            let request = RestoreRequest { backup: name, tables, settings: settings.as_deref(), asked_in };
             restore_backup(backups, request, progress).await
         }
         BackupTask::Verify { name } => {
@@ -50,10 +59,11 @@ async fn work_on(backups: &Backups, task: &BackupTask, progress: &Progress) -> R
         BackupTask::Archive { table, days } => set_archive(backups, table, *days).await,
         BackupTask::VerifyArchive { table } => verify_archive(backups, table).await,
         BackupTask::RestoreTime { table, at_ms, target, settings } => {
-            let request = TimeRestoreRequest { table, target, at_ms: *at_ms, settings: settings.as_deref() };
+            let request = TimeRestoreRequest { table, target, at_ms: *at_ms, settings: settings.as_deref(), asked_in };
             restore_time(backups, request, progress).await
         }
-        BackupTask::Transfer { id } => run_transfer(backups, *id, progress).await,
+        BackupTask::Transfer { id } => run_transfer(backups, *id, None, progress).await,
+        BackupTask::Resume { restore } => resume_restore(backups, *restore, progress).await,
         BackupTask::Delete { name } => {
             in_folder(backups, name, |folder, name| Ok(summary(&delete_backup(folder, name)?))).await
         }

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tracing::warn;
+
 use super::context::Backups;
 use super::error::BackupError;
 use super::snapshot_barrier::{ClusterSnapshot, read_everywhere, release, take_snapshot};
@@ -15,6 +17,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Intent, TableId, TableSchema};
 use crate::messages::backup::{BackupSummary, HeldError, HeldSlice, ReadHeld};
+use crate::messages::cluster::View;
 
 /// Asks for a new backup.
 pub(super) struct BackupRequest<'a> {
@@ -23,6 +26,23 @@ pub(super) struct BackupRequest<'a> {
     pub(super) title: &'a str,
     /// An empty list asks for all tables.
     pub(super) tables: &'a [String],
+    /// The cluster as it was when the request arrived.
+    pub(super) asked_in: &'a View,
+}
+
+impl BackupRequest<'_> {
+    /// Each table that the request has named must be among these, and be whole.
+    fn check_tables(&self, tables: &[TableSchema]) -> Result<(), BackupError> {
+        for name in self.tables {
+            let named = self.asked_in.table(name).ok_or_else(|| BackupError::NoSuchTable { table: name.clone() })?;
+            let table = tables.iter().find(|table| table.id == named.id);
+            if table.ok_or_else(|| BackupError::TableDropped { table: named.name.clone() })?.settings.later.is_restoring
+            {
+                return Err(BackupError::TableRestoring { table: name.clone() });
+            }
+        }
+        Ok(())
+    }
 }
 
 pub(super) async fn take_backup(
@@ -32,12 +52,7 @@ pub(super) async fn take_backup(
 ) -> Result<BackupSummary, BackupError> {
     let name: BackupName = request.name.parse()?;
     let (location, view) = (backups.location()?, backups.view());
-    for name in request.tables {
-        let table = view.table(name).ok_or_else(|| BackupError::NoSuchTable { table: name.clone() })?;
-        if table.settings.later.is_restoring {
-            return Err(BackupError::TableRestoring { table: name.clone() });
-        }
-    }
+    request.check_tables(&view.tables)?;
     let (cluster, partitions, id) = (backups.cluster(), view.ring().partitions(), backups.draw());
     let (storage, title) = (Arc::clone(&backups.parts.storage), request.title.to_owned());
     let begun = backups.blocking(move || {
@@ -47,7 +62,7 @@ pub(super) async fn take_backup(
     let writer = Some(begun.await??);
     let snapshot = take_snapshot(backups).await?;
     let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, missing: Vec::new() };
-    let copied = run.copy_tables(request.tables).await;
+    let copied = run.copy_tables(&request).await;
     release(backups, snapshot.number);
     run.finish(copied).await
 }
@@ -65,11 +80,19 @@ struct BackupRun<'a> {
 }
 
 impl BackupRun<'_> {
-    async fn copy_tables(&mut self, only: &[String]) -> Result<(), BackupError> {
+    async fn copy_tables(&mut self, request: &BackupRequest<'_>) -> Result<(), BackupError> {
+        request.check_tables(&self.snapshot.tables)?;
+        let only = request.tables;
         let is_named = |table: &TableSchema| only.is_empty() || only.iter().any(|name| *name == *table.name.as_str());
-        let chosen = self.snapshot.tables.iter().filter(|table| is_named(table) && !table.settings.later.is_restoring);
+        let named = self.snapshot.tables.iter().filter(|table| is_named(table));
+        let (restoring, chosen): (Vec<_>, Vec<_>) = named.partition(|table| table.settings.later.is_restoring);
+        let left_out: Vec<String> = restoring.iter().map(|table| table.name.to_string()).collect();
+        if !left_out.is_empty() {
+            warn!(tables = left_out.join(", "), "the backup leaves out tables that are being restored");
+        }
+        self.with_writer(move |writer| writer.leave_out(left_out)).await?;
         let tables: Arc<BTreeMap<TableId, TableSchema>> =
-            Arc::new(chosen.map(|table| (table.id, table.clone())).collect());
+            Arc::new(chosen.into_iter().map(|table| (table.id, table.clone())).collect());
         let (at_ms, listed) = (self.snapshot.at_ms, Arc::clone(&tables));
         self.with_writer(move |writer| writer.at(at_ms, listed.values().cloned())).await?;
         // Each acknowledged write is on at least W members.

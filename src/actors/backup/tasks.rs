@@ -8,30 +8,47 @@ use crate::messages::backup::{BackupProgress, BackupSummary};
 
 /// The task writes it, and an operator reads it.
 #[derive(Default)]
-pub(super) struct Progress(RefCell<BackupProgress>);
+pub(super) struct Progress {
+    number: u64,
+    state: RefCell<BackupProgress>,
+}
 
 impl Progress {
+    pub(super) fn of_task(number: u64) -> Self {
+        Self { number, state: RefCell::default() }
+    }
+
+    pub(super) fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub(super) fn reach_part(&self, done: usize, all: usize) {
+        let narrow = |parts: usize| u32::try_from(parts).unwrap_or(u32::MAX);
+        self.reach(narrow(done), narrow(all));
+    }
+
     pub(super) fn add(&self, items: u64) {
-        self.0.borrow_mut().items += items;
+        self.state.borrow_mut().items += items;
     }
 
     /// So many parts of all are done.
     pub(super) fn reach(&self, done: u32, all: u32) {
-        self.0.borrow_mut().percent = Some(u8::try_from(u64::from(done) * 100 / u64::from(all.max(1))).unwrap_or(100));
+        self.state.borrow_mut().percent =
+            Some(u8::try_from(u64::from(done) * 100 / u64::from(all.max(1))).unwrap_or(100));
     }
 
     pub(super) fn end(&self, outcome: Result<BackupSummary, BackupError>) {
-        let mut progress = self.0.borrow_mut();
+        let mut progress = self.state.borrow_mut();
         progress.failure = outcome.as_ref().err().map(BackupError::kind);
         progress.ended = Some(outcome.map_err(|error| error.to_string()));
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.0.borrow().ended.is_some()
+        self.state.borrow().ended.is_some()
     }
 
     pub(super) fn now(&self) -> BackupProgress {
-        self.0.borrow().clone()
+        self.state.borrow().clone()
     }
 }
 
@@ -41,6 +58,7 @@ pub(super) fn summary(manifest: &Manifest) -> BackupSummary {
         title: manifest.title.clone(),
         taken_at_ms: manifest.taken_at_ms,
         tables: manifest.tables.iter().map(|table| (table.schema.name.to_string(), table.keys)).collect(),
+        left_out: manifest.left_out.clone(),
         bytes: manifest.packs.values().sum(),
         ..BackupSummary::default()
     }

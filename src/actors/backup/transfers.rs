@@ -1,16 +1,19 @@
 //! Carries out exports and imports, and says how they stand.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::archive_tasks::{holding, replay};
+use super::archive_tasks::{holding_by_id, replay};
 use super::context::Backups;
-use super::error::BackupError;
+use super::error::{ArchiveError, BackupError};
 use super::peer_tasks::is_running_on;
-use super::restore_backup::fill_new_table;
+use super::restore_plan::{PlannedTable, Target};
+use super::restore_tables::{import_into, run_of};
 use super::tasks::Progress;
 use crate::backup::transfer::{Import, Register, export};
 use crate::backup::{Entries, FolderError};
-use crate::messages::backup::BackupSummary;
+use crate::item::{Restore, RestoreOrigin, RestoreSource};
+use crate::messages::backup::{BackupSummary, FailureKind};
 use crate::messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 
 pub(super) async fn in_register<T: Send + 'static>(
@@ -21,20 +24,29 @@ pub(super) async fn in_register<T: Send + 'static>(
     backups.blocking(move || work(&Register::open(&place.open()?)?)).await?.map_err(BackupError::from)
 }
 
-/// Carries out a transfer that is in the register, and enters its end.
+/// Carries out a transfer that is in the register, and enters its end. An import that is
+/// `resumed` has its table already.
 pub(super) async fn run_transfer(
     backups: &Backups,
     id: u64,
+    resumed: Option<&PlannedTable>,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let found = in_register(backups, move |register| register.find(id)).await?;
-    let mut transfer = found.filter(|transfer| transfer.end.is_none()).ok_or(BackupError::NoOpenTransfer)?;
+    let mut transfer = found.ok_or(BackupError::NoSuchTransfer)?;
+    if transfer.end.is_some() {
+        return Err(BackupError::TransferEnded);
+    }
     let outcome = match &transfer.direction {
         Direction::Export { at_ms } => export_table(backups, transfer.clone(), *at_ms).await,
-        Direction::Import(form) => import_table(backups, &transfer, form.clone(), progress).await,
+        Direction::Import(form) => import_table(backups, &transfer, form.clone(), resumed, progress).await,
     };
     let (end, failure) = match outcome {
         Ok(end) => (end, None),
+        // The import stays open, and is resumed once the cluster answers again.
+        Err(error) if error.kind() == FailureKind::ClusterUnavailable && import_record(backups, id).is_some() => {
+            return Err(error);
+        }
         Err(error) => (TransferEnd { failure: Some(error.to_string()), ..TransferEnd::default() }, Some(error)),
     };
     let name = transfer.arn();
@@ -45,7 +57,8 @@ pub(super) async fn run_transfer(
 
 async fn export_table(backups: &Backups, transfer: Transfer, at_ms: u64) -> Result<TransferEnd, BackupError> {
     let _permit = backups.transfer_permits.acquire().await;
-    let (archive, _) = holding(backups, transfer.table.name.as_str(), Some(at_ms)).await?;
+    let id = transfer.table.archive_id().ok_or(ArchiveError::NotArchived)?;
+    let archive = holding_by_id(backups, &transfer.table.name, id, at_ms).await?;
     let mut entries = replay(backups, archive, at_ms).await?;
     let (buckets, wall) = (backups.buckets()?, Arc::clone(&backups.parts.wall));
     let write =
@@ -57,6 +70,7 @@ async fn import_table(
     backups: &Backups,
     transfer: &Transfer,
     form: ImportForm,
+    resumed: Option<&PlannedTable>,
     progress: &Progress,
 ) -> Result<TransferEnd, BackupError> {
     let (buckets, Transfer { bucket, prefix, table, .. }) = (backups.buckets()?, transfer.clone());
@@ -71,22 +85,54 @@ async fn import_table(
         end = counted;
         Ok(Box::new(import) as Box<dyn Entries>)
     };
-    fill_new_table(backups, &transfer.table, entries, progress).await?;
+    let planned = match resumed {
+        Some(planned) => planned.clone(),
+        None => {
+            let (schema, source) = (transfer.table.clone(), RestoreSource::Import(transfer.id));
+            let origin = RestoreOrigin { source, table: schema.name.clone(), at_ms: transfer.began_ms };
+            run_of(backups, progress).plan(Target { schema, origin }, None, &BTreeSet::new())?
+        }
+    };
+    import_into(backups, &planned, entries, progress).await?;
     Ok(end)
 }
 
-/// One transfer, or all. One that has not ended, and that its node does not work on, has failed.
+/// The record of an import in the schema of its table.
+fn import_record(backups: &Backups, id: u64) -> Option<Restore> {
+    let view = backups.view();
+    let mut records = view.tables.iter().filter_map(|table| table.settings.later.restore.as_deref());
+    records.find(|restore| restore.origin.source == RestoreSource::Import(id)).cloned()
+}
+
+/// One transfer, or all.
 pub(super) async fn show_transfers(backups: &Backups, id: Option<u64>) -> Result<Vec<Transfer>, BackupError> {
     let read = move |register: &Register| id.map_or_else(|| register.all(), |id| register.find(id).map(Vec::from_iter));
     let mut found = in_register(backups, read).await?;
-    for Transfer { id, node, began_ms, end, .. } in found.iter_mut().filter(|transfer| transfer.end.is_none()) {
-        let id = *id;
-        if !is_running_on(backups, node, id).await {
-            // It may have ended between the two questions.
-            let ended = in_register(backups, move |register| register.find(id)).await?.and_then(|again| again.end);
-            let failure = Some(format!("the node {node} has stopped before the end: begin it again"));
-            *end = ended.or(Some(TransferEnd { at_ms: *began_ms, failure, ..TransferEnd::default() }));
+    for transfer in found.iter_mut().filter(|transfer| transfer.end.is_none()) {
+        if !is_running_on(backups, &transfer.node, transfer.id).await {
+            transfer.end = end_without_task(backups, transfer).await?;
         }
     }
     Ok(found)
+}
+
+/// How a transfer stands whose first task no longer runs. An import that has its table is resumed.
+/// Any other transfer has failed.
+async fn end_without_task(backups: &Backups, transfer: &Transfer) -> Result<Option<TransferEnd>, BackupError> {
+    let Transfer { id, ref node, began_ms, .. } = *transfer;
+    if !transfer.is_export() && !backups.catch_up_with_metadata().await {
+        return Ok(None);
+    }
+    let record = import_record(backups, id);
+    // It may have ended meanwhile.
+    let registered = in_register(backups, move |register| register.find(id)).await?.and_then(|again| again.end);
+    let end = TransferEnd { at_ms: began_ms, ..TransferEnd::default() };
+    Ok(match record {
+        _ if registered.is_some() => registered,
+        Some(record) => record.items.map(|items| TransferEnd { items, ..end }),
+        None => Some(TransferEnd {
+            failure: Some(format!("the node {node} has stopped before the end: begin it again")),
+            ..end
+        }),
+    })
 }

@@ -101,7 +101,7 @@ pub(in crate::actors) async fn coordinate_index(
 
 impl Search {
     fn new(cx: &Coordination, query: &QueryIndex) -> Result<Self, QueryIndexError> {
-        let table = cx.table(&query.table).ok_or_else(|| GetError::NoSuchTable { table: query.table.clone() })?;
+        let table = cx.view.served_table(&query.table).map_err(GetError::from)?;
         let keys = table.settings.index(&query.index).and_then(|index| table.index_keys(index));
         let keys = keys.ok_or_else(|| {
             let (table, index) = (query.table.clone(), query.index.clone());

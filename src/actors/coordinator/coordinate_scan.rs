@@ -94,7 +94,7 @@ pub(in crate::actors) async fn coordinate_scan(
     scan: Scan,
     budget: PageBudget,
 ) -> Result<ScanReply, GetError> {
-    let found = cx.table(&scan.table).ok_or_else(|| GetError::NoSuchTable { table: scan.table.clone() })?;
+    let found = cx.view.served_table(&scan.table)?;
     let (terms, conflict, stored) = (cx.terms(found, scan.r, None)?, found.conflict, found.storage_name().into_owned());
     let mut gathered = Gathered::new(scan.limit, budget, (cx.wall)());
     let mut cursor = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
@@ -135,7 +135,7 @@ pub(in crate::actors) async fn coordinate_query(
     query: Query,
     budget: PageBudget,
 ) -> Result<QueryReply, GetError> {
-    let found = cx.table(&query.table).ok_or_else(|| GetError::NoSuchTable { table: query.table.clone() })?;
+    let found = cx.view.served_table(&query.table)?;
     let (terms, conflict, stored) =
         (cx.terms(found, query.r, None)?, found.conflict, found.storage_name().into_owned());
     if !query.range.prefix.starts_with(&query.partition_key) {

@@ -224,7 +224,7 @@ impl ReplicationCoordinator {
 
     fn check_delete(&self, delete: &Delete) -> Result<(Rc<Coordination>, KeyWrite), PutError> {
         let cx = self.begin(1, delete.timeout_ms)?;
-        let table = cx.table(&delete.table).ok_or_else(|| PutError::NoSuchTable { table: delete.table.clone() })?;
+        let table = cx.view.served_table(&delete.table)?;
         let key = Key::from_bytes(&delete.key).map_err(|error| PutError::InvalidKey { reason: error.to_string() })?;
         table.check_key(&key)?;
         let terms = cx.terms(table, None, delete.w)?;
@@ -242,7 +242,7 @@ impl ReplicationCoordinator {
         if cx.epoch() != write.epoch {
             return Err(PutError::RingMoved);
         }
-        let table = cx.table(&write.table).ok_or_else(|| PutError::NoSuchTable { table: write.table.clone() })?;
+        let table = cx.view.served_table(&write.table)?;
         let key = Key::from_bytes(&write.key).map_err(|error| PutError::InvalidKey { reason: error.to_string() })?;
         let (terms, conflict) = (cx.terms(table, None, None)?.strictly(), table.conflict);
         let key = cx.record_key(table, &key);
@@ -260,7 +260,7 @@ impl ReplicationCoordinator {
 
     fn check_read_surely(&self, read: &ReadSurely) -> Result<(Rc<Coordination>, KeyRead), GetError> {
         let cx = self.begin(1, read.timeout_ms)?;
-        let table = cx.table(&read.table).ok_or_else(|| GetError::NoSuchTable { table: read.table.clone() })?;
+        let table = cx.view.served_table(&read.table)?;
         let key = Key::from_bytes(&read.key).map_err(|error| GetError::InvalidKey { reason: error.to_string() })?;
         let (key, conflict) = (cx.record_key(table, &key), table.conflict);
         // A sequencer that has lost its disk has lost its clock's ceiling too. A write of its
@@ -285,7 +285,7 @@ struct Begun<M> {
 }
 
 fn key_read(cx: &Coordination, get: &Get) -> Result<KeyRead, GetError> {
-    let table = cx.table(&get.table).ok_or_else(|| GetError::NoSuchTable { table: get.table.clone() })?;
+    let table = cx.view.served_table(&get.table)?;
     let key = Key::from_bytes(&get.key).map_err(|error| GetError::InvalidKey { reason: error.to_string() })?;
     table.check_key(&key)?;
     let terms = cx.terms(table, get.r, None)?;
@@ -293,7 +293,7 @@ fn key_read(cx: &Coordination, get: &Get) -> Result<KeyRead, GetError> {
 }
 
 fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
-    let table = cx.table(&put.table).ok_or(PutError::NoSuchTable { table: put.table })?;
+    let table = cx.view.served_table(&put.table)?;
     let item = Item::from_bytes(&put.item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     item.validate().map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     let key = cx.record_key(table, &table.key_of(&item)?);

@@ -328,7 +328,7 @@ impl Indexer {
         asked: CheckIndex,
     ) -> Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError> {
         let view = Arc::clone(&self.view.borrow());
-        let found = view.table(&asked.table).and_then(|table| {
+        let found = view.served_table(&asked.table).ok().and_then(|table| {
             let (.., index) = indexes(table).find(|(_, name, _)| *name == asked.index)?;
             Some((table.id, index))
         });

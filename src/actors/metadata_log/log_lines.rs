@@ -55,6 +55,9 @@ fn table_event(change: &TableChange) -> Event<'_> {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));
             Event { table: Some(table), ..event }
         }
+        TableChange::Guarded { changes, .. } => {
+            changes.first().map_or_else(|| Event::new("metadata confirmed"), table_event)
+        }
         _ => Event::new("table changed"),
     }
 }
@@ -66,6 +69,8 @@ fn setting_event(change: &SettingChange) -> Option<Event<'_>> {
         SettingChange::DropIndex(name) => Event { index: Some(name), ..Event::new("index dropped") },
         SettingChange::TtlAttribute(Some(_)) => Event::new("expiry turned on"),
         SettingChange::TtlAttribute(None) => Event::new("expiry turned off"),
+        SettingChange::Restoring(Some(_)) => Event::new("state of a restore recorded"),
+        SettingChange::Restoring(None) => Event::new("restore given up"),
         SettingChange::Archive(Some(_)) => Event::new("archiving configured"),
         SettingChange::Archive(None) => Event::new("archiving turned off"),
         _ => return None,

@@ -67,11 +67,12 @@ pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Res
 /// There is no such table, or the file cannot be read at all. What happens to single records is in
 /// the answer.
 pub async fn run(session: &Session, arguments: &ImportArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.table(&arguments.table).await?;
+    let table = session.served_table(&arguments.table).await?;
+    let binding = session.bind(&table).await?;
     let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
     let source = open(session, arguments, attribute.clone()).await?;
     let progress = Progress::new("done", source.total_bytes);
-    let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress);
+    let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress).bound_to(binding);
     let preparer = Preparer::new(table, attribute).with_types(&arguments.types, decimal_mark(arguments, &source));
     let (mut candidates, mut preparer) = read_ahead(source.contents, preparer);
     {

@@ -87,6 +87,11 @@ impl<'a> Store<'a> {
         }
     }
 
+    /// Names the table by this binding in all requests.
+    pub(super) fn bound_to(self, table: String) -> Self {
+        Self { table, ..self }
+    }
+
     /// Whether it is no use to go on.
     pub fn has_stopped(&self) -> bool {
         self.stopped.get()

@@ -29,6 +29,9 @@ pub struct BackupView {
     pub new_bytes: Option<u64>,
     /// What is wrong with it.
     pub problems: Vec<String>,
+    /// Tables that it lacks, because they were being restored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
 }
 
 /// A table of a backup.
@@ -49,6 +52,7 @@ impl From<BackupSummary> for BackupView {
             bytes: summary.bytes,
             new_bytes: (summary.new_bytes > 0).then_some(summary.new_bytes),
             problems: summary.problems,
+            left_out: summary.left_out,
         }
     }
 }
@@ -75,7 +79,8 @@ impl View for BackupsView {
                 number(units::bytes(backup.bytes)),
                 match backup.problems.first() {
                     Some(problem) => alarming(problem, true),
-                    None => Cell::new("listed"),
+                    None if backup.left_out.is_empty() => Cell::new("listed"),
+                    None => alarming(&format!("lacks {}", backup.left_out.join(", ")), true),
                 },
             ]);
         }
@@ -91,6 +96,7 @@ impl View for BackupView {
         for BackedUpTable { table, items } in &self.tables {
             text += &format!("  {table}: {}\n", units::count(*items, "item"));
         }
+        text.extend(self.left_out.iter().map(|table| format!("  {table}: left out, because it was being restored\n")));
         text.extend(self.problems.iter().map(|problem| format!("damaged: {problem}\n")));
         text
     }

@@ -16,6 +16,7 @@ pub mod plan;
 pub mod rebalance;
 pub mod recovery;
 pub mod repair;
+pub mod restore;
 pub mod status;
 pub mod table;
 pub mod tasks;

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::grid::Grid;
 use super::index::DefinitionView;
+use super::restore::RestoreView;
 use super::status::QuorumView;
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
@@ -38,6 +39,9 @@ pub struct TableView {
     /// `describe` asks for it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub index_lag_s: BTreeMap<String, Option<u64>>,
+    /// The restore or import that fills the table, or has filled it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreView>,
 }
 
 /// A key attribute.
@@ -76,6 +80,7 @@ impl TableView {
             hides_expired: table.settings.later.hides_expired,
             indexes: indexes.map(|index| (index.name.clone(), DefinitionView::new(table, index))).collect(),
             index_lag_s: BTreeMap::new(),
+            restore: RestoreView::of(table),
         }
     }
 
@@ -136,7 +141,8 @@ impl View for TableView {
             ("conflict", format!("{}: {meaning}", self.conflict_text())),
         ];
         let indexes = self.indexes.iter().map(|(name, index)| ("index", self.index_text(name, index)));
-        let lines = lines.into_iter().chain(expiry).chain(indexes);
+        let lines =
+            lines.into_iter().chain(expiry).chain(indexes).chain(self.restore.iter().flat_map(RestoreView::lines));
         lines.map(|(name, value)| format!("{name:<13}  {value}\n")).collect()
     }
 }
@@ -150,8 +156,9 @@ impl View for TablesView {
     fn text(&self, paint: Paint) -> String {
         let mut grid = Grid::new(&["TABLE", "PARTITION KEY", "SORT KEY", "CONFLICT", "QUORUM"], paint);
         for table in &self.0 {
+            let is_restoring = table.restore.as_ref().is_some_and(|restore| restore.in_progress);
             grid.row([
-                table.name.clone(),
+                if is_restoring { format!("{} (being restored)", table.name) } else { table.name.clone() },
                 TableView::key_text(Some(&table.partition_key)),
                 TableView::key_text(table.sort_key.as_ref()),
                 table.conflict_text().to_owned(),

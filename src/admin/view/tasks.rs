@@ -7,6 +7,7 @@ use super::grid::{Grid, alarming, number};
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
 use crate::dynamo::node_id::NodeId;
+use crate::item::TableSchema;
 use crate::messages::index::{IndexRow, IndexState};
 use crate::messages::ring::{MoveTended, TaskRow, TaskState};
 
@@ -22,7 +23,8 @@ pub struct TaskView {
     pub id: String,
     /// Who fetches partitions.
     pub owner: String,
-    /// `copying`, `returning`, `releasing` or `stalled`; of an index `building`.
+    /// `copying`, `returning`, `releasing` or `stalled`; of an index `building`; of a restore
+    /// `restoring`.
     pub state: &'static str,
     /// Whether it was cancelled, and goes back.
     pub returns: bool,
@@ -104,6 +106,26 @@ impl TaskView {
             }
         };
         building.map(view).collect()
+    }
+
+    /// The restore of a table that is not served yet. Only its node knows the `percent`.
+    pub(in crate::admin) fn of_restore(table: &TableSchema, percent: Option<u8>) -> Self {
+        let restore = table.unfinished_restore();
+        Self {
+            id: format!("restore-{}", table.name),
+            owner: restore.map_or_else(|| "-".to_owned(), |restore| restore.node.clone()),
+            state: "restoring",
+            returns: false,
+            done: percent.unwrap_or(0).into(),
+            total: 100,
+            per_minute: 0.0,
+            eta_s: None,
+            idle_s: 0,
+            last_error: restore.and_then(|restore| restore.last_error.clone()),
+            waiting: None,
+            next_try_s: None,
+            held_up: None,
+        }
     }
 
     fn eta(&self) -> String {

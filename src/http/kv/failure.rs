@@ -73,6 +73,11 @@ pub(super) enum KvError {
         /// Its name.
         table: String,
     },
+    /// The table does not have all its items yet.
+    TableRestoring {
+        /// Names the table.
+        reason: String,
+    },
     /// There is no such item. What is known of it, also that it was deleted, is in the context.
     NoSuchItem {
         /// For the next write of this key.
@@ -180,6 +185,7 @@ impl KvError {
             Self::ItemTooLarge { .. } => (413, "item_too_large"),
             Self::Overloaded(_) => (429, "overloaded"),
             Self::Damaged => (500, "damaged_item"),
+            Self::TableRestoring { .. } => (503, "table_restoring"),
             Self::NotServing => (503, "not_serving"),
             Self::Unavailable { needed: Some(_), .. } => (503, "quorum_not_reached"),
             Self::Unavailable { .. } => (503, "unavailable"),
@@ -215,6 +221,7 @@ impl KvError {
             | Self::InvalidQuorum { reason }
             | Self::ItemTooLarge { reason }
             | Self::TooManySiblings { reason }
+            | Self::TableRestoring { reason }
             | Self::Unavailable { reason, .. }
             | Self::OutcomeUnknown { reason, .. } => reason.clone(),
             Self::InvalidParameter { name, reason } => format!("{name}: {reason}"),
@@ -324,6 +331,7 @@ impl From<GetError> for KvError {
     fn from(error: GetError) -> Self {
         let reason = error.to_string();
         match error {
+            GetError::Restoring { .. } => Self::TableRestoring { reason },
             GetError::NoSuchTable { table } => Self::NoSuchTable { table },
             GetError::InvalidKey { reason } => Self::InvalidKey { reason },
             GetError::InvalidQuorum(_) => Self::InvalidQuorum { reason },
@@ -377,6 +385,7 @@ impl From<PutError> for KvError {
     fn from(error: PutError) -> Self {
         let reason = error.to_string();
         match error {
+            PutError::Restoring { .. } => Self::TableRestoring { reason },
             PutError::NoSuchTable { table } => Self::NoSuchTable { table },
             PutError::InvalidItem { reason } => Self::InvalidItem { reason },
             PutError::InvalidKey { reason } => Self::InvalidKey { reason },

@@ -11,8 +11,8 @@ use slipring::messages::archive::{
     ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, LoggedChange, ReadChanges,
 };
 use slipring::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HeldError, HeldSlice, HoldInstant, ListBackups,
-    PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant,
+    ListBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, StartBackupTask,
 };
 
 use super::Records;
@@ -47,9 +47,13 @@ pub fn backup_operations(records: &mut Records) {
         new_bytes: 1_024,
         problems: vec!["a pack is missing".to_owned()],
         title: "Every_night".to_owned(),
+        left_out: Vec::new(),
     };
     let progress = BackupProgress { items: 12, percent: Some(99), ended: Some(Ok(summary.clone())), failure: None };
     records.operation(&DescribeBackupTask { number }, &Some(progress), &[AdminError::Stopping]);
+    let (ended, failure) = (Some(Err("a pack is missing".to_owned())), Some(FailureKind::Damaged));
+    let failed = BackupProgress { ended, failure, ..BackupProgress::default() };
+    records.another_answer(&DescribeBackupTask { number }, "failed", &Some(failed));
     records.operation(&ListBackups, &vec![summary], &[AdminError::Stopping]);
 }
 

@@ -9,13 +9,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::describe;
+use super::describe::{self, backup_arn};
 use super::overrides::overridden;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{
     CreateBackup, DeleteBackup, DescribeBackup, ListBackups as List, ListedBackupType, RestoreTableFromBackup,
+    Timestamp,
 };
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::store::Store;
@@ -59,12 +60,12 @@ enum Found {
     Nothing,
 }
 
-fn backup_arn(table: &str, backup: &str, caller: &Caller<'_>) -> String {
-    format!("{}/backup/{backup}", describe::arn(table, caller))
-}
-
 fn no_such_backup(arn: &str) -> ApiError {
     ApiError::BackupNotFound { message: format!("Backup not found: {arn}").into() }
+}
+
+fn being_restored(name: &str) -> ApiError {
+    ApiError::TableInUse { message: format!("Table is being restored: {name}").into() }
 }
 
 pub(super) fn no_such_table(name: &str) -> ApiError {
@@ -142,7 +143,10 @@ fn write_source(out: &mut JsonWriter, table: &TableSchema, summary: &BackupSumma
 
 impl Store {
     pub(super) async fn create_backup(&self, create: CreateBackup, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let table = self.table_to_back_up(&create.table_name).await?;
+        let is_restoring =
+            || self.view().table(&create.table_name).is_some_and(|table| table.settings.later.is_restoring);
+        let table = self.table_to_back_up(&create.table_name).await;
+        let table = table.map_err(|error| if is_restoring() { being_restored(&create.table_name) } else { error })?;
         self.needs_place()?;
         let (now_ms, drawn) = ((self.wall)(), self.traces.next().0 as u32);
         let name = format!("{now_ms:014}-{drawn:08x}");
@@ -202,8 +206,8 @@ impl Store {
         let listed = self.backups.list.send(ListBackups).await?.unwrap_or_default();
         let is_of_users = matches!(list.backup_type, None | Some(ListedBackupType::User | ListedBackupType::All));
         let wanted = list.table_name.as_deref().map(table_of);
-        let [from_ms, until_ms] = [list.time_range_lower_bound, list.time_range_upper_bound]
-            .map(|bound| bound.map(|seconds| u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000)));
+        let [from_ms, until_ms] =
+            [list.time_range_lower_bound, list.time_range_upper_bound].map(|bound| bound.map(|Timestamp(at_ms)| at_ms));
         let is_within = |backup: &&BackupSummary| {
             is_of_users
                 && from_ms.is_none_or(|from| backup.taken_at_ms >= from)
@@ -270,10 +274,11 @@ impl Store {
     }
 
     pub(super) async fn refuse_if_there(&self, target: &str) -> Result<(), ApiError> {
-        if self.view_with(target).await.table(target).is_some() {
-            return Err(ApiError::TableAlreadyExists { message: format!("Table already exists: {target}").into() });
+        match self.view_with(target).await.table(target) {
+            None => Ok(()),
+            Some(table) if table.settings.later.is_restoring => Err(being_restored(target)),
+            Some(_) => Err(ApiError::TableAlreadyExists { message: format!("Table already exists: {target}").into() }),
         }
-        Ok(())
     }
 
     /// Answers once the task has created the table `target`.
@@ -286,7 +291,10 @@ impl Store {
         let number = self.traces.next().0;
         self.begin(number, task).await?;
         let began = Instant::now();
-        while self.view().table(target).is_none() {
+        // Another client may create a table of that name first. The task then fails.
+        let is_ours =
+            |table: &TableSchema| table.settings.later.restore.as_ref().is_some_and(|restore| restore.id == number);
+        while !self.view().table(target).is_some_and(is_ours) {
             if let Some(ended) = self.outcome(number).await? {
                 ended?;
                 break;

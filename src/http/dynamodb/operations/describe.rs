@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::http::census::{Count, Counts};
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
-use crate::item::{Billing, Echoed, IndexSchema, Projected, TableSchema, TableSettings};
+use crate::item::{Billing, Echoed, IndexSchema, Projected, RestoreSource, TableSchema, TableSettings};
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
@@ -20,6 +20,10 @@ const WARM_ON_DEMAND: (u64, u64) = (12_000, 4_000);
 pub(super) fn arn(table: &str, caller: &Caller<'_>) -> String {
     let region = caller.region.as_deref().unwrap_or(REGION);
     format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{table}")
+}
+
+pub(super) fn backup_arn(table: &str, backup: &str, caller: &Caller<'_>) -> String {
+    format!("{}/backup/{backup}", arn(table, caller))
 }
 
 /// The table that an ARN names.
@@ -115,6 +119,7 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, standing: &Standi
                 out.name("LastUpdateToPayPerRequestDateTime").float(since_ms as f64 / 1000.0);
             }
         });
+        write_restore_summary(out, settings, caller);
         write_echoed(out, &settings.echoed, caller);
         write_warm_throughput(out, settings.billing, None);
         if !settings.local_indexes.is_empty() {
@@ -131,6 +136,23 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, standing: &Standi
             out.name("TableClassSummary").object(|out| out.name("TableClass").text("STANDARD_INFREQUENT_ACCESS"));
         }
         out.name("DeletionProtectionEnabled").boolean(settings.deletion_protected);
+    });
+}
+
+fn write_restore_summary(out: &mut JsonWriter, settings: &TableSettings, caller: &Caller<'_>) {
+    let Some(origin) = settings.later.restore.as_ref().map(|restore| &restore.origin) else { return };
+    let backup = match &origin.source {
+        RestoreSource::Backup(name) => Some(name),
+        RestoreSource::Archive(_) => None,
+        RestoreSource::Import(_) => return,
+    };
+    out.name("RestoreSummary").object(|out| {
+        if let Some(backup) = backup {
+            out.name("SourceBackupArn").text(&backup_arn(origin.table.as_str(), backup, caller));
+        }
+        out.name("SourceTableArn").text(&arn(origin.table.as_str(), caller));
+        out.name("RestoreDateTime").timestamp(origin.at_ms);
+        out.name("RestoreInProgress").boolean(settings.later.is_restoring);
     });
 }
 

@@ -31,7 +31,7 @@ pub(super) fn unsettled() -> ApiError {
 pub(super) fn of_get(error: GetError) -> ApiError {
     let message = error.to_string();
     match error {
-        GetError::NoSuchTable { .. } => unsettled(),
+        GetError::NoSuchTable { .. } | GetError::Restoring { .. } => unsettled(),
         GetError::InvalidKey { .. } | GetError::InvalidQuorum(_) => ApiError::validation(message),
         GetError::Overloaded(_) => ApiError::Throttling { message: message.into() },
         GetError::Damaged => damaged(error),
@@ -54,7 +54,7 @@ pub(super) fn of_index_query(error: QueryIndexError) -> ApiError {
 pub(super) fn of_put(error: PutError) -> ApiError {
     let message = error.to_string();
     match error {
-        PutError::NoSuchTable { .. } => unsettled(),
+        PutError::NoSuchTable { .. } | PutError::Restoring { .. } => unsettled(),
         PutError::InvalidItem { .. }
         | PutError::InvalidKey { .. }
         | PutError::InvalidContext(_)

@@ -11,6 +11,8 @@ use crate::item::{Billing, IndexSchema, KeyAttribute, TableSchema, TableSettings
 pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup) -> Result<TableSettings, ApiError> {
     let before = &source.settings;
     let mut next = before.clone();
+    // The service restores no tags. The restore itself turns expiry off.
+    next.tags.clear();
     next.billing = billing(before.billing, restore)?;
     next.echoed = echoed(
         next.echoed,

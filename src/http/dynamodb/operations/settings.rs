@@ -80,7 +80,7 @@ impl Store {
     }
 
     pub(super) async fn update_ttl(&self, update: UpdateTimeToLive) -> Result<Reply, ApiError> {
-        let table = self.known_table(&update.table_name).await?;
+        let table = self.table_to_change(&update.table_name).await?;
         let asked = update.time_to_live_specification;
         let present = table.settings.ttl_attribute.as_deref();
         match (present, asked.enabled) {

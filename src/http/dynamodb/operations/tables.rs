@@ -64,7 +64,7 @@ impl Store {
     }
 
     pub(super) async fn update_table(&self, update: UpdateTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let table = self.known_table(&update.table_name).await?;
+        let table = self.table_to_change(&update.table_name).await?;
         let mut changes = changes(&table, &update)?;
         let mut next = echoed(
             table.settings.echoed.clone(),
@@ -143,6 +143,16 @@ impl Store {
             ApiError::ResourceNotFound { .. } => ApiError::no_such_table(name),
             error => error,
         })
+    }
+
+    /// A table that is being restored keeps its settings until it is `ACTIVE`.
+    pub(super) async fn table_to_change(&self, name: &str) -> Result<super::Table, ApiError> {
+        self.view_with_restored(name).await;
+        let table = self.known_table(name).await?;
+        if table.settings.later.is_restoring {
+            return Err(ApiError::ResourceInUse { message: format!("Table is being restored: {name}").into() });
+        }
+        Ok(table)
     }
 
     pub(super) async fn change(&self, name: &str, change: TableChange) -> Result<(), ApiError> {

@@ -52,10 +52,10 @@ structure! {
         "TableName" => table_name: Option<String>;
         /// How many at most, 1..=100.
         "Limit" => limit: Option<u32>;
-        /// Only those that were taken then or later, in seconds since the Unix epoch.
-        "TimeRangeLowerBound" => time_range_lower_bound: Option<i64>;
+        /// Only those that were taken then or later.
+        "TimeRangeLowerBound" => time_range_lower_bound: Option<Timestamp>;
         /// Only those that were taken before.
-        "TimeRangeUpperBound" => time_range_upper_bound: Option<i64>;
+        "TimeRangeUpperBound" => time_range_upper_bound: Option<Timestamp>;
         /// After which to go on.
         "ExclusiveStartBackupArn" => exclusive_start_backup_arn: Option<String>;
         /// Only those that these have taken.

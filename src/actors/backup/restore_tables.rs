@@ -1,0 +1,251 @@
+//! Carries out the plan of a restore or an import: claims the tables, checks the source, fills each
+//! table, and has it served.
+//!
+//! Checking a source takes as long as reading it. So the tables are created first, and clients see
+//! that they are coming. They are dropped again if the check fails.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info};
+
+use super::context::Backups;
+use super::error::{BackupError, RestoreError};
+use super::peer_tasks::peer_tasks;
+use super::restore_plan::{self, Found, PlannedTable, Run, Target};
+use super::table_filler::{PAUSES, TableFiller};
+use super::tasks::Progress;
+use crate::backup::Entries;
+use crate::item::{TableBinding, TableSchema};
+use crate::messages::backup::{BackupTask, FailureKind};
+use crate::messages::cluster::View;
+use crate::messages::metadata::{ChangeError, ChangeTables};
+use crate::metadata::{CommandError, TableChange};
+
+/// How long this node may take to hear of a change that it has proposed.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause between two looks at the view.
+const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The entries of each table of a plan, in its order.
+pub(super) type Sources = Vec<Box<dyn Entries>>;
+
+pub(super) fn run_of(backups: &Backups, progress: &Progress) -> Run {
+    Run { number: progress.number(), node: backups.view().local.to_string() }
+}
+
+/// Plans a restore that was asked for when the cluster looked like `asked_in`.
+pub(super) async fn plan_restore(
+    backups: &Backups,
+    targets: Vec<Target>,
+    asked_in: &View,
+    progress: &Progress,
+) -> Result<Vec<PlannedTable>, BackupError> {
+    let (view, run, unfinished) =
+        (backups.view(), run_of(backups, progress), restore_plan::unfinished(&asked_in.tables));
+    let mut plan = Vec::with_capacity(targets.len());
+    for mut target in targets {
+        // A restored table is not the table that was backed up.
+        let settings = &mut target.schema.settings;
+        settings.created_ms = backups.now_ms();
+        settings.uuid = u128::from(backups.draw()) << 64 | u128::from(backups.draw());
+        settings.later.archive = None;
+        let present = view.table(target.schema.name.as_str());
+        let planned = run.plan(target, present, &unfinished)?;
+        match planned.found {
+            Found::BuiltIn => TableFiller::new(backups, &planned.schema)?.require_empty().await?,
+            Found::Unfinished => refuse_if_under_way(backups, &planned.schema).await?,
+            Found::Missing | Found::Finished => {}
+        }
+        plan.push(planned);
+    }
+    Ok(plan)
+}
+
+/// A table is taken over only from a node that does not work on it.
+async fn refuse_if_under_way(backups: &Backups, table: &TableSchema) -> Result<(), BackupError> {
+    let fills_it = |number: u64, task: &BackupTask| match table.unfinished_restore() {
+        Some(restore) => restore.run == number,
+        None => {
+            matches!(task, BackupTask::Restore { .. } | BackupTask::RestoreTime { .. } | BackupTask::Transfer { .. })
+        }
+    };
+    match peer_tasks(backups).await.into_iter().find(|(_, number, task)| fills_it(*number, task)) {
+        Some((node, ..)) => Err(RestoreError::UnderWay { table: table.name.clone(), node }.into()),
+        None => Ok(()),
+    }
+}
+
+/// Restores the tables of a plan from what `checked` returns, and tells how many keys each has.
+pub(super) async fn restore_tables(
+    backups: &Backups,
+    plan: &[PlannedTable],
+    checked: impl Future<Output = Result<Sources, BackupError>>,
+    progress: &Progress,
+) -> Result<Vec<(String, u64)>, BackupError> {
+    let finished = |planned: &PlannedTable| (planned.schema.name.to_string(), planned.restore.items.unwrap_or(0));
+    if plan.iter().all(|planned| planned.found == Found::Finished) {
+        return Ok(plan.iter().map(finished).collect());
+    }
+    let tables = claim(backups, plan).await?;
+    let sources = match prepare(backups, plan, &tables, checked).await {
+        Ok(sources) => sources,
+        Err(error) => return Err(give_up(backups, plan, &tables, error).await),
+    };
+    let (mut restored, mut failure) = (Vec::new(), None);
+    for (at, ((planned, table), source)) in plan.iter().zip(&tables).zip(sources).enumerate() {
+        if planned.found == Found::Finished {
+            restored.push(finished(planned));
+            continue;
+        }
+        let reach = |part: usize, parts: usize| progress.reach_part(at * parts + part, plan.len() * parts);
+        match restore_table(backups, table, planned.found, source, progress, reach).await {
+            Ok(keys) => restored.push((table.name.to_string(), keys)),
+            Err(error) => {
+                let error = leave_unfinished(backups, table, error).await;
+                // An outage would fail the other tables too. A fault of this table does not.
+                if matches!(error.kind(), FailureKind::ClusterUnavailable | FailureKind::LocationUnavailable) {
+                    return Err(error);
+                }
+                failure.get_or_insert(error);
+            }
+        }
+    }
+    failure.map_or(Ok(restored), Err)
+}
+
+/// Fills the table of an import. The files may hold a key twice, so the result is not compared
+/// with them. An import that fails leaves no table, unless it only waits for the cluster.
+pub(super) async fn import_into(
+    backups: &Backups,
+    planned: &PlannedTable,
+    checked: impl Future<Output = Result<Box<dyn Entries>, BackupError>>,
+    progress: &Progress,
+) -> Result<(), BackupError> {
+    let table = claim(backups, std::slice::from_ref(planned)).await?.remove(0);
+    let imported = async {
+        let (filler, source) = (TableFiller::new(backups, &table)?, checked.await?);
+        let reach = |part, parts| progress.reach_part(part, parts);
+        let written = filler.put_all(source, planned.found == Found::Unfinished, progress, reach).await?;
+        conclude(backups, &table, written.keys).await
+    };
+    let imported = imported.await;
+    match &imported {
+        Ok(()) => {}
+        Err(error) if error.kind() == FailureKind::ClusterUnavailable => record_error(backups, &table, error).await,
+        Err(_) => take_back(backups, &table).await,
+    }
+    imported
+}
+
+/// Returns the tables as they are once this run has them.
+async fn claim(backups: &Backups, plan: &[PlannedTable]) -> Result<Vec<TableSchema>, BackupError> {
+    backups.clients()?;
+    let claimed = backups.tables().send(ChangeTables { change: restore_plan::claim(plan) }).await?;
+    claimed.map_err(RestoreError::NotClaimed)?;
+    let (began, mut tables) = (Instant::now(), Vec::with_capacity(plan.len()));
+    for PlannedTable { schema, found, restore } in plan {
+        let is_claimed = |table: &&TableSchema| TableBinding::of(table).restore_run == Some(restore.run);
+        tables.push(loop {
+            match backups.view().table(schema.name.as_str()).filter(is_claimed) {
+                Some(table) => break table.clone(),
+                None if *found == Found::Finished => break schema.clone(),
+                None if began.elapsed() < PROPAGATION_TIMEOUT => {}
+                None => return Err(RestoreError::NotKnownYet { table: schema.name.clone() }.into()),
+            }
+            sleep(LOOK_INTERVAL).await;
+        });
+    }
+    Ok(tables)
+}
+
+async fn prepare(
+    backups: &Backups,
+    plan: &[PlannedTable],
+    tables: &[TableSchema],
+    checked: impl Future<Output = Result<Sources, BackupError>>,
+) -> Result<Sources, BackupError> {
+    // A client may have written to `kv` between the plan and the claim.
+    for (_, table) in plan.iter().zip(tables).filter(|(planned, _)| planned.found == Found::BuiltIn) {
+        TableFiller::new(backups, table)?.require_empty().await?;
+    }
+    checked.await
+}
+
+/// Takes back the tables that this run has begun. Those of earlier runs stay unfinished.
+async fn give_up(backups: &Backups, plan: &[PlannedTable], tables: &[TableSchema], error: BackupError) -> BackupError {
+    if matches!(error, BackupError::Stopping) {
+        return error;
+    }
+    for (planned, table) in plan.iter().zip(tables) {
+        match planned.found {
+            Found::Missing | Found::BuiltIn => take_back(backups, table).await,
+            Found::Unfinished => record_error(backups, table, &error).await,
+            Found::Finished => {}
+        }
+    }
+    error
+}
+
+async fn restore_table(
+    backups: &Backups,
+    table: &TableSchema,
+    found: Found,
+    source: Box<dyn Entries>,
+    progress: &Progress,
+    reach: impl Fn(usize, usize),
+) -> Result<u64, BackupError> {
+    let filler = TableFiller::new(backups, table)?;
+    let written = filler.put_all(source, found == Found::Unfinished, progress, reach).await?;
+    filler.compare_with(&written).await?;
+    conclude(backups, table, written.keys).await?;
+    Ok(written.keys)
+}
+
+async fn conclude(backups: &Backups, table: &TableSchema, items: u64) -> Result<(), BackupError> {
+    let (change, mut pauses) = (restore_plan::conclude(table, items), PAUSES.into_iter());
+    let is_concluded = |now: &TableSchema| {
+        let (run, later) = (TableBinding::of(table).restore_run, &now.settings.later);
+        now.id == table.id && !later.is_restoring && later.restore.as_ref().map(|restore| restore.run) == run
+    };
+    while let Err(error) = backups.tables().send(ChangeTables { change: change.clone() }).await? {
+        // An earlier try may have succeeded without an answer.
+        if backups.view().table(table.name.as_str()).is_some_and(is_concluded) {
+            break;
+        }
+        if matches!(error, ChangeError::Refused(CommandError::NoSuchTable { .. })) {
+            return Err(RestoreError::Lost { table: table.name.clone() }.into());
+        }
+        sleep(pauses.next().ok_or_else(|| RestoreError::NotConcluded { table: table.name.clone(), error })?).await;
+    }
+    info!(table = %table.name, items, "table restored");
+    Ok(())
+}
+
+async fn leave_unfinished(backups: &Backups, table: &TableSchema, cause: BackupError) -> BackupError {
+    if matches!(cause, BackupError::Restore(RestoreError::Lost { .. }) | BackupError::Stopping) {
+        return cause;
+    }
+    record_error(backups, table, &cause).await;
+    RestoreError::Unfinished { table: table.name.clone(), cause: Box::new(cause) }.into()
+}
+
+/// Shows operators of every node why the restore of this table stands still.
+pub(super) async fn record_error(backups: &Backups, table: &TableSchema, error: &BackupError) {
+    let text = error.to_string();
+    if table.unfinished_restore().is_some_and(|restore| restore.last_error.as_ref() != Some(&text)) {
+        try_change(backups, restore_plan::record_error(table, text)).await;
+    }
+}
+
+pub(super) async fn take_back(backups: &Backups, table: &TableSchema) {
+    try_change(backups, restore_plan::take_back(table)).await;
+}
+
+/// If the change is not made, the table stays unfinished, and its node tries it again later.
+async fn try_change(backups: &Backups, change: TableChange) {
+    if let Ok(Err(error)) = backups.tables().send(ChangeTables { change }).await {
+        debug!(%error, "the state of a restore was not changed");
+    }
+}

@@ -1,0 +1,232 @@
+//! Puts entries into a table as a client would, and compares the table with what was put.
+//!
+//! Every request carries the table's binding in place of its name. So no write reaches another
+//! table of that name, or this one after the restore has ended.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::sleep;
+
+use super::context::{Backups, RestoreClients};
+use super::error::{BackupError, RestoreError};
+use super::tasks::Progress;
+use crate::backup::{ContentDigest, Entries, Entry, SavedValue};
+use crate::dynamo::versions::siblings::Version;
+use crate::item::expiry::is_hidden_by;
+use crate::item::{Conflict, Item, TableBinding, TableSchema};
+use crate::messages::TraceId;
+use crate::messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
+use crate::messages::together::Together;
+
+/// How many entries are put together.
+const BATCH_ENTRIES: usize = 64;
+
+/// How many items are read at once to compare them.
+const PAGE_ITEMS: u32 = 1_000;
+
+/// The pauses before a request that has failed is sent again.
+pub(super) const PAUSES: [Duration; 6] = [
+    Duration::from_millis(50),
+    Duration::from_millis(200),
+    Duration::from_secs(1),
+    Duration::from_secs(3),
+    Duration::from_secs(10),
+    Duration::from_secs(30),
+];
+
+pub(super) struct TableFiller<'a> {
+    backups: &'a Backups,
+    clients: RestoreClients,
+    table: &'a TableSchema,
+    binding: TableBinding,
+}
+
+/// What a table holds, in a form that can be compared.
+#[derive(Default)]
+pub(super) struct Content {
+    pub(super) keys: u64,
+    /// Values that expire are not compared, because they may be gone by then.
+    lasting_keys: u64,
+    digest: ContentDigest,
+}
+
+impl Content {
+    fn add(&mut self, key: Bytes, mut values: Vec<SavedValue>) {
+        self.keys += 1;
+        values.retain(|value| value.expires_at_ms.is_none());
+        // A put that failed on most replicas and was repeated can be its own sibling.
+        values.sort_unstable();
+        values.dedup();
+        if !values.is_empty() {
+            self.lasting_keys += 1;
+            self.digest.add(&Entry::new(key, values));
+        }
+    }
+}
+
+impl<'a> TableFiller<'a> {
+    pub(super) fn new(backups: &'a Backups, table: &'a TableSchema) -> Result<Self, BackupError> {
+        Ok(Self { backups, clients: backups.clients()?, table, binding: TableBinding::of(table) })
+    }
+
+    /// `reach` is told which of the source's parts is being read, and how many there are.
+    pub(super) async fn put_all(
+        &self,
+        mut source: Box<dyn Entries>,
+        is_resumed: bool,
+        progress: &Progress,
+        reach: impl Fn(usize, usize),
+    ) -> Result<Content, BackupError> {
+        let mut content = Content::default();
+        loop {
+            let (entries, returned) = self.backups.blocking(move || (source.next_entries(), source)).await?;
+            source = returned;
+            let Some(entries) = entries? else { return Ok(content) };
+            for batch in entries.chunks(BATCH_ENTRIES) {
+                let mut values = Vec::with_capacity(batch.len());
+                for entry in batch {
+                    let restored: Vec<SavedValue> = entry.values().iter().map(|value| self.restored(value)).collect();
+                    values.extend(restored.iter().map(|value| (entry.key.clone(), value.clone())));
+                    content.add(entry.key.clone(), restored);
+                }
+                self.put(values, is_resumed).await?;
+                progress.add(batch.len() as u64);
+            }
+            let [part, parts] = source.parts();
+            reach(part, parts);
+        }
+    }
+
+    /// A value keeps its own time to live, but not one that the original table's expiry gave it.
+    fn restored(&self, value: &SavedValue) -> SavedValue {
+        let attribute = self.table.unfinished_restore().and_then(|restore| restore.ttl_attribute.as_deref());
+        let is_of_table = |at_ms: &u64| {
+            attribute.is_some_and(|attribute| {
+                Item::from_bytes(&value.item).is_ok_and(|item| is_hidden_by(&item, attribute, *at_ms))
+            })
+        };
+        SavedValue { item: value.item.clone(), expires_at_ms: value.expires_at_ms.filter(|at_ms| !is_of_table(at_ms)) }
+    }
+
+    /// Puts values, each with its key, until all are acknowledged.
+    async fn put(&self, mut values: Vec<(Bytes, SavedValue)>, mut may_be_there: bool) -> Result<(), BackupError> {
+        let mut pauses = PAUSES.into_iter();
+        loop {
+            if may_be_there && self.table.conflict == Conflict::Siblings {
+                values = self.missing(values).await?;
+            }
+            let now_ms = self.backups.now_ms();
+            values.retain(|(_, value)| value.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
+            if values.is_empty() {
+                return Ok(());
+            }
+            let put = |(_, value): &(Bytes, SavedValue)| {
+                let (table, item) = (self.binding.to_string(), value.item.clone());
+                let ttl_ms = value.expires_at_ms.map(|at_ms| at_ms - now_ms);
+                Put { trace: TraceId::default(), table, item, context: None, ttl_ms, w: None, timeout_ms: None }
+            };
+            let (together, answers) = Together::gathered(values.iter().map(put).collect());
+            self.clients.put.do_send(together);
+            let answers = answers.await.map_err(|_| BackupError::Stopping)?;
+            values = values
+                .into_iter()
+                .zip(&answers)
+                .filter(|(_, answer)| answer.is_err())
+                .map(|(value, _)| value)
+                .collect();
+            let Some(error) = answers.into_iter().find_map(Result::err) else { return Ok(()) };
+            self.pause(pauses.next(), RestoreError::NotWritten { table: self.table.name.clone(), error }).await?;
+            may_be_there = true;
+        }
+    }
+
+    /// The values that the table lacks. Putting one of the others would make it its own sibling.
+    async fn missing(&self, values: Vec<(Bytes, SavedValue)>) -> Result<Vec<(Bytes, SavedValue)>, BackupError> {
+        let mut pauses = PAUSES.into_iter();
+        let get = |(key, _): &(Bytes, SavedValue)| {
+            let (table, r) = (self.binding.to_string(), Some(self.overlapping_r()));
+            Get { trace: TraceId::default(), table, key: key.clone(), r, timeout_ms: None }
+        };
+        let replies = loop {
+            if values.is_empty() {
+                break Vec::new();
+            }
+            let (together, answers) = Together::gathered(values.iter().map(get).collect());
+            self.clients.get.do_send(together);
+            match answers.await.map_err(|_| BackupError::Stopping)?.into_iter().collect::<Result<Vec<_>, _>>() {
+                Ok(replies) => break replies,
+                Err(error) => {
+                    self.pause(pauses.next(), RestoreError::NotRead { table: self.table.name.clone(), error }).await?;
+                }
+            }
+        };
+        let pairs = values.into_iter().zip(replies);
+        let missing = pairs.filter(|((_, value), reply)| {
+            reply.versions.iter().all(|version| version.value.as_ref() != Some(&value.item))
+        });
+        Ok(missing.map(|(value, _)| value).collect())
+    }
+
+    pub(super) async fn require_empty(&self) -> Result<(), BackupError> {
+        let mut cursor = None;
+        loop {
+            let ScanReply { items, next } = self.scan(cursor, 1).await?;
+            if !items.is_empty() {
+                return Err(RestoreError::NotEmpty { table: self.table.name.clone() }.into());
+            }
+            let Some(next) = next else { return Ok(()) };
+            cursor = Some(next);
+        }
+    }
+
+    pub(super) async fn compare_with(&self, written: &Content) -> Result<(), BackupError> {
+        let (mut found, mut cursor, table) = (Content::default(), None, &self.table.name);
+        let saved =
+            |version: &Version| Some(SavedValue { item: version.value.clone()?, expires_at_ms: version.expires_at_ms });
+        loop {
+            let ScanReply { items, next } = self.scan(cursor, PAGE_ITEMS).await?;
+            for versions in items {
+                let values: Vec<SavedValue> = versions.iter().filter_map(saved).collect();
+                let Some(Ok(item)) = values.first().map(|value| Item::from_bytes(&value.item)) else { continue };
+                let key = self.table.key_of(&item).map_err(|_| RestoreError::NotAnItem { table: table.clone() })?;
+                found.add(key.to_bytes(), values);
+            }
+            let Some(next) = next else { break };
+            cursor = Some(next);
+        }
+        if (found.lasting_keys, &found.digest) == (written.lasting_keys, &written.digest) {
+            return Ok(());
+        }
+        Err(RestoreError::Differs { table: table.clone(), found: found.lasting_keys, put: written.lasting_keys }.into())
+    }
+
+    async fn scan(&self, cursor: Option<ScanCursor>, limit: u32) -> Result<ScanReply, BackupError> {
+        let mut pauses = PAUSES.into_iter();
+        loop {
+            let (table, cursor, r) = (self.binding.to_string(), cursor.clone(), Some(self.overlapping_r()));
+            let scan = Scan { trace: TraceId::default(), table, cursor, until: None, limit, r, timeout_ms: None };
+            match self.clients.scan.send(scan).await? {
+                Ok(reply) => return Ok(reply),
+                Err(error) => {
+                    self.pause(pauses.next(), RestoreError::NotRead { table: self.table.name.clone(), error }).await?;
+                }
+            }
+        }
+    }
+
+    /// So many replicas include one that has acknowledged each put.
+    fn overlapping_r(&self) -> u8 {
+        let view = self.backups.view();
+        view.quorum_for(view.table(self.table.name.as_str())).meeting()
+    }
+
+    /// Waits before another try. It fails if no pause is left, or this run has lost the table.
+    async fn pause(&self, pause: Option<Duration>, error: RestoreError) -> Result<(), RestoreError> {
+        if !self.backups.view().table(self.table.name.as_str()).is_some_and(|table| self.binding.holds_for(table)) {
+            return Err(RestoreError::Lost { table: self.table.name.clone() });
+        }
+        sleep(pause.ok_or(error)?).await;
+        Ok(())
+    }
+}
