@@ -21,6 +21,11 @@ impl PageBudget {
         Self { max_bytes: PAGE_MAX_BYTES.min(frame_max_bytes / 2), used_bytes: 0 }
     }
 
+    /// The same budget, lowered to `max_bytes` if it is larger.
+    pub(crate) fn at_most(self, max_bytes: usize) -> Self {
+        Self { max_bytes: self.max_bytes.min(max_bytes), ..self }
+    }
+
     /// Counts a record of this size if it fits. The first record always fits, or a reader could
     /// never get past a large one.
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {

@@ -42,6 +42,9 @@ const MARK_KEY_PREFIX: &[u8] = b"index/";
 /// Entries that are looked at together: each costs the read of a record.
 const ENTRIES_MAX: usize = 256;
 
+/// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
+const SLICE_MAX_BYTES: usize = 1024 * 1024;
+
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {
     shard: usize,
@@ -411,7 +414,7 @@ impl Node {
         let range = if read.range.descends { up.descending() } else { up };
         let page = self.storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
         let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
-        let mut budget = self.limits.page_budget();
+        let mut budget = self.limits.page_budget().at_most(SLICE_MAX_BYTES);
         for (entry, _) in page.entries {
             if slice.found.len() >= read.limit as usize {
                 return Ok(ended_early(slice));
