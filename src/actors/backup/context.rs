@@ -75,6 +75,8 @@ pub struct BackupParts {
     pub wall: WallClock,
     /// Seeds names that are drawn.
     pub seed: u64,
+    /// Records travel to other nodes in slices that fit into frames of this size.
+    pub frame_max_bytes: usize,
     /// Where it counts.
     pub metrics: Metrics,
 }
@@ -109,6 +111,7 @@ impl BackupParts {
             aside: blueprint.aside,
             tables,
             wall: Arc::clone(&blueprint.wall),
+            frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
             // No two lives of a node have the same.
             seed: blueprint.replica.directory ^ blueprint.replica.epoch,
             metrics: blueprint.metrics.clone(),
@@ -190,7 +193,8 @@ impl KnownArchive {
 impl Backups {
     pub(super) fn new(parts: BackupParts) -> Self {
         let (storage, gate) = (Arc::clone(&parts.storage), Arc::clone(&parts.gate));
-        let snapshots = Rc::new(Snapshots::new(storage, parts.aside, gate, parts.shards.clone()));
+        let snapshots =
+            Rc::new(Snapshots::new(storage, parts.aside, gate, parts.shards.clone(), parts.frame_max_bytes));
         let (told, outcome) = mpsc::unbounded_channel();
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {

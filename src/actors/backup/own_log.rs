@@ -97,7 +97,7 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
     }
     let (storage, prefix) = (Arc::clone(&backups.parts.storage), held_prefix(asked.partition, Some(&asked.table)));
     let read = backups.blocking(move || read_records(storage.as_ref(), None, &prefix, asked.after.as_ref()));
-    read.await.map_err(failed)?.map_err(failed)
+    Ok(backups.snapshots.fit_into_frame(read.await.map_err(failed)?.map_err(failed)?))
 }
 
 /// Counts the log anew, because writes that were refused have been counted too. Deletes the entries

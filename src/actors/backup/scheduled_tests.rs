@@ -73,6 +73,7 @@ pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
         tables: NoTables.start().recipient(),
         wall: Arc::new(move || now_ms.load(Ordering::Relaxed)),
         seed: life,
+        frame_max_bytes: 16 << 20,
         metrics: Metrics::new(),
     })
 }

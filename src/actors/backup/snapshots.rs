@@ -47,6 +47,7 @@ const SLICE_BYTES: usize = 2 * 1024 * 1024;
 pub(super) struct Snapshots {
     storage: Arc<dyn Storage>,
     blocking: Blocking,
+    frame_max_bytes: usize,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
     /// The instant that this node stands still for.
@@ -61,8 +62,9 @@ impl Snapshots {
         blocking: Blocking,
         gate: Arc<WriteGate>,
         shards: Vec<Recipient<DeleteNothing>>,
+        frame_max_bytes: usize,
     ) -> Self {
-        Self { storage, blocking, gate, shards, paused_for: Cell::default(), held: RefCell::default() }
+        Self { storage, blocking, frame_max_bytes, gate, shards, paused_for: Cell::default(), held: RefCell::default() }
     }
 
     /// Answered once it does.
@@ -112,7 +114,14 @@ impl Snapshots {
             None => return Err(HeldError::Gone),
         }
         let storage = Arc::clone(&self.storage);
-        self.blocking.run(move || read_held(storage.as_ref(), &asked)).await.unwrap_or(Err(LinkError::Stopped.into()))
+        let slice = self.blocking.run(move || read_held(storage.as_ref(), &asked)).await;
+        slice.unwrap_or(Err(LinkError::Stopped.into())).map(|slice| self.fit_into_frame(slice))
+    }
+
+    /// A slice may exceed its bound by one record, and a record may take half of a frame.
+    pub(super) fn fit_into_frame(&self, slice: HeldSlice) -> HeldSlice {
+        let max_bytes = self.frame_max_bytes / 4;
+        if max_bytes < SLICE_BYTES { HeldSlice::joined(vec![slice], max_bytes) } else { slice }
     }
 
     pub(super) fn release(&self, number: u64) {

@@ -8,7 +8,7 @@ use slipring::messages::TraceId;
 use slipring::messages::client::Scan;
 use slipring::messages::transaction::TransactGet;
 
-use crate::cluster::{Cluster, do_get, do_put, get, item, key_bytes, put};
+use crate::cluster::{Cluster, ask, do_get, do_put, get, item, key_bytes, put};
 use crate::dynamodb::{Connection, create_table};
 
 const SMALLEST_FRAME: (&str, &str) = ("bridge.frame_max_bytes", "1048576");
@@ -71,9 +71,11 @@ async fn count_by_scanning(client: &Client, table: &str) -> usize {
 }
 
 #[tokio::test]
-async fn scans_and_queries_return_all_large_items_through_the_smallest_frames() {
+async fn scans_queries_and_backups_get_all_large_items_through_the_smallest_frames() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let backups = format!("{:?}", folder.path().join("backups"));
     // Writes wait for all replicas, because a query by index reads any one of them.
-    let cluster = Cluster::start_with(3, &[SMALLEST_FRAME, ("replication.w", "3")]);
+    let cluster = Cluster::start_with(3, &[SMALLEST_FRAME, ("replication.w", "3"), ("backup.directory", &backups)]);
     let connection = &mut Connection::open(&cluster.nodes[0].http).expect("a connection");
     fill_table(&cluster, connection);
     let ascending: Vec<usize> = (0..ITEMS).collect();
@@ -97,6 +99,7 @@ async fn scans_and_queries_return_all_large_items_through_the_smallest_frames() 
         do_put(&client, &put(&format!("k{at}"), &"z".repeat(200_000), None)).await.expect("a put");
     }
     assert_eq!(count_by_scanning(&client, "kv").await, ITEMS);
+    ask(&cluster.nodes[0], &["backup", "create", "all"]);
     for node in &cluster.nodes {
         assert!(!node.log_text().contains("could not be sent"), "{}", node.log_text());
     }
