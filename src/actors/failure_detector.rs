@@ -117,7 +117,7 @@ impl FailureDetector {
         if self.time.stalls() > self.stalls {
             self.parts.metrics.detection.detector_stalls.inc_by(self.time.stalls() - self.stalls);
             self.stalls = self.time.stalls();
-            info!("this process has stalled: what it did not hear meanwhile is held against nobody");
+            info!("this process has stalled: heartbeats that it missed meanwhile do not count against its peers");
         }
         if self.row_due <= now {
             self.row_due = now + ROW_INTERVAL;
@@ -146,7 +146,7 @@ impl FailureDetector {
         }
         if effects.renewed {
             metrics.detection.own_renewals.inc();
-            warn!(generation = self.swim.own().generation, "the cluster had given up this node, which is back now");
+            warn!(generation = self.swim.own().generation, "this node is back after the cluster had declared it down");
         }
         effects.transitions.iter().for_each(|transition| self.tell(transition));
         self.publish();

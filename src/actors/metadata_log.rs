@@ -174,13 +174,13 @@ impl MetadataLog {
         let (mut disk, LoadedLog { id, stored, is_new }) = loaded;
         let known = Metadata::from_bytes(&stored.snapshot.state).unwrap_or_else(|| metadata.clone());
         let group = LogGroup::recover(id, stored, rng.random()).or_else(|reason| {
-            error!(reason, "the log of metadata contradicts itself: this node takes part in it anew");
+            error!(reason, "the local metadata log is inconsistent: discarding it and rejoining the log");
             disk.forget(fresh);
             LogGroup::recover(fresh, crate::consensus::Stored::default(), rng.random())
         });
         let group = group.map_err(|_| damaged())?;
         if is_new {
-            info!(id, voters = group.electorate().voters.len(), "the log of metadata begins");
+            info!(id, voters = group.electorate().voters.len(), "metadata log created");
         }
         let in_force = InForce::at(known.revision().max(metadata.revision()));
         let mut log = Self {
@@ -263,7 +263,7 @@ impl MetadataLog {
     /// Entries that are replayed at the start are not logged, because they would look like news.
     fn apply(&mut self, bytes: &[u8], is_replay: bool) {
         let Ok(Proposal { number, command }) = message_pack::decode(bytes) else {
-            error!("an entry of the log of metadata is not understood by this version: it is passed over");
+            error!("skipping an entry of the metadata log that this version cannot read");
             return;
         };
         let mut metadata = Metadata::clone(&self.metadata);
@@ -284,7 +284,7 @@ impl MetadataLog {
             Some(metadata) => {
                 self.metadata = Arc::new(metadata);
             }
-            None => error!("a snapshot of metadata is not understood by this version: it is passed over"),
+            None => error!("skipping a metadata snapshot that this version cannot read"),
         }
     }
 
@@ -370,7 +370,7 @@ impl MetadataLog {
             let number = self.rng.random();
             let dismissed = self.propose(number, Command::ChangeRing(RingChange::Dismiss { node: node.clone() }));
             if dismissed.is_ok() {
-                warn!(%node, "a member that owned nothing any more has not come back: it is none any more, and hints that it kept are lost");
+                warn!(%node, "removing an unreachable member that has no partitions left: the hints that it kept are lost");
             }
         }
     }
@@ -382,7 +382,7 @@ impl MetadataLog {
         if self.metadata.is_leaving(&self.view.local)
             && self.group.electorate().voters.iter().any(|voter| is_another(&voter))
         {
-            info!("this node is about to leave: it leads the log of metadata no longer");
+            info!("handing over the leadership of the metadata log because this node is leaving");
             self.group.resign();
         }
     }
@@ -406,10 +406,10 @@ impl MetadataLog {
     /// This node's log is not the one that the others know: it begins anew, under another number.
     fn begin_anew(&mut self, why: StepRefusal) {
         let id = self.rng.random();
-        error!(%why, old = self.group.id(), new = id, "this node takes part in the log of metadata anew");
+        error!(%why, old = self.group.id(), new = id, "this node rejoins the metadata log under a new id");
         match LogGroup::recover(id, crate::consensus::Stored::default(), self.rng.random()) {
             Ok(group) => self.group = group,
-            Err(reason) => return error!(reason, "a log cannot begin anew"),
+            Err(reason) => return error!(reason, "the metadata log could not be recreated"),
         }
         self.disk.forget(id);
     }
@@ -512,7 +512,7 @@ impl Handler<LogWritten> for MetadataLog {
         if let Err(error) = &outcome.result {
             // It is tried again with every tick.
             if !was_refused {
-                warn!(%error, "the log of metadata cannot be written: it is tried again until there is room");
+                warn!(%error, "the metadata log cannot be written: retrying until the disk has room");
             }
             if error.must_stop() {
                 self.storage_failed.do_send(StorageFailed { reason: error.to_string() });
@@ -534,7 +534,7 @@ impl Handler<Together<EnrolLog>> for MetadataLog {
             let is_news = self.metadata.members().get(&from).is_some_and(|known| known.log_id != log_id);
             let number = self.rng.random();
             if is_news && self.propose(number, Command::Enrol { node: from.clone(), log_id }).is_ok() {
-                info!(node = %from, log_id, "a member takes part in the log of metadata under another number");
+                info!(node = %from, log_id, "a member has rejoined the metadata log under a new id");
             }
             answers.give(at, Ok(()));
         }

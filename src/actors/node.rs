@@ -420,7 +420,7 @@ impl Node {
                 table = %key.table(),
                 key = %item_key(key),
                 siblings = found,
-                "a key has many siblings: its writers do not hand back the context they read"
+                "a key has many siblings: its writers do not send back the context that they read"
             );
         }
         Ok(())

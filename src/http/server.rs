@@ -232,7 +232,7 @@ impl Acceptor {
     async fn accept_from(mut self, listener: TcpListener) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
-            Err(error) => return error!(target: LOG_TARGET, %error, "HTTP connections cannot be waited for"),
+            Err(error) => return error!(target: LOG_TARGET, %error, "the HTTP listener could not be started"),
         };
         let traffic = Arc::clone(&self.traffic);
         let mut closing = pin!(traffic.reaches(Phase::Closing));
@@ -260,7 +260,7 @@ impl Acceptor {
         }
         if let Ok(listener) = listener.into_std() {
             if let Err(error) = ignore_attempts(&listener) {
-                warn!(target: LOG_TARGET, %error, "a connection that begins now may be broken off");
+                warn!(target: LOG_TARGET, %error, "HTTP connections that arrive during shutdown may be reset");
             }
             sleep(HANDSHAKE_MAX).await;
             // The system has accepted these, and their clients may have asked already.

@@ -214,7 +214,7 @@ impl FjallStorage {
         if revival.replaced[0].is_some_and(|at| at.elapsed() < REOPENING_PAUSE) {
             return Err(CommitError::ReadOnly);
         }
-        tracing::warn!("a thread of the storage engine has failed: the engine is opened anew");
+        tracing::warn!("a thread of the storage engine has failed: reopening the engine");
         let mut engine = self.engine.write().unwrap_or_else(PoisonError::into_inner);
         // Its lock and its threads must be gone first.
         drop(engine.take());
@@ -341,7 +341,7 @@ impl Storage for FjallStorage {
         let engine = self.engine();
         engine.as_ref().is_some_and(|engine| {
             self.relieve(engine).unwrap_or_else(|error| {
-                tracing::warn!(%error, "room that was given up cannot be collected now");
+                tracing::warn!(%error, "disk space of deleted data cannot be reclaimed now");
                 false
             })
         })

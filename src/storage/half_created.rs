@@ -27,7 +27,7 @@ pub(super) fn remove(engine: &Path) -> Result<(), EngineOpenError> {
             source: "its file `version` is missing".into(),
         });
     }
-    tracing::warn!(engine = %engine.display(), "its creation was interrupted: it is created anew");
+    tracing::warn!(engine = %engine.display(), "the creation of the storage engine was interrupted: creating it again");
     std::fs::remove_dir_all(engine).map_err(failed)
 }
 

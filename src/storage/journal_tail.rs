@@ -168,7 +168,7 @@ fn cut(journal: &Path, offset: usize) -> io::Result<()> {
     tracing::warn!(
         journal = %journal.display(),
         offset,
-        "cut off what a crash has torn before it was acknowledged"
+        "truncated an unacknowledged write that a crash left incomplete"
     );
     let file = OpenOptions::new().write(true).open(journal)?;
     file.set_len(offset as u64)?;

@@ -67,7 +67,7 @@ fn merge_beside_flushes(database: &Database, keyspace: &Keyspace, level: usize) 
             }
         });
         if let Err(error) = opener {
-            tracing::warn!(%error, "no thread to bring new tables into level 1 with");
+            tracing::warn!(%error, "the compaction thread could not be started");
         }
         let merged = merge();
         drop(running);

@@ -129,7 +129,7 @@ impl Reclaimer {
                 true
             }
             Err(error) => {
-                tracing::error!(%error, "no thread to collect garbage with");
+                tracing::error!(%error, "the garbage collection thread could not be started");
                 self.collector.schedule().end(self.collector.created_at.elapsed(), situation);
                 false
             }
@@ -155,7 +155,7 @@ impl Drop for Reclaimer {
     fn drop(&mut self) {
         self.collector.stop();
         if self.rounds.take().is_some_and(|rounds| rounds.join().is_err()) {
-            tracing::error!("the thread that looks after journals and garbage panicked");
+            tracing::error!("the storage maintenance thread panicked");
         }
         self.keep(None);
     }
@@ -180,7 +180,7 @@ impl Collector {
                 Ok(is_held_up) => pause = rounds.pause(self.records.tree.get_highest_seqno(), is_held_up),
                 Err(fjall::Error::Poisoned) => return,
                 Err(error) => {
-                    tracing::warn!(%error, "journals and garbage could not be looked after");
+                    tracing::warn!(%error, "maintenance of journals and garbage has failed");
                     self.pause(PAUSE_AFTER_ERROR);
                 }
             }

@@ -55,7 +55,7 @@ pub(super) fn are_current(keyspaces: &[Keyspace]) -> bool {
 /// tried at the next start.
 pub(super) fn renew(engine: &Path) {
     match store(engine) {
-        Ok(changed) => tracing::info!(changed, "the engine's options are those of this release now"),
+        Ok(changed) => tracing::info!(changed, "updated the storage engine's options for this release"),
         Err(error) => {
             tracing::warn!(%error, "the engine keeps its old options until the next start: reads may be slow")
         }

@@ -218,7 +218,7 @@ async fn audit_slices(state: &ComparisonState, partition: PartitionId) {
             state.metrics.repair.leaves_corrected.inc_by(finding.corrected);
             state.metrics.repair.trees_rebuilt.inc_by(u64::from(finding.was_distrusted));
             if finding.corrupt > 0 || (finding.corrected > 0 && !finding.was_distrusted) {
-                warn!(%partition, corrupt = finding.corrupt, "records are damaged or lost: they are fetched from the other replicas");
+                warn!(%partition, corrupt = finding.corrupt, "records are damaged or lost: fetching them from the other replicas");
             }
             if finding.corrected > 0 {
                 mark_all_dirty(state, partition);
@@ -391,7 +391,7 @@ impl Range<'_> {
         if wrong.is_empty() {
             return Ok(());
         }
-        warn!(peer = %self.peer, partition = %self.partition, leaves = wrong.len(), "two trees differ and their records do not: both are checked");
+        warn!(peer = %self.peer, partition = %self.partition, leaves = wrong.len(), "two Merkle trees differ although their records are equal: checking both trees");
         let distrust = DistrustTree { partition: self.partition };
         let local = &self.state.shard(self.partition).distrust;
         let (ours, theirs) =

@@ -78,7 +78,7 @@ impl Snapshots {
         tasks::spawn(async move {
             sleep(PAUSE_MAX).await;
             if watch.resume_writes(number) {
-                warn!("nothing was heard of a backup: writes go on");
+                warn!("the node that takes a backup did not answer in time: resuming writes");
             }
         });
         // What a shard could not delete stays, which is as good.
@@ -136,7 +136,7 @@ impl Snapshots {
             held.iter().filter(|(_, read)| read.elapsed() >= UNREAD_MAX).map(|(number, _)| *number).collect()
         };
         for number in unread {
-            info!("the instant of a backup is kept no longer, because it is not read");
+            info!("releasing a backup snapshot that is no longer read");
             self.release(number);
         }
     }

@@ -310,7 +310,7 @@ impl ListenerState {
         });
         tokio::select! {
             biased;
-            () = sent_away(guest.as_ref()) => warn!(from = who, "a peer is no member any more: the connection is closed"),
+            () = sent_away(guest.as_ref()) => warn!(from = who, "closing the connection of a peer that is no longer a member"),
             why = reading => match why {
                 ReadStopped::Frame(misbehaviour) => {
                     self.parts.metrics.refused_connections.inc();

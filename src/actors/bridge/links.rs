@@ -127,7 +127,7 @@ impl Links {
             return;
         }
         for node in ends {
-            info!(peer = %node, worker = self.parts.worker, "a link ends: no member any more, or not at that address");
+            info!(peer = %node, worker = self.parts.worker, "closing the link to a peer that has left or changed its address");
             if let Some(link) = self.links.remove(&node) {
                 link.peer.do_send(EndLink);
             }

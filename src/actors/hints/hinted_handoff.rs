@@ -352,7 +352,7 @@ impl Handler<HandoverEnded> for HintedHandoff {
         let up = self.view.reachable.contains(&id);
         let Some(target) = self.targets.get_mut(&id) else { return };
         if up && !complete && !target.failed {
-            warn!(target = %id, keys = target.keys, "not all hints could be handed over: they are tried again");
+            warn!(target = %id, keys = target.keys, "some hints could not be handed over: will retry");
         }
         target.busy = false;
         target.failed = up && !complete;

@@ -221,7 +221,7 @@ impl BalancerState {
     /// Here nothing of the kind is under way.
     async fn clear_up(&self, staged: &[StagedChange]) {
         if matches!(staged, [StagedChange::Exchange { automatic: true, .. }]) && self.leads().await {
-            warn!("an exchange of owners was staged by a leader and not committed: it is aborted");
+            warn!("aborting a rebalance that a leader staged and did not commit");
             let _ = self.change(RingChange::Abort).await;
         }
     }
@@ -262,7 +262,7 @@ impl BalancerState {
                         "owners exchange partitions to balance the load"
                     );
                 }
-                Err(error) => warn!(outside, %error, "owners could not exchange partitions: it is tried again later"),
+                Err(error) => warn!(outside, %error, "owners could not exchange partitions: will retry"),
             }
         } else if !was_said {
             self.parts.metrics.load.balancing.proposed();

@@ -124,7 +124,7 @@ impl Belonging {
         }
         self.is_proposing = true;
         let node = self.parts.view.local.clone();
-        info!(%node, address, "this node has another address: the cluster is told");
+        info!(%node, address, "telling the cluster this node's new address");
         let proposed = self.parts.log.send(ChangeRing { change: RingChange::Readdress { node, address } });
         ctx.spawn(proposed.into_actor(self).map(|answer, watch, _| {
             watch.is_proposing = false;

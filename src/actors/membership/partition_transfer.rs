@@ -155,7 +155,7 @@ impl PartitionTransfer {
             transfer.busy = false;
             let is_free = counted.is_ok_and(|pending| pending.iter().all(|of_one| of_one.keys == 0));
             if is_free {
-                info!("this node owns nothing and keeps nothing for others: it leaves the cluster");
+                info!("this node has no partitions or hints left: leaving the cluster");
                 transfer.propose(RingChange::Dismiss { node }, ctx);
             }
         });
@@ -168,7 +168,7 @@ impl PartitionTransfer {
         let heard = asked.into_actor(self).map(|answer, transfer, _| {
             (transfer.busy, transfer.has_news) = (false, true);
             if let Ok(Err(error)) = answer {
-                warn!(%error, "a step of partitions that move could not be agreed on: it is tried again");
+                warn!(%error, "the cluster could not agree on the next step of a partition move: will retry");
             }
         });
         ctx.spawn(heard);
@@ -209,7 +209,7 @@ impl PartitionTransfer {
             progress.observe(now);
             if !progress.is_stalled && now - progress.moved >= STALLED_AFTER {
                 progress.is_stalled = true;
-                warn!(owner = %node, left = progress.awaited, idle_s = STALLED_AFTER.as_secs(), "partitions that should move do not: see `tasks`");
+                warn!(owner = %node, left = progress.awaited, idle_s = STALLED_AFTER.as_secs(), "a partition move has stalled: see `tasks`");
             }
         }
         let left = self.progress.values().map(|progress| progress.awaited).sum();
@@ -268,7 +268,7 @@ impl PartitionTransfer {
         let last_error = self.errors.values().next().cloned().filter(|_| is_known);
         self.has_news |= retry;
         if retry && is_known {
-            info!(began, "what waits for its next try is tried at once: an operator wants it");
+            info!(began, "retrying stalled partition moves at an operator's request");
         }
         let asked = is_known.then(|| self.tries.send(SeeToTries { now: retry }));
         async move {

@@ -111,7 +111,11 @@ async fn who_waits(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Resu
     }
     if welcome.member.address != address {
         // The others will dial what it says of itself.
-        info!(address, advertises = welcome.member.address, "the node that is joined is reached at another address");
+        info!(
+            address,
+            advertises = welcome.member.address,
+            "the joining node advertises another address than the one given"
+        );
     }
     Ok(Enrolled { known: welcome.member, log_id: welcome.directory })
 }

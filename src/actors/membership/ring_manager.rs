@@ -63,7 +63,7 @@ impl RingManager {
         } else {
             view.reachable.remove(node);
         }
-        info!(peer = %node, reachable, of_members = view.reachable.len(), "the view has changed");
+        info!(peer = %node, reachable, of_members = view.reachable.len(), "the reachability of a peer has changed");
         self.publish(view);
         // Last: the receiver may rely on the view that it sees there for each request.
         self.metrics.peer_up(node, reachable);

@@ -115,14 +115,14 @@ impl Handler<CaughtUp> for MetadataLog {
         self.catches_up = false;
         let Some((peer, FetchedMetadata { index, state })) = told else { return };
         let Some(metadata) = Metadata::from_bytes(&state) else {
-            return warn!(%peer, "the metadata of a peer are not understood by this version: they are passed over");
+            return warn!(%peer, "ignoring a peer's metadata that this version cannot read");
         };
         let before = self.told.revision();
         self.tell_of(&Arc::new(metadata), index);
         if self.told.revision() > before {
             self.metrics.metadata.taken_over.inc();
             let (revision, log_behind) = (self.told.revision(), self.log_behind());
-            info!(%peer, epoch = revision, log_behind, "the leader is not heard: what a peer goes by has been taken over");
+            info!(%peer, epoch = revision, log_behind, "the leader is unreachable: adopted newer metadata from a peer");
         }
     }
 }

@@ -147,14 +147,14 @@ impl MetadataLog {
         let metadata = self.told.anew(&self.view.local, id, LEAP);
         let begun = self.group.anew(id, metadata.to_bytes());
         let group = LogGroup::recover(id, begun.clone(), seed).map_err(|reason| {
-            error!(reason, "a log cannot begin anew");
+            error!(reason, "the metadata log could not be recreated");
             RecoverError::Unknown
         })?;
         warn!(
             old = self.group.id(),
             new = id,
             epoch = metadata.revision(),
-            "the log of metadata begins anew without most of its voters, as an operator wants"
+            "recreating the metadata log without its lost voters at an operator's request"
         );
         self.metrics.metadata.recoveries.inc();
         self.disk.begin_anew(id, &begun);

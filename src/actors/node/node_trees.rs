@@ -204,7 +204,7 @@ fn partition_of(at: &StorageKey) -> Option<PartitionId> {
 fn open_log(storage: &dyn Storage, shard: usize, shards: usize, generation: u64) -> Result<TreeLog, ReadError> {
     let recovered = recover_from(storage, shard, shards)?;
     if !recovered.whole || !recovered.distrusted.is_empty() {
-        info!(shard, "some trees of digests are missing or not certain: they are made from the records, once");
+        info!(shard, "rebuilding missing or unreliable Merkle trees from the records");
     }
     Ok(TreeLog::new(generation, shard, recovered))
 }

@@ -66,10 +66,10 @@ impl Sideliner {
 async fn propose(log: &Recipient<ChangeRing>, node: NodeId, sidelined: bool) {
     let change = RingChange::Sideline { node: node.clone(), sidelined };
     match log.send(ChangeRing { change }).await {
-        Ok(Ok(_)) if sidelined => info!(%node, "cannot be reached: others put writes in order in its place"),
-        Ok(Ok(_)) => info!(%node, "is back: it puts writes in order again"),
+        Ok(Ok(_)) if sidelined => info!(%node, "a sequencer is unreachable: other nodes take over its partitions"),
+        Ok(Ok(_)) => info!(%node, "a sequencer is reachable again and takes back its partitions"),
         Ok(Err(error)) => {
-            warn!(%node, sidelined, %error, "who puts writes in order could not be agreed on: it is tried again")
+            warn!(%node, sidelined, %error, "the cluster could not agree on a change of sequencer: will retry")
         }
         // The process is ending.
         Err(_) => {}

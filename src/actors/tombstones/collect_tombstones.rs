@@ -80,7 +80,7 @@ pub(in crate::actors) async fn collect(members: &Members, candidates: Vec<DeadRe
         collected += delete_everywhere(members, bundle).await;
     }
     if collected > 0 {
-        info!(collected, "tombstones that nothing can bring to mind again are gone");
+        info!(collected, "tombstones collected");
     }
     collected
 }

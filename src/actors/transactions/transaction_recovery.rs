@@ -144,7 +144,9 @@ async fn end(cx: &TransactionContext, record: TransactionRecord) {
     // says.
     let abort = Step::Change(TransactionRecord::abort());
     let decision = decide(ask(cx, trace, table, key, abort, cx.timeout_ms).await);
-    let Some(decision) = decision else { return warn!(transaction = %id, "cannot be decided yet") };
+    let Some(decision) = decision else {
+        return warn!(transaction = %id, "an abandoned transaction cannot be decided yet");
+    };
     let committed = decision == Decision::Committed;
     info!(transaction = %id, committed, items = parts.len(), "finishing a transaction whose coordinator is gone");
     cx.metrics.transactions.recovered.inc();

@@ -239,7 +239,7 @@ impl Opened {
                 End::StorageFailed { reason } => Err(StartError::StorageFailed { reason }),
                 End::RunsTwice(RunsTwice { said_by, other }) => Err(StartError::RunsTwice { said_by, other }),
                 End::LeftCluster => {
-                    info!("this node has left the cluster: nobody needs its data directory any more");
+                    info!("this node has left the cluster: its data directory can be deleted");
                     Ok(())
                 }
             },

@@ -40,7 +40,7 @@ impl StopSignals {
     pub fn listen() -> Self {
         let hear = |kind| {
             let heard = signal(kind);
-            heard.inspect_err(|error| warn!(%error, "a signal cannot be heard: it ends this process at once")).ok()
+            heard.inspect_err(|error| warn!(%error, "a signal handler could not be installed: that signal will end the process at once")).ok()
         };
         Self {
             terminate: hear(SignalKind::terminate()),
@@ -91,10 +91,10 @@ impl Guests {
         let most = Duration::from_millis(limits.stop_timeout_ms);
         // The other half is for what is under way then.
         let notice = Duration::from_millis(limits.stop_notice_ms).min(most / 2);
-        info!("stopping: what is under way is finished");
+        info!("stopping after the requests in flight");
         tokio::select! {
             biased;
-            () = signals.next() => warn!("told to stop again: what is under way is lost"),
+            () = signals.next() => warn!("told to stop again: abandoning the requests in flight"),
             left = timeout(most, self.take_leave(notice)) => match left {
                 Ok(()) => info!("stopped"),
                 Err(_) => warn!("requests are still under way after limits.stop_timeout_ms = {}: they are lost", limits.stop_timeout_ms),

@@ -65,7 +65,7 @@ async fn deleted_keys_leave_every_disk_once_all_nodes_agree() {
     }
     let collected: f64 = cluster.nodes.iter().map(|node| node.metric_sum("slipring_tombstones_collected_total")).sum();
     assert_eq!(collected as usize, KEYS);
-    assert!(cluster.nodes.iter().any(|node| node.log_text().contains("tombstones that nothing can bring")));
+    assert!(cluster.nodes.iter().any(|node| node.log_text().contains("tombstones collected")));
 
     // Not even a restart of all finds them again.
     for node in &mut cluster.nodes {
