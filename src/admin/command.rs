@@ -335,7 +335,7 @@ pub struct QueryArguments {
     pub table: String,
     /// What must be so of an item, in quotes; all items without it
     pub condition: Option<String>,
-    /// Go by this index; its order is that of the items
+    /// Go by this index, in its order; items without its key attributes are left out
     #[arg(long, value_name = "NAME")]
     pub index: Option<String>,
     /// The greatest sort key first

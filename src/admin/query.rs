@@ -11,9 +11,10 @@ use super::failure::Failure;
 use super::session::Session;
 use super::usage::UsageError;
 use crate::client::CallError;
+use crate::dynamo::indexes::entry::EntryPlace;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{Access, Condition, Considered};
-use crate::item::{Item, item_to_json};
+use crate::item::item_to_json;
 use crate::messages::index::QueryIndexError;
 use crate::messages::search::{Found, Search, Slice};
 
@@ -72,20 +73,24 @@ pub struct ConsideredView {
     pub uses: Vec<String>,
     /// The attribute that would have to be compared with `=`.
     pub lacks: Option<String>,
+    /// The key attribute that a matching item may lack, so that the index would omit the item.
+    pub omits: Option<String>,
 }
 
 impl From<Considered> for ConsideredView {
-    fn from(Considered { index, uses, lacks }: Considered) -> Self {
-        Self { index, uses, lacks }
+    fn from(Considered { index, uses, lacks, omits }: Considered) -> Self {
+        Self { index, uses, lacks, omits }
     }
 }
 
 impl ConsideredView {
     fn line(&self, chosen: (&str, Option<&String>)) -> String {
         let name = self.index.as_deref().unwrap_or("the table's key");
-        let why = match &self.lacks {
-            Some(lacks) => format!("no condition says what `{lacks}` equals"),
-            None => format!("narrows by {}", self.uses.join(" and ")),
+        let uses = self.uses.join(" and ");
+        let why = match (&self.lacks, &self.omits) {
+            (Some(lacks), _) => format!("no condition says what `{lacks}` equals"),
+            (None, Some(omits)) => format!("narrows by {uses}, but omits items without `{omits}`"),
+            (None, None) => format!("narrows by {uses}"),
         };
         let is_chosen = chosen.0 != "scan" && chosen.1 == self.index.as_ref();
         format!("  {name:<24}  {why}{}\n", if is_chosen { "  <- chosen" } else { "" })
@@ -158,10 +163,11 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
     }
     let (search, considered) = Search::new(&table, &condition, arguments.index.as_deref(), arguments.descending);
     if arguments.descending && *search.access() == Access::Scan {
-        let text = "--descending: items have an order only by a partition key or an index".to_owned();
+        let text =
+            "--descending: items have an order only by a partition key or an index; --index names one".to_owned();
         return Err(UsageError::Arguments { text }.into());
     }
-    let mut searched = Searched { search, condition, items: Vec::new(), more: false, read: 0 };
+    let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
     // Items that are read one after the other have no order.
     let may_read_all = arguments.index.is_none() && !arguments.descending;
     searched.run(session, arguments.limit as usize, may_read_all).await?;
@@ -171,7 +177,6 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
 /// A search with what it has found.
 struct Searched {
     search: Search,
-    condition: Condition,
     items: Vec<Value>,
     more: bool,
     read: u64,
@@ -203,7 +208,7 @@ impl Searched {
                 Slice::Scan(scan) => session.link.ask(&scan).await?.into(),
             };
             self.read += found.items.len() as u64;
-            if self.take(found.items.into_iter().flat_map(|(_, versions)| versions), limit)? {
+            if self.take(found.items, limit)? {
                 return Ok(());
             }
             match found.next {
@@ -214,17 +219,15 @@ impl Searched {
     }
 
     /// Whether there are as many as were asked for.
-    fn take(&mut self, found: impl Iterator<Item = Version>, limit: usize) -> Result<bool, Failure> {
-        for value in found.filter_map(|version| version.value) {
-            let item = Item::from_bytes(&value)?;
-            if !self.condition.holds(&item) {
-                continue;
+    fn take(&mut self, found: Vec<(Option<EntryPlace>, Vec<Version>)>, limit: usize) -> Result<bool, Failure> {
+        for (place, versions) in found {
+            for (_, item) in self.search.matches(place.as_ref(), versions)? {
+                if self.items.len() == limit {
+                    self.more = true;
+                    return Ok(true);
+                }
+                self.items.push(item_to_json(&item));
             }
-            if self.items.len() == limit {
-                self.more = true;
-                return Ok(true);
-            }
-            self.items.push(item_to_json(&item));
         }
         Ok(false)
     }

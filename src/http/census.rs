@@ -87,7 +87,7 @@ async fn count_items(schema: &TableSchema, partitions: u32, scan: &Recipient<Sca
         let newest = items.into_iter().filter_map(|versions| versions.into_iter().max_by_key(|version| version.rank()));
         for value in newest.filter_map(|version| version.value) {
             counts.table.add(&value);
-            for (name, _) in indexes.iter().filter(|(_, keys)| !keys.of_stored(&value).is_empty()) {
+            for (name, _) in indexes.iter().filter(|(_, keys)| keys.has_valid_key(&value)) {
                 counts.indexes.entry((*name).clone()).or_default().add(&value);
             }
         }

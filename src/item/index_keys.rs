@@ -6,6 +6,10 @@
 //!   IndexKeys ── of_stored ──▶ bytes that sort like the keys;
 //!                              none for an item that lacks one of the attributes
 //! ```
+//!
+//! An index has an entry for every item that has all its key attributes with the declared types.
+//! The query planner relies on that. So a value that is empty or too long for a key gets an entry
+//! too, although the DynamoDB API hides such an item.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::codec::pick;
-use super::key::{MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
+use super::key::{KeyValue, MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
 use super::schema::TableSchema;
 use super::table_settings::IndexSchema;
@@ -57,18 +61,35 @@ impl IndexKeys {
         self.partition.iter().chain(&self.sort)
     }
 
-    /// The key of an item as bytes; `None`: the item is not in the index, because it lacks an
-    /// attribute, or has one that cannot be a key.
+    /// All attributes, each with the most bytes that a valid value of it has.
+    pub(super) fn with_limits(&self) -> impl Iterator<Item = (&KeyAttribute, usize)> {
+        let partition = self.partition.iter().map(|part| (part, MAX_PARTITION_KEY_BYTES));
+        partition.chain(self.sort.iter().map(|part| (part, MAX_SORT_KEY_BYTES)))
+    }
+
+    /// The key of an item as bytes; `None` if the item lacks an attribute, or has one that is not a
+    /// valid key.
     #[must_use]
     pub fn of_item(&self, item: &Item) -> Option<Bytes> {
+        self.encode(item, |value, max_bytes| value.fits(max_bytes).then_some(value))
+    }
+
+    /// The key of the item's entry; `None` if the item lacks an attribute or has one of another
+    /// type. It equals [`of_item`](Self::of_item) wherever that is a key.
+    pub(crate) fn of_entry(&self, item: &Item) -> Option<Bytes> {
+        self.encode(item, |value, max_bytes| Some(clipped(value, max_bytes)))
+    }
+
+    /// Whether an encoded item has a valid key in this index.
+    pub(crate) fn has_valid_key(&self, item: &[u8]) -> bool {
+        self.picked(item).is_some_and(|item| self.of_item(&item).is_some())
+    }
+
+    fn encode(&self, item: &Item, adjust: impl Fn(KeyValue, usize) -> Option<KeyValue>) -> Option<Bytes> {
         let mut bytes = Vec::new();
-        let parts = self.partition.iter().map(|part| (part, MAX_PARTITION_KEY_BYTES));
-        for (attribute, max_bytes) in parts.chain(self.sort.iter().map(|part| (part, MAX_SORT_KEY_BYTES))) {
+        for (attribute, max_bytes) in self.with_limits() {
             let value = attribute.key_value(item.get(&attribute.name)?)?;
-            if !(1..=max_bytes).contains(&value.size()) {
-                return None;
-            }
-            value.append_to(&mut bytes);
+            adjust(value, max_bytes)?.append_to(&mut bytes);
         }
         Some(bytes.into())
     }
@@ -85,8 +106,29 @@ impl IndexKeys {
     }
 
     fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
+        self.of_entry(&self.picked(item)?)
+    }
+
+    /// Decodes only the key attributes of an item.
+    fn picked(&self, item: &[u8]) -> Option<Item> {
         let names: BTreeSet<&str> = self.attributes().map(|part| part.name.as_str()).collect();
-        self.of_item(&pick(item, &names).ok()?)
+        pick(item, &names).ok()
+    }
+}
+
+/// Cuts a value just after the limit. It stays longer than every valid key, so it compares with
+/// each of them as the whole value does.
+fn clipped(value: KeyValue, max_bytes: usize) -> KeyValue {
+    match value {
+        KeyValue::S(mut text) => {
+            text.truncate(text.ceil_char_boundary(max_bytes + 1));
+            KeyValue::S(text)
+        }
+        KeyValue::B(mut bytes) => {
+            bytes.truncate(max_bytes + 1);
+            KeyValue::B(bytes)
+        }
+        KeyValue::N(_) => value,
     }
 }
 
@@ -183,7 +225,8 @@ mod tests {
         #[test]
         fn stored_items_have_the_keys_of_their_values(item in arbitrary::item()) {
             let by = keys(&[("a", KeyKind::S)], &[("b", KeyKind::N)]);
-            prop_assert_eq!(by.of_stored(&item.to_bytes()), by.of_item(&item).into_iter().collect());
+            prop_assert_eq!(by.of_stored(&item.to_bytes()), by.of_entry(&item).into_iter().collect());
+            prop_assert!(by.of_item(&item).is_none_or(|key| Some(key) == by.of_entry(&item)));
         }
     }
 }

@@ -137,6 +137,11 @@ impl KeyValue {
             Self::B(bytes) => bytes.len(),
         }
     }
+
+    /// Whether the value is neither empty nor longer than `max_bytes`.
+    pub(super) fn fits(&self, max_bytes: usize) -> bool {
+        (1..=max_bytes).contains(&self.size())
+    }
 }
 
 impl From<KeyValue> for AttributeValue {

@@ -6,7 +6,7 @@
 //!                                └──────────────────── go_on ──────────────────────┘
 //! ```
 //!
-//! A slice holds all items of a stretch: the condition has yet to be asked of them.
+//! A slice holds all items of a stretch. `Search::matches` picks those that belong to the answer.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -20,13 +20,16 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{Access, Condition, Considered, IndexCondition, KeySpan, QueryPlan};
-use crate::item::{Item, Key, TableSchema};
+use crate::item::{CodecError, IndexKeys, Item, Key, TableSchema};
 
 /// A search that is under way.
 #[derive(Clone, Debug)]
 pub struct Search {
     table: String,
+    condition: Condition,
     access: Access,
+    /// The keys of the index that the search began with.
+    index_keys: Option<IndexKeys>,
     descends: bool,
     place: SearchPlace,
 }
@@ -80,8 +83,12 @@ impl Search {
             }
             (access, _) => access,
         };
-        let table = table.name.to_string();
-        (Self { table, access, descends, place: SearchPlace::Begin }, plan.considered)
+        let index_keys = match &access {
+            Access::Index(name, _) => table.settings.index(name).and_then(|index| table.index_keys(index)),
+            Access::Key(_) | Access::Scan => None,
+        };
+        let (table, condition) = (table.name.to_string(), condition.clone());
+        (Self { table, condition, access, index_keys, descends, place: SearchPlace::Begin }, plan.considered)
     }
 
     /// Where it looks.
@@ -134,6 +141,34 @@ impl Search {
         }
     }
 
+    /// The siblings of one key of a slice that belong to the answer, each with its item.
+    ///
+    /// An index lists a key once for each distinct value among its siblings. The answer has the key
+    /// only once, at the first entry of a matching sibling.
+    ///
+    /// # Errors
+    ///
+    /// [`CodecError`] if a sibling is damaged.
+    pub fn matches(
+        &self,
+        place: Option<&EntryPlace>,
+        versions: Vec<Version>,
+    ) -> Result<Vec<(Version, Item)>, CodecError> {
+        let mut matches = Vec::new();
+        for version in versions {
+            let item = version.value.as_deref().map(Item::from_bytes).transpose()?;
+            matches.extend(item.filter(|item| self.condition.holds(item)).map(|item| (version, item)));
+        }
+        if let (Some(place), Some(keys)) = (place, &self.index_keys) {
+            let entries = matches.iter().filter_map(|(_, item)| keys.of_entry(item));
+            let first = if self.descends { entries.max() } else { entries.min() };
+            if first.as_deref() != Some(place.index_key()) {
+                matches.clear();
+            }
+        }
+        Ok(matches)
+    }
+
     /// The place after an item that a slice had, so that a search can end in the middle of one.
     #[must_use]
     pub fn place_after(
@@ -178,3 +213,7 @@ impl From<ScanReply> for Found {
         Self { items, next: reply.next.map(SearchPlace::Scanned) }
     }
 }
+
+#[cfg(test)]
+#[path = "search_tests.rs"]
+mod tests;

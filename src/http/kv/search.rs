@@ -45,7 +45,10 @@ pub(super) async fn page(
     }
     let (mut search, _) = Search::new(table, &condition, asked.index.as_deref(), asked.descends);
     if asked.descends && *search.access() == Access::Scan {
-        return Err(KvError::parameter("descending", "items have an order only by a partition key or an index"));
+        return Err(KvError::parameter(
+            "descending",
+            "items have an order only by a partition key or an index; `index` names one",
+        ));
     }
     // Items that are read one after the other have no order.
     let may_read_all = asked.index.is_none() && !asked.descends && asked.cursor.is_none();
@@ -69,10 +72,12 @@ pub(super) async fn page(
         read += left;
         for (place, versions) in found.items {
             left -= 1;
-            let Some((versions, item)) = fulfilling(&condition, versions)? else { continue };
+            let (versions, matches): (Vec<Version>, Vec<Item>) =
+                search.matches(place.as_ref(), versions)?.into_iter().unzip();
+            let Some(item) = matches.first() else { continue };
             items.push(asked.basics.form.siblings(&versions)?);
             if items.len() == limit && (left > 0 || next.is_some()) {
-                break 'pages search.place_after(table, partition_of, place.as_ref(), &item);
+                break 'pages search.place_after(table, partition_of, place.as_ref(), item);
             }
         }
         match next {
@@ -138,18 +143,4 @@ async fn ask(store: &Store, slice: Slice) -> Result<Option<Found>, KvError> {
         },
         Slice::Scan(scan) => store.scan.send(scan).await.map_err(stopping)??.into(),
     }))
-}
-
-/// The siblings that fulfil the condition, and one of them as an item.
-fn fulfilling(condition: &Condition, versions: Vec<Version>) -> Result<Option<(Vec<Version>, Item)>, KvError> {
-    let (mut fulfilling, mut last) = (Vec::new(), None);
-    for version in versions {
-        let Some(value) = &version.value else { continue };
-        let item = Item::from_bytes(value)?;
-        if condition.holds(&item) {
-            last = Some(item);
-            fulfilling.push(version);
-        }
-    }
-    Ok(last.map(|item| (fulfilling, item)))
 }

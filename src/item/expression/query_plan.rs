@@ -9,13 +9,15 @@
 //!   the table's key   its partition key is not compared for equality
 //! ```
 //!
-//! The condition itself is asked of each item that is read. So a plan decides how many items are
-//! read, and never which are found.
+//! A plan decides how many items are read, and never which are found. The condition is tested on
+//! each item that is read, and an index is chosen only if it holds every match. For `city = "Oslo"`
+//! alone, by-city-and-age does not: it has no entry for an item without an age.
 
 use super::ast::Condition;
 use super::index_condition::IndexCondition;
-use super::key_condition::{KeyTerm, KeyTest, SortTest, key_value, term_of};
+use super::key_condition::{KeyTerm, KeyTest, SortTest, term_of};
 use crate::item::index_keys::IndexKeys;
+use crate::item::key_attribute::KeyAttribute;
 use crate::item::schema::TableSchema;
 use crate::item::value::AttributeValue;
 
@@ -39,6 +41,9 @@ pub struct Considered {
     pub uses: Vec<String>,
     /// The first attribute that would have to be compared for equality, and is not.
     pub lacks: Option<String>,
+    /// The first key attribute that a matching item may lack. The index omits such an item, so it
+    /// is used only when it is named.
+    pub omits: Option<String>,
 }
 
 /// How a condition is answered, and why.
@@ -52,7 +57,8 @@ pub struct QueryPlan {
 
 impl QueryPlan {
     /// Chooses what narrows the search by most attributes. Of equal ones that is the table's key,
-    /// then the index that was created first. `only`: the name of the index to use.
+    /// then the index that was created first. `only` names the index to use, even if it omits
+    /// matching items.
     #[must_use]
     pub fn of(table: &TableSchema, condition: &Condition, only: Option<&str>) -> Self {
         let terms = terms(condition);
@@ -63,9 +69,11 @@ impl QueryPlan {
         let indexes = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
         let indexes = indexes.filter_map(|index| Some((Some(&index.name), table.index_keys(index)?)));
         let (mut access, mut most, mut considered) = (Access::Scan, 0, Vec::new());
-        for (index, keys) in std::iter::once((None, own)).chain(indexes) {
+        for (index, keys) in std::iter::once((None, own.clone())).chain(indexes) {
             let (found, uses, lacks) = narrowed(&terms, &keys);
-            let is_wanted = only.is_none_or(|only| index.is_some_and(|index| index == only));
+            let omits = keys.attributes().find(|attribute| !is_in_every_match(attribute, &terms, &own));
+            let omits = omits.filter(|_| lacks.is_none()).map(|attribute| attribute.name.clone());
+            let is_wanted = only.map_or(omits.is_none(), |only| index.is_some_and(|index| index == only));
             if let Some(found) = found.filter(|_| uses.len() > most && is_wanted) {
                 most = uses.len();
                 access = match index {
@@ -73,7 +81,7 @@ impl QueryPlan {
                     Some(index) => Access::Index(index.clone(), found),
                 };
             }
-            considered.push(Considered { index: index.cloned(), uses, lacks });
+            considered.push(Considered { index: index.cloned(), uses, lacks, omits });
         }
         Self { access, considered }
     }
@@ -92,13 +100,25 @@ fn tests<'a>(terms: &'a [KeyTerm], name: &'a str) -> impl Iterator<Item = &'a Ke
     terms.iter().filter(move |term| term.attribute == name).map(|term| &term.test)
 }
 
+/// Whether every match has this attribute with this type. That holds for the table's own key, and
+/// for an attribute that is compared with a value of the type, because other types never compare.
+fn is_in_every_match(attribute: &KeyAttribute, terms: &[KeyTerm], table_key: &IndexKeys) -> bool {
+    let requires_type = |test: &KeyTest<AttributeValue>| match test {
+        KeyTest::Range(test) => test.values().all(|value| value.type_name() == attribute.kind.type_name()),
+        KeyTest::NotIndexable => false,
+    };
+    table_key.attributes().any(|own| own == attribute) || tests(terms, &attribute.name).any(requires_type)
+}
+
 /// The stretch of these keys that the terms leave, the attributes that it goes by, and the first
 /// attribute of the partition key that is not compared for equality.
 fn narrowed(terms: &[KeyTerm], keys: &IndexKeys) -> (Option<IndexCondition>, Vec<String>, Option<String>) {
     let (mut equal, mut uses) = (Vec::new(), Vec::new());
-    for attribute in keys.attributes() {
+    for (attribute, max_bytes) in keys.with_limits() {
+        // Entries hold only the beginning of an overlong value, so such a value cannot be a bound.
+        let bound = |value: &AttributeValue| attribute.key_value(value).filter(|value| value.fits(max_bytes));
         let value = tests(terms, &attribute.name).find_map(|test| match test {
-            KeyTest::Range(SortTest::Equal(value)) => key_value(attribute, value.clone()).ok(),
+            KeyTest::Range(SortTest::Equal(value)) => bound(value),
             _ => None,
         });
         if let Some(value) = value {
@@ -110,7 +130,7 @@ fn narrowed(terms: &[KeyTerm], keys: &IndexKeys) -> (Option<IndexCondition>, Vec
             return (None, Vec::new(), Some(attribute.name.clone()));
         }
         let next = tests(terms, &attribute.name).find_map(|test| match test {
-            KeyTest::Range(test) => test.clone().try_map(|value| key_value(attribute, value)).ok(),
+            KeyTest::Range(test) => test.clone().try_map(|value| bound(&value).ok_or(())).ok(),
             KeyTest::NotIndexable => None,
         });
         uses.extend(next.is_some().then(|| attribute.name.clone()));
@@ -156,6 +176,7 @@ mod tests {
             ("id = 'a' and city = 'Oslo'", "key"),
             ("city = 'Oslo'", "by-city"),
             ("city = 'Oslo' and age > 30", "by-city-and-age"),
+            ("city = 'Oslo' and age > '30'", "by-city"),
             ("age > 30", "scan"),
             ("city > 'Oslo'", "scan"),
             ("city = 'Oslo' or age > 30", "scan"),

@@ -210,7 +210,7 @@ fn wrong_entries_are_found_and_repaired() {
     assert_eq!(counts, [3, 2, 1, 0], "{found}");
     assert_eq!(admin(node, &["index", "verify", "people", "by-city"]).status.code(), Some(9));
     // What is wrong shows no item that does not belong there.
-    let oslo = ask(node, &["query", "people", "city = 'Oslo'", "--limit", "100"]);
+    let oslo = ask(node, &["query", "people", "city = 'Oslo'", "--index", "by-city", "--limit", "100"]);
     assert!(oslo["items"].as_array().expect("items").iter().all(|item| item["city"] == "Oslo"), "{oslo}");
     let repaired = ask(node, &["index", "repair", "people", "by-city"]);
     assert_eq!((&repaired["wrong"], &repaired["repaired"]), (&json!(6), &json!(6)));
