@@ -19,6 +19,7 @@
 //! | `schema`, `table_name` | what a table says about its items |
 //! | `table_settings` | what the DynamoDB API says about a table besides |
 //! | `index_keys` | what an index is sorted by |
+//! | `index_key_rules` | which values a write may give to the keys of indexes |
 //! | `codec` | items as bytes, one encoding each |
 //! | `json` | items as JSON, in two dialects |
 //! | `modification` | a change that depends on what the item is |
@@ -39,6 +40,7 @@ mod codec;
 pub mod expiry;
 pub mod expression;
 mod fingerprint;
+mod index_key_rules;
 mod index_keys;
 mod json;
 mod key;
@@ -59,6 +61,7 @@ mod value;
 
 pub use codec::{CodecError, Compound, Listener, Scalar, walk};
 pub use fingerprint::Fingerprint;
+pub use index_key_rules::{IndexKeyError, IndexKeyRules};
 pub use index_keys::{IndexId, IndexKeys};
 pub use json::{
     JsonError, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json,

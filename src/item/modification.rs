@@ -11,6 +11,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::expression::{Condition, Update, UpdateError};
+use super::index_key_rules::{IndexKeyError, IndexKeyRules};
 use super::value::{Item, ItemError};
 
 /// What shall become of an item.
@@ -47,6 +48,9 @@ pub enum Refused {
     /// The item as it would be breaks a limit.
     #[error(transparent)]
     Item(#[from] ItemError),
+    /// The item would get a value that cannot be the key of an index.
+    #[error(transparent)]
+    IndexKey(#[from] IndexKeyError),
 }
 
 impl Modification {
@@ -69,6 +73,24 @@ impl Modification {
             Action::Keep => return Ok(present.cloned()),
         };
         next.as_ref().map_or(Ok(()), Item::validate)?;
+        Ok(next)
+    }
+
+    /// Decides as [`decide`](Self::decide) does, and checks the index keys that the change writes.
+    pub(super) fn decide_under(
+        &self,
+        rules: &IndexKeyRules,
+        present: Option<&Item>,
+        key: &Item,
+    ) -> Result<Option<Item>, Refused> {
+        // An invalid put is refused whether or not its condition holds.
+        if let Action::Put(item) = &self.action {
+            rules.check(item)?;
+        }
+        let next = self.decide(present, key)?;
+        if let (Action::Update(_), Some(next)) = (&self.action, &next) {
+            rules.check_update(present, next)?;
+        }
         Ok(next)
     }
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::codec::CodecError;
 use super::expiry::follows_from_an_attribute;
+use super::index_key_rules::IndexKeyRules;
 use super::modification::{Action, Modification, Refused};
 use super::transaction::{Decision, Intent, TransactionId};
 use super::value::Item;
@@ -114,6 +115,7 @@ pub struct Turn {
     item: Option<Item>,
     /// The key attributes.
     key: Item,
+    index_keys: IndexKeyRules,
     now_ms: u64,
     /// The end of the item's own time to live, in ms since the Unix epoch.
     expires_at_ms: Option<u64>,
@@ -140,7 +142,20 @@ impl Turn {
             Held::Item(item) => item.as_deref().map(Item::from_bytes).transpose()?,
             Held::Intent(_) => None,
         };
-        Ok(Self { held, item, key, now_ms, expires_at_ms: None, changed: Changed::No })
+        Ok(Self {
+            held,
+            item,
+            key,
+            index_keys: IndexKeyRules::default(),
+            now_ms,
+            expires_at_ms: None,
+            changed: Changed::No,
+        })
+    }
+
+    /// From now on the turn refuses steps that break these rules.
+    pub fn enforce(&mut self, index_keys: IndexKeyRules) {
+        self.index_keys = index_keys;
     }
 
     /// The same turn, of an item that is stored as hidden from this instant on.
@@ -226,7 +241,7 @@ impl Turn {
     fn change(&mut self, modification: &Modification) -> StepOutcome {
         let Held::Item(present) = &self.held else { return StepOutcome::Waits };
         let old = present.clone();
-        match modification.decide(self.item.as_ref(), &self.key) {
+        match modification.decide_under(&self.index_keys, self.item.as_ref(), &self.key) {
             Ok(next) => {
                 let new = next.as_ref().map(Item::to_bytes);
                 // A delete leaves a tombstone even where the read found no item. The read may have
@@ -263,7 +278,7 @@ impl Turn {
         if self.now_ms >= deadline_ms {
             return StepOutcome::TooLate;
         }
-        match modification.decide(self.item.as_ref(), &self.key) {
+        match modification.decide_under(&self.index_keys, self.item.as_ref(), &self.key) {
             Ok(next) => {
                 let after = next.as_ref().map(Item::to_bytes);
                 self.held =

@@ -233,6 +233,42 @@ fn a_search_finds_the_same_with_an_index_and_without_and_has_an_order_with_one()
 }
 
 #[test]
+fn an_index_neither_hides_nor_repeats_a_match() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "people", "--key", "id:N", "--conflict", "siblings"]);
+    let names = [(1, json!("ada")), (1, json!("bo")), (2, json!("")), (3, json!("c".repeat(2_000))), (4, json!(7))];
+    let items = names.map(|(id, name)| (id, json!({"city": "Oslo", "name": name})));
+    for (id, item) in items.into_iter().chain([(5, json!({"city": "Oslo"}))]) {
+        assert_eq!(call(node, "PUT", &format!("/kv/people/{id}"), None, &item.to_string()).status, 200);
+    }
+    ask(node, &["index", "create", "people", "by-city", "--key", "city", "--sort", "name"]);
+    node.wait_until("has built the index", || get(node, "/kv/people?index=by-city").status == 200);
+    assert_eq!(found(&cluster, "where=city+=+'Oslo'+and+name+%3C+'z'"), [2, 1, 3], "in the order of the index");
+    assert_eq!(found(&cluster, "where=city+=+'Oslo'").len(), 5);
+    let explained = ask(node, &["explain", "people", "city = 'Oslo'"]);
+    assert_eq!((&explained["by"], &explained["considered"][1]["omits"]), (&json!("scan"), &json!("name")));
+}
+
+#[test]
+fn index_keys_are_checked_as_the_dynamodb_api_checks_them() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "people", "--key", "id:N", "--conflict", "lww"]);
+    ask(node, &["index", "create", "people", "by-city", "--key", "city"]);
+    let mut connection = crate::http_client::Connection::open(&node.http).expect("a connection");
+    for city in [json!(7), json!(""), json!("x".repeat(2_049))] {
+        let item = json!({"city": city}).to_string();
+        for precondition in ["", "If-None-Match: *\r\n"] {
+            let answer = connection.ask("PUT /kv/people/1", precondition, &item).expect("an answer");
+            assert!(answer.status == 400 && answer.body.contains("IndexName: by-city"), "{answer:?}");
+        }
+        assert_eq!(admin(node, &["put", "people", "1", &item]).status.code(), Some(2));
+    }
+    assert_eq!(get(node, "/kv/people/1").status, 404);
+}
+
+#[test]
 fn a_read_that_waits_is_woken_by_a_write_through_another_node() {
     let cluster = Cluster::start(3);
     let [a, b, c] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];

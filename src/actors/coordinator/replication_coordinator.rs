@@ -297,6 +297,10 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     let item = Item::from_bytes(&put.item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     item.validate().map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     let key = cx.record_key(table, &table.key_of(&item)?);
+    // A backup may hold items that are older than an index of their table.
+    if !table.settings.later.is_restoring {
+        table.index_key_rules().check(&item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
+    }
     let terms = cx.terms(table, None, put.w)?;
     let context = seen(table, put.context.as_ref(), &key)?;
     let now_ms = (cx.wall)();

@@ -148,6 +148,7 @@ impl TurnContext {
         let stored = version.as_ref().and_then(|version| version.value.clone());
         let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
+        turn.enforce(table.index_key_rules());
         // A request that brings the decision with it needs not ask for it.
         let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
         let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));

@@ -71,6 +71,7 @@ impl Import {
     fn entry(&self, item: &Item) -> Result<Entry, RecordError> {
         item.validate()?;
         let key = self.table.key_of(item)?;
+        self.table.index_key_rules().check(item)?;
         Ok(Entry::new(key.to_bytes(), vec![SavedValue { item: item.to_bytes(), expires_at_ms: None }]))
     }
 

@@ -43,6 +43,23 @@ fn export_to(bucket: &Path, prefix: &str) -> Result<TransferEnd, String> {
     export(&Folder::open(bucket).unwrap(), &transfer, (&mut entries, 0), &|| 0).map_err(|error| error.to_string())
 }
 
+#[test]
+fn a_record_that_does_not_fit_an_index_is_refused() {
+    use crate::item::{Billing, Conflict, IndexSchema, Projected};
+    let bucket = tempfile::tempdir().unwrap();
+    let cities = [json!({"S": "Oslo"}), json!({"N": "7"}), json!({"S": ""}), json!({"S": "x".repeat(2_049)})];
+    let lines = cities.map(|city| json!({"Item": {"key": {"S": "k"}, "city": city}}).to_string());
+    std::fs::write(bucket.path().join("lines"), lines.join("\n")).unwrap();
+    let mut table = TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() };
+    table.settings.attributes = vec![KeyAttribute { name: "city".to_owned(), kind: KeyKind::S }];
+    let (name, partition_key) = ("by-city".to_owned(), "city".to_owned());
+    let (projection, billing) = (Projected::All, Billing::PayPerRequest);
+    table.settings.global_indexes = vec![IndexSchema { name, partition_key, sort_key: None, projection, billing }];
+    let (_, counted) =
+        Import::checked(Folder::open(bucket.path()).unwrap(), "lines", table, ImportForm::default()).unwrap();
+    assert_eq!((counted.items, counted.refused), (1, 3));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 

@@ -55,6 +55,19 @@ class Backups(Case):
             self.client.restore_table_from_backup(TargetTableName=restored, BackupArn=arn)
         self.assertEqual(refused.exception.response["Error"]["Code"], "TableAlreadyExistsException")
 
+    def test_an_item_that_is_older_than_an_index_comes_back_although_it_does_not_fit(self):
+        self.put("a", 1)
+        keys = [{"AttributeName": "n", "KeyType": "HASH"}]
+        self.client.update_table(
+            TableName=self.table, AttributeDefinitions=[{"AttributeName": "n", "AttributeType": "S"}],
+            GlobalSecondaryIndexUpdates=[{"Create": {"IndexName": "by-n", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}}}],
+        )
+        restored = unique_name()
+        self.addCleanup(delete_table, restored)
+        self.client.restore_table_from_backup(TargetTableName=restored, BackupArn=self.take("with-a-misfit"))
+        wait_until_there(restored)
+        self.assertEqual(self.client.scan(TableName=restored, ConsistentRead=True)["Items"][0]["n"], N(1))
+
     def test_backups_are_listed_page_by_page_and_deleted(self):
         arns = [self.take(f"number-{number}") for number in range(3)]
         pages = self.client.get_paginator("list_backups").paginate(TableName=self.table, PaginationConfig={"PageSize": 1})

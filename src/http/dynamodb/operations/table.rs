@@ -4,9 +4,9 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::http::dynamodb::error::ApiError;
-use crate::item::expression::Update;
+use crate::item::expression::{Update, UpdateStyle};
 use crate::item::{
-    AttributeValue, Conflict, IndexSchema, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue, TableSchema,
+    AttributeValue, Conflict, IndexKeyError, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue, TableSchema,
 };
 use crate::messages::cluster::View;
 
@@ -105,9 +105,9 @@ impl Table {
                 Some(value) => check_not_empty(part, value)?,
             }
         }
-        self.check_types_of_index_keys(item)?;
-        self.check_not_empty(item)?;
-        self.key_of(item).map_err(|error| size_error(&error).unwrap_or_else(no_match))
+        let key = self.key_of(item).map_err(|error| size_error(&error).unwrap_or_else(no_match))?;
+        self.index_key_rules().check(item)?;
+        Ok(key)
     }
 
     /// No attribute that is part of a key, the table's or an index's, is an empty text or empty
@@ -115,50 +115,28 @@ impl Table {
     pub(super) fn check_not_empty(&self, item: &Item) -> Result<(), ApiError> {
         let of = |part: &KeyAttribute| item.get(&part.name).map_or(Ok(()), |value| check_not_empty(part, value));
         key_parts(self).try_for_each(of)?;
-        let Some(((index, KeyAttribute { name, .. }), what)) = self.empty_index_key(item) else { return Ok(()) };
-        Err(ApiError::validation(format!(
-            "One or more parameter values are not valid. A value specified for a secondary index key is not supported. The AttributeValue for a key attribute cannot contain an empty {what} value. IndexName: {}, IndexKey: {name}",
-            index.name
-        )))
-    }
-
-    /// The first attribute that is a key of an index and empty, and what it is.
-    pub(super) fn empty_index_key(&self, item: &Item) -> Option<((&IndexSchema, &KeyAttribute), &'static str)> {
-        self.index_keys().find_map(|found| Some((found, item.get(&found.1.name)?.empty_key()?)))
-    }
-
-    /// The attributes of an item that are keys of indexes have the types that the table says.
-    pub(super) fn check_types_of_index_keys(&self, item: &Item) -> Result<(), ApiError> {
-        for (index, KeyAttribute { name, kind }) in self.index_keys() {
-            let Some(value) = item.get(name) else { continue };
-            if value.type_name() != kind.type_name() {
-                let actual = value.type_name();
-                return Err(ApiError::validation(format!(
-                    "One or more parameter values were invalid: Type mismatch for Index Key {name} Expected: {kind} Actual: {actual} IndexName: {}",
-                    index.name
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// Each index, by name, with each attribute of its key.
-    fn index_keys(&self) -> impl Iterator<Item = (&IndexSchema, &KeyAttribute)> {
-        let settings = &self.settings;
-        let mut indexes: Vec<_> = settings.local_indexes.iter().chain(&settings.global_indexes).collect();
-        indexes.sort_by(|one, other| one.name.cmp(&other.name));
-        indexes.into_iter().flat_map(|index| {
-            let defined = |name: &str| settings.attributes.iter().find(|known| known.name == name);
-            settings.key_names(index).concat().into_iter().filter_map(defined).map(move |attribute| (index, attribute))
-        })
+        let rules = self.index_key_rules();
+        let empty = rules.violations(None, item).find(|error| matches!(error, IndexKeyError::Empty { .. }));
+        empty.map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// An update leaves the table's key as it is, and makes of the keys of indexes only what they
     /// can be.
     pub(super) fn bind(&self, update: &mut Update) -> Result<(), ApiError> {
         update.check_keys(self.key_names())?;
-        update.index_keys = self.index_keys().map(|(_, attribute)| (attribute.name.clone(), attribute.kind)).collect();
+        let rules = self.index_key_rules();
+        // DynamoDB words these refusals like those of a put, unlike those of an expression.
+        if update.style == UpdateStyle::AttributeUpdates {
+            rules.check(&update.assigned())?;
+        }
+        update.index_keys = rules.attributes().map(|attribute| (attribute.name.clone(), attribute.kind)).collect();
         Ok(())
+    }
+}
+
+impl From<IndexKeyError> for ApiError {
+    fn from(error: IndexKeyError) -> Self {
+        Self::validation(error.to_string())
     }
 }
 

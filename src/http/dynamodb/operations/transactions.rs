@@ -18,7 +18,7 @@ use crate::http::dynamodb::requests::{
     TransactWriteItem, TransactWriteItems,
 };
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
-use crate::item::{Action, Item, Key, MAX_ITEM_BYTES, Modification, Token};
+use crate::item::{Action, IndexKeyError, Item, Key, MAX_ITEM_BYTES, Modification, Token};
 use crate::message_pack;
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
 
@@ -232,10 +232,12 @@ fn check_request(table: &Table, asked: &Asked) -> Result<(), ApiError> {
         }
         (Place::Key(key), Action::Update(update)) => {
             table.check_not_empty(key)?;
-            match table.empty_index_key(&update.assigned()) {
-                Some((_, what)) => Err(UpdateError::IndexKeyEmpty { what }.into()),
-                None => Ok(()),
+            for error in table.index_key_rules().violations(None, &update.assigned()) {
+                if let IndexKeyError::Empty { what, .. } = error {
+                    return Err(UpdateError::IndexKeyEmpty { what }.into());
+                }
             }
+            Ok(())
         }
         (Place::Key(key), _) => table.check_not_empty(key),
         (Place::Item, _) => Ok(()),
@@ -263,7 +265,7 @@ fn key(table: &Table, asked: &mut Asked) -> Result<Key, ApiError> {
     };
     if let Action::Update(update) = &mut asked.modification.action {
         table.bind(update)?;
-        table.check_types_of_index_keys(&update.assigned())?;
+        table.index_key_rules().check(&update.assigned())?;
     }
     Ok(key)
 }
