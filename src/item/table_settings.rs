@@ -165,6 +165,10 @@ pub struct Echoed {
     /// Since when it is paid for by request, in ms since the Unix epoch, if that is not how it
     /// began.
     pub by_request_since_ms: Option<u64>,
+    /// The reads and writes per second of the table's `WarmThroughput`. It is left out while unset,
+    /// because earlier versions cannot read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warm: Option<[Option<i64>; 2]>,
 }
 
 impl Echoed {

@@ -84,6 +84,11 @@ impl Reply {
         Self(b"{}".to_vec())
     }
 
+    /// A reply without a body, for the operations that have no output at all.
+    pub(super) fn without_body() -> Self {
+        Self(Vec::new())
+    }
+
     /// The JSON.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {

@@ -282,6 +282,11 @@ impl ApiError {
         Self::Validation { message: message.into() }
     }
 
+    /// A validation error that begins with DynamoDB's usual words for a parameter.
+    pub(super) fn invalid_parameter(reason: impl std::fmt::Display) -> Self {
+        Self::validation(format!("One or more parameter values were invalid: {reason}"))
+    }
+
     /// The error, if it is of validation, behind "1 validation error detected: ", but for texts
     /// that the service sends as they are.
     #[must_use]

@@ -25,9 +25,10 @@ impl KeyTerms {
     /// [`KeyConditionError`] when the conditions are not those that this index can be asked with.
     pub fn for_index(self, keys: &IndexKeys) -> Result<IndexCondition, KeyConditionError> {
         if let ([partition], [] | [_]) = (&keys.partition[..], &keys.sort[..]) {
-            let condition = Self::new(self.0)?.for_keys(partition, keys.sort.first())?;
+            let condition = self.for_keys(partition, keys.sort.first())?;
             return Ok(IndexCondition { equal: vec![condition.partition], next: condition.sort.map(|(_, test)| test) });
         }
+        self.check_count(keys.attributes().count())?;
         let mut terms = self.0;
         let mut equal = Vec::with_capacity(terms.len());
         for attribute in &keys.partition {
@@ -50,7 +51,14 @@ impl KeyTerms {
                 }
             }
         }
-        if terms.is_empty() { Ok(IndexCondition { equal, next }) } else { Err(KeyConditionError::NotSupported) }
+        if terms.is_empty() {
+            return Ok(IndexCondition { equal, next });
+        }
+        let mut rest = keys.attributes().skip(equal.len()).map(|attribute| attribute.name.clone());
+        match (rest.next(), rest.find(|name| terms.iter().any(|term| term.attribute == *name))) {
+            (Some(missing), Some(later)) => Err(KeyConditionError::Gap { missing, later }),
+            _ => Err(KeyConditionError::NotSupported),
+        }
     }
 }
 

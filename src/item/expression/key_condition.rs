@@ -3,7 +3,7 @@
 //! ```text
 //!   KeyConditionExpression ── KeyTerms::parse ──┐
 //!   KeyConditions          ── legacy          ──┴─> KeyTerms ── for_keys ──> KeyCondition
-//!                                                   one or two               a partition, and a
+//!                                                   by attribute             a partition, and a
 //!                                                                            range of sort keys
 //! ```
 //!
@@ -18,6 +18,9 @@ use super::placeholders::Placeholders;
 use crate::item::key::KeyValue;
 use crate::item::key_attribute::KeyAttribute;
 use crate::item::value::AttributeValue;
+
+/// The key of a table has a partition key and at most one sort key.
+pub(super) const TABLE_KEY_ATTRIBUTES_MAX: usize = 2;
 
 /// Why a query cannot say which items it reads. Nothing was read; correct the key condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,7 +44,10 @@ pub enum KeyConditionError {
         operator: &'static str,
     },
     /// Two attributes are compared.
-    #[error("Invalid condition in KeyConditionExpression: Multiple attribute names used in one condition")]
+    #[error(
+        "Invalid KeyConditionExpression: Invalid condition in KeyConditionExpression: Multiple attribute names \
+         used in one condition"
+    )]
     TwoAttributes,
     /// No attribute is compared.
     #[error("Invalid condition in KeyConditionExpression: No key attribute specified")]
@@ -55,9 +61,31 @@ pub enum KeyConditionError {
     /// An attribute is compared twice.
     #[error("Invalid KeyConditionExpression: KeyConditionExpressions must only contain one condition per key")]
     TwoPerAttribute,
-    /// There are no conditions, or more than a key has parts.
+    /// The old `KeyConditions` are empty, or more than the key of any table has attributes.
     #[error("Conditions can be of length 1 or 2 only")]
     Count,
+    /// There are more conditions than this key has attributes.
+    #[error(
+        "The number of query conditions ({conditions}) exceeds the number of key attributes defined in the schema \
+         ({attributes})"
+    )]
+    TooMany {
+        /// The number of conditions.
+        conditions: usize,
+        /// The number of attributes in the key.
+        attributes: usize,
+    },
+    /// An attribute of a sort key has a condition, and an earlier one is not compared for equality.
+    #[error(
+        "RANGE key attributes {missing} must have equality conditions specified in the query because a condition \
+         is present on key attribute {later}"
+    )]
+    Gap {
+        /// The name of the earlier attribute.
+        missing: String,
+        /// The name of the attribute that has the condition.
+        later: String,
+    },
     /// A part of the key is not compared.
     #[error("Query condition missed key schema element: {attribute}")]
     Missed {
@@ -168,25 +196,29 @@ impl KeyTerms {
     ///
     /// [`KeyConditionError`] with what DynamoDB would say before it looks at the table.
     pub fn parse(text: &str, placeholders: &mut Placeholders) -> Result<Self, KeyConditionError> {
-        Self::new(Self::parse_for_index(text, placeholders)?.0)
-    }
-
-    /// The same for an index, whose key may have more than two attributes.
-    ///
-    /// # Errors
-    ///
-    /// The same.
-    pub fn parse_for_index(text: &str, placeholders: &mut Placeholders) -> Result<Self, KeyConditionError> {
         let condition = Condition::parse(ExpressionKind::KeyCondition, text, placeholders)?;
         let mut terms = Vec::new();
         collect(condition, &mut terms)?;
         Ok(Self(terms))
     }
 
-    pub(super) fn new(terms: Vec<KeyTerm>) -> Result<Self, KeyConditionError> {
-        match terms.len() {
-            1 | 2 => Ok(Self(terms)),
-            _ => Err(KeyConditionError::Count),
+    /// Parses a `KeyConditionExpression` for an index. It is parsed like that for a table.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`parse`](Self::parse).
+    pub fn parse_for_index(text: &str, placeholders: &mut Placeholders) -> Result<Self, KeyConditionError> {
+        Self::parse(text, placeholders)
+    }
+
+    /// Refuses more conditions than the key has attributes. DynamoDB has other words for a second
+    /// condition on a key of one attribute.
+    pub(super) fn check_count(&self, attributes: usize) -> Result<(), KeyConditionError> {
+        match self.0.len() {
+            conditions if conditions > attributes.max(TABLE_KEY_ATTRIBUTES_MAX) => {
+                Err(KeyConditionError::TooMany { conditions, attributes })
+            }
+            _ => Ok(()),
         }
     }
 
@@ -200,6 +232,7 @@ impl KeyTerms {
         partition: &KeyAttribute,
         sort: Option<&KeyAttribute>,
     ) -> Result<KeyCondition, KeyConditionError> {
+        self.check_count(1 + usize::from(sort.is_some()))?;
         let missed = |name: &str| KeyConditionError::Missed { attribute: name.to_owned() };
         let mut terms = self.0;
         let count = terms.len();

@@ -19,7 +19,7 @@ use super::ast::{
 };
 use super::condition::order;
 use super::document_path::DocumentPath;
-use super::key_condition::{KeyTerm, KeyTerms, KeyTest, SortTest};
+use super::key_condition::{KeyConditionError, KeyTerm, KeyTerms, KeyTest, SortTest, TABLE_KEY_ATTRIBUTES_MAX};
 use super::legacy_error::LegacyError;
 use super::projection::Projection;
 use crate::item::value::AttributeValue;
@@ -233,12 +233,21 @@ impl KeyTerms {
     ///
     /// [`LegacyError`] with what DynamoDB would say before it looks at the table.
     pub fn of_key_conditions(conditions: BTreeMap<String, LegacyCondition>) -> Result<Self, LegacyError> {
+        let terms = Self::of_index_key_conditions(conditions)?;
+        if terms.0.len() > TABLE_KEY_ATTRIBUTES_MAX { Err(KeyConditionError::Count.into()) } else { Ok(terms) }
+    }
+
+    /// The terms of `KeyConditions` on an index, whose key may have more than two attributes.
+    pub(crate) fn of_index_key_conditions(conditions: BTreeMap<String, LegacyCondition>) -> Result<Self, LegacyError> {
+        if conditions.is_empty() {
+            return Err(KeyConditionError::Count.into());
+        }
         conditions.values().try_for_each(LegacyCondition::check)?;
         let terms = conditions.into_iter().map(|(attribute, condition)| {
             let test = condition.key_test()?;
             Ok(KeyTerm { attribute, test })
         });
-        Ok(Self::new(terms.collect::<Result<_, LegacyError>>()?)?)
+        terms.collect::<Result<_, _>>().map(Self)
     }
 }
 

@@ -175,6 +175,10 @@ impl Update {
     }
 
     fn changes(&self, base: &Item) -> Result<BTreeMap<String, Change>, UpdateError> {
+        // DynamoDB counts the defaults of `if_not_exists` even where it does not write them.
+        if self.sets.iter().map(|(_, value)| value.literal_bytes()).sum::<usize>() > MAX_ITEM_BYTES {
+            return Err(UpdateError::ItemTooLarge);
+        }
         let mut changes = Changes::default();
         for (path, value) in &self.sets {
             changes.set(path, value.of(base).map_err(|error| self.worded(error))?)?;
@@ -200,6 +204,14 @@ impl Update {
 }
 
 impl SetValue {
+    /// The size of the value that the request itself gives as the whole result, or as its default.
+    fn literal_bytes(&self) -> usize {
+        match self {
+            Self::Of(SetOperand { otherwise: Source::Value(value), .. }) => value.size(),
+            _ => 0,
+        }
+    }
+
     fn of(&self, item: &Item) -> Result<AttributeValue, UpdateError> {
         match self {
             Self::Of(operand) => operand.of(item).cloned(),

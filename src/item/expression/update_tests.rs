@@ -460,3 +460,11 @@ fn keys_of_indexes_become_only_what_they_can_be() {
     assert!(changed("SET h = :v", &number, &older).is_ok(), "the item is older than the index");
     assert!(changed("SET g = :v", &text, &older).is_ok());
 }
+
+#[test]
+fn defaults_count_toward_the_size_even_where_they_are_not_written() {
+    let (values, old) = (json!({"v": {"S": "y".repeat(250_000)}}), item(&json!({"c": {"S": "kept"}})));
+    let applied = |text| update(text, &values).apply(Some(&old), &Item::new());
+    assert!(applied("SET c = if_not_exists(c, :v)").is_ok());
+    assert_eq!(applied("SET c = if_not_exists(c, :v), d = if_not_exists(c, :v)"), Err(UpdateError::ItemTooLarge));
+}

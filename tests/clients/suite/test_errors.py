@@ -236,7 +236,10 @@ class QueryMistakes(Case):
         self.query("KeyConditionExpressions cannot have conditions on nested attributes", "id.x = :v", one)
         self.query("KeyConditionExpressions cannot contain nested operations", "id = :v AND size(sk) = :w", two)
         three = {**two, ":x": N(2)}
-        self.query("Conditions can be of length 1 or 2 only", "id = :v AND sk = :w AND x = :x", three)
+        too_many = "The number of query conditions (3) exceeds the number of key attributes defined in the schema (2)"
+        self.query(too_many, "id = :v AND sk = :w AND x = :x", three)
+        two_names = f"Invalid {key}: Invalid condition in {key}: Multiple attribute names used in one condition"
+        self.query(two_names, "id = x")
 
     def test_values_of_another_type(self):
         text = BAD + "Condition parameter type does not match schema type"

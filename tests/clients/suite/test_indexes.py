@@ -1,9 +1,11 @@
 """Indexes: queries and scans by them, what they show, and how one comes to a table that is there."""
 
+import re
 import time
 
-from .case import VALIDATION, Case, N, S, key_parameters
+from .case import VALIDATION, Case, N, S, key_parameters, unique_name
 
+BAD = "One or more parameter values were invalid: "
 KEYS = [{"AttributeName": "city", "KeyType": "HASH"}, {"AttributeName": "age", "KeyType": "RANGE"}]
 LOCAL_KEYS = [{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "age", "KeyType": "RANGE"}]
 
@@ -142,6 +144,77 @@ class Indexes(Case):
             IndexName="all", KeyConditionExpression="id = :c", ExpressionAttributeValues={":c": S("x")},
         )
 
+    def test_attributes_that_a_global_index_lacks_are_refused(self):
+        query = {
+            "TableName": self.table, "IndexName": "some", "KeyConditionExpression": "city = :c",
+            "ExpressionAttributeValues": {":c": S("Oslo")},
+        }
+        filtered = BAD + "Secondary index some does not project one or more filter attributes: [more]"
+        self.invalid(filtered, "query", **query, FilterExpression="attribute_not_exists(more)")
+        projected = BAD + "Global secondary index some does not project [more]"
+        self.invalid(projected, "query", **query, ProjectionExpression="note, more.deeper")
+        self.invalid(projected, "scan", TableName=self.table, IndexName="some", AttributesToGet=["more"])
+        found = self.of_oslo("some", FilterExpression="attribute_exists(note)", ProjectionExpression="sk, age")
+        self.assertEqual(len(found), 20)
+        self.assertEqual(self.found("scan", IndexName="local", ProjectionExpression="more")[0], {"more": S("m")})
+
+    def test_every_write_refuses_an_index_key_that_is_too_long(self):
+        key, long = {"id": S("long"), "sk": N(1)}, S("x" * 2049)
+        text = BAD + "Size limit exceeded for Index Key city Actual Size: 2049 bytes Max Size: 2048 bytes IndexName: all"
+        put = {"TableName": self.table, "Item": {**key, "city": long}}
+        self.invalid(text, "put_item", **put)
+        self.invalid(text, "batch_write_item", RequestItems={self.table: [{"PutRequest": {"Item": put["Item"]}}]})
+        self.invalid(text, "update_item", TableName=self.table, Key=key, AttributeUpdates={"city": {"Value": long}})
+        cancelled = re.compile(r"\[ValidationError\]")
+        self.refused("TransactionCanceledException", cancelled, "transact_write_items", TransactItems=[{"Put": put}])
+        # Only the node that decides the update knows the value that it copies.
+        self.client.put_item(TableName=self.table, Item={**key, "more": long})
+        copy = {"TableName": self.table, "Key": key, "UpdateExpression": "SET city = more"}
+        self.invalid(text, "update_item", **copy)
+        self.refused("TransactionCanceledException", cancelled, "transact_write_items", TransactItems=[{"Update": copy}])
+        self.assertNotIn("city", self.get(key))
+
+    def test_an_old_style_update_names_the_index_whose_key_it_breaks(self):
+        text = BAD + "Type mismatch for Index Key city Expected: S Actual: N IndexName: all"
+        self.invalid(text, "update_item", TableName=self.table, Key=self.key(N(1)), AttributeUpdates={"city": {"Value": N(1)}})
+
+    def test_a_new_index_cannot_give_an_attribute_another_type(self):
+        for attribute in ("city", "id"):
+            self.invalid(
+                re.compile(BAD + "Attributes cannot be redefined"), "update_table", TableName=self.table,
+                AttributeDefinitions=[{"AttributeName": attribute, "AttributeType": "N"}],
+                GlobalSecondaryIndexUpdates=[{"Create": index("other", [{"AttributeName": attribute, "KeyType": "HASH"}])}],
+            )
+
+    def test_indexes_that_no_table_can_have(self):
+        parameters = {"TableName": unique_name(), "BillingMode": "PAY_PER_REQUEST", **key_parameters("S", "N")}
+        by_id = LOCAL_KEYS[:1]
+        twice = [*by_id, {"AttributeName": "id", "KeyType": "RANGE"}]
+        spare = [*parameters["AttributeDefinitions"], {"AttributeName": "spare", "AttributeType": "S"}]
+        cases = {
+            BAD + "List of GlobalSecondaryIndexes is empty": {"GlobalSecondaryIndexes": []},
+            BAD + "List of LocalSecondaryIndexes is empty": {"LocalSecondaryIndexes": []},
+            BAD + "Duplicate element in NonKeyAttributes: a":
+                {"GlobalSecondaryIndexes": [index("one", by_id, "INCLUDE", "a", "a")]},
+            "Both the Hash Key and the Range Key element in the KeySchema have the same name":
+                {"LocalSecondaryIndexes": [index("one", twice)]},
+            BAD + "Some AttributeDefinitions are not used. AttributeDefinitions: [id, sk, spare], keys used: [id, sk]":
+                {"GlobalSecondaryIndexes": [index("one", by_id)], "AttributeDefinitions": spare},
+        }
+        for text, more in cases.items():
+            with self.subTest(text):
+                self.invalid(text, "create_table", **{**parameters, **more})
+
+    def test_an_update_has_one_action_for_each_index(self):
+        change, delete = {"Update": {"IndexName": "all"}}, {"Delete": {"IndexName": "all"}}
+        cases = {
+            "action is allowed per GlobalSecondaryIndexUpdate object": [{**change, **delete}],
+            "update per index is allowed simultaneously. Index: all": [change, change],
+        }
+        for text, updates in cases.items():
+            text = f"{BAD}Only one global secondary index {text}"
+            self.invalid(text, "update_table", TableName=self.table, GlobalSecondaryIndexUpdates=updates)
+
     def test_an_index_comes_to_a_table_that_is_there(self):
         name = self.new_table()
         for at in range(30):
@@ -187,11 +260,15 @@ class Indexes(Case):
         first = query("a = :0 AND b = :1 AND c > :2", 1, 0, 0, Limit=3)
         rest = query("a = :0 AND b = :1 AND c > :2", 1, 0, 0, ExclusiveStartKey=first["LastEvaluatedKey"])
         self.assertEqual((first["Count"], rest["Count"]), (3, 5))
+        equal = {"ComparisonOperator": "EQ", "AttributeValueList": [N(1)]}
+        old_style = self.client.query(TableName=name, IndexName="several", KeyConditions=dict.fromkeys("abc", equal))
+        self.assertEqual(old_style["Count"], 4)
         # Those behind a part that is missing or no equality cannot be compared.
         refused = {
             "a = :0": "Query condition missed key schema element: b",
             "a = :0 AND b > :1": "Query key condition not supported",
-            "a = :0 AND b = :1 AND d = :2": "Query key condition not supported",
+            "a = :0 AND b = :1 AND d = :2": "RANGE key attributes c must have equality conditions specified in the "
+            "query because a condition is present on key attribute d",
         }
         for condition, message in refused.items():
             values = {f":{at}": N(1) for at in range(condition.count(":"))}

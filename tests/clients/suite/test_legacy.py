@@ -1,5 +1,7 @@
 """The parameters that expressions replaced, which old applications still send."""
 
+import re
+
 from .case import B, BS, CONDITION_FAILED, L, M, N, NS, S, SS, VALIDATION, Case
 
 BAD = "One or more parameter values were invalid: "
@@ -226,3 +228,5 @@ class Reads(Case):
         self.assertEqual(answer["Responses"][self.table], [{"sk": N(4)}])
         text = BAD + "Duplicate value in attribute name: a"
         self.invalid(text, "get_item", TableName=self.table, Key=key, AttributesToGet=["a", "b", "a"])
+        too_long = re.compile("Member must have length less than or equal to 65535$")
+        self.invalid(too_long, "get_item", TableName=self.table, Key=key, AttributesToGet=["n" * 65536])

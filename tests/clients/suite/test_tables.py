@@ -1,7 +1,9 @@
 """Tables: created, described, listed, changed, deleted, awaited, tagged."""
 
+import contextlib
 import datetime
 import re
+import threading
 
 from . import endpoints
 from .case import (
@@ -121,12 +123,29 @@ class Tables(Case):
         parameters = {"TableName": name, **key_parameters(), **ON_DEMAND}
         self.refused(IN_USE, re.compile(f"Table already exists: {name}$"), "create_table", **parameters)
 
+    def test_a_table_that_is_deleted_at_once_was_still_created(self):
+        name, is_over = unique_name(), threading.Event()
+
+        def delete_again_and_again():
+            while not is_over.is_set():
+                delete_table(name)
+
+        deleter = threading.Thread(target=delete_again_and_again)
+        self.addCleanup(delete_table, name)
+        self.addCleanup(deleter.join)
+        self.addCleanup(is_over.set)
+        deleter.start()
+        for _ in range(20):
+            with contextlib.suppress(self.client.exceptions.ResourceInUseException):
+                self.client.create_table(TableName=name, **key_parameters(), **ON_DEMAND)
+
     def test_a_deleted_table_is_gone_with_its_items(self):
         name = self.new_table()
         before = self.describe(name)["TableId"]
         self.client.put_item(TableName=name, Item={"id": S("x")})
         description = self.client.delete_table(TableName=name)["TableDescription"]
         self.assertEqual((description["TableName"], description["TableStatus"]), (name, "DELETING"))
+        self.assertNotIn("KeySchema", description)
         wait_until_gone(name)
         text = f"Requested resource not found: Table: {name} not found"
         self.refused(NOT_FOUND, text, "describe_table", TableName=name)
@@ -359,6 +378,20 @@ class TablesBesides(Case):
         self.assertEqual(self.tags(self.arn), {"team": "shop", "stage": "live", "empty": ""})
         self.client.untag_resource(ResourceArn=self.arn, TagKeys=["team", "never-there"])
         self.assertEqual(self.tags(self.arn), {"stage": "live", "empty": ""})
+
+    def test_tags_that_no_table_can_have(self):
+        cases = {
+            "Atleast one Tag needs to be provided as Input.": [],
+            "The Tag Key provided is invalid, Key: a;b": [{"Key": "a;b", "Value": "c"}],
+            "The Tag Value provided is invalid, Value: 5%": [{"Key": "größe a+b=c.d_e:f/g@h-i", "Value": "5%"}],
+        }
+        for text, tags in cases.items():
+            self.invalid(text, "tag_resource", ResourceArn=self.arn, Tags=tags)
+        self.invalid("Atleast one Tag Key needs to be provided as Input.", "untag_resource", ResourceArn=self.arn, TagKeys=[])
+
+    def test_the_answer_to_a_tag_has_no_body(self):
+        answer = self.client.untag_resource(ResourceArn=self.arn, TagKeys=["never-there"])
+        self.assertEqual(answer["ResponseMetadata"]["HTTPHeaders"]["content-length"], "0")
 
     def test_tags_from_the_beginning(self):
         name = self.new_table(Tags=[{"Key": "team", "Value": "shop"}])

@@ -1,15 +1,16 @@
-//! What a request says of keys and indexes, checked and put into the settings of a table.
+//! What a request says of a table and its indexes, checked and put into the table's settings.
 
 use std::collections::BTreeSet;
 
+use super::throughput;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
-    GlobalSecondaryIndex, KeySchemaElement, KeyType, LocalSecondaryIndex, OnDemandThroughput, Projection,
-    ProjectionType, WarmThroughput,
+    AttributeDefinition, GlobalSecondaryIndex, KeySchemaElement, KeyType, LocalSecondaryIndex, OnDemandThroughput,
+    Projection, ProjectionType, ScalarType, SseSpecification, StreamSpecification,
 };
 use crate::item::{
-    Billing, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, MAX_TAGS, Projected,
-    SettingError, TableSettings,
+    Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind, MAX_KEY_ATTRIBUTES, MAX_TAGS,
+    Projected, SettingError, TableSettings,
 };
 
 /// The most local indexes of a table: quota of the developer guide.
@@ -38,9 +39,11 @@ pub(super) fn set_global_indexes(
         let (first, further) = first_of_parts(&index.key_schema)?;
         settings.global_indexes.push(index_schema(&index.index_name, &first, &index.projection, billing)?);
         settings.later.further_keys.extend(further.map(|further| (index.index_name.clone(), further)));
-        let limits =
-            limits(IndexLimits::default(), index.on_demand_throughput.as_ref(), index.warm_throughput.as_ref());
-        settings.later.limits.extend(limits.map(|limits| (index.index_name.clone(), limits)));
+        let (on_demand, warm) = (index.on_demand_throughput.as_ref(), index.warm_throughput.as_ref());
+        let limits = throughput::index_limits(settings.billing, IndexLimits::default(), on_demand, warm)?;
+        if limits != IndexLimits::default() {
+            settings.later.limits.insert(index.index_name.clone(), limits);
+        }
     }
     Ok(())
 }
@@ -94,15 +97,23 @@ pub(super) fn index_schema(
     projection: &Projection,
     billing: Billing,
 ) -> Result<IndexSchema, ApiError> {
+    if repeated(schema.iter().map(|element| &element.attribute_name)).is_some() {
+        return Err(ApiError::validation(match schema.len() {
+            2 => "Both the Hash Key and the Range Key element in the KeySchema have the same name",
+            _ => "The KeySchema contains multiple key attributes with the same name",
+        }));
+    }
     let (partition, sort) = keys(schema)?;
-    let invalid =
-        |what: String| Err(ApiError::validation(format!("One or more parameter values were invalid: {what}")));
+    let invalid = |what: String| Err(ApiError::invalid_parameter(what));
     let projection = match (projection.projection_type, &projection.non_key_attributes) {
         (None, _) => return invalid("Unknown ProjectionType: null".to_owned()),
         (Some(ProjectionType::Include), None) => {
             return invalid("ProjectionType is INCLUDE, but NonKeyAttributes is not specified".to_owned());
         }
-        (Some(ProjectionType::Include), Some(names)) => Projected::Include(names.clone()),
+        (Some(ProjectionType::Include), Some(names)) => match repeated(names) {
+            Some(name) => return invalid(format!("Duplicate element in NonKeyAttributes: {name}")),
+            None => Projected::Include(names.clone()),
+        },
         (Some(kind), Some(_)) => {
             return invalid(format!("ProjectionType is {}, but NonKeyAttributes is specified", kind.word()));
         }
@@ -113,27 +124,61 @@ pub(super) fn index_schema(
     Ok(IndexSchema { name, partition_key, sort_key, projection, billing })
 }
 
-/// What is shown of an index after this was asked for; `None`: what was.
-pub(super) fn limits(
-    before: IndexLimits,
+/// The echoed settings after a request that leaves the table with this billing.
+pub(super) fn echoed(
+    before: &TableSettings,
+    billing: Billing,
     on_demand: Option<&OnDemandThroughput>,
-    warm: Option<&WarmThroughput>,
-) -> Option<IndexLimits> {
-    let on_demand = on_demand.map(|asked| [asked.max_read_request_units, asked.max_write_request_units]);
-    let warm = warm.map(|asked| [asked.read_units_per_second, asked.write_units_per_second]);
-    let next = IndexLimits { on_demand: on_demand.or(before.on_demand), warm: warm.or(before.warm) };
-    (next != before).then_some(next)
+    encryption: Option<&SseSpecification>,
+) -> Result<Echoed, ApiError> {
+    let in_force = throughput::on_demand_in_force(before.billing, before.echoed.on_demand);
+    let mut next = Echoed { on_demand: throughput::on_demand(billing, in_force, on_demand)?, ..before.echoed.clone() };
+    if let Some(asked) = encryption {
+        next.encrypted_with =
+            (asked.enabled == Some(true)).then(|| asked.kms_master_key_id.clone().unwrap_or_default());
+    }
+    Ok(next)
+}
+
+/// A stream can only be off.
+pub(super) fn check_stream(asked: Option<&StreamSpecification>) -> Result<(), ApiError> {
+    let Some(asked) = asked else { return Ok(()) };
+    if asked.stream_enabled {
+        return Err(ApiError::validation("Streams are not supported by this server: leave StreamSpecification out"));
+    }
+    match asked.stream_view_type {
+        None => Ok(()),
+        Some(_) => Err(ApiError::invalid_parameter("StreamViewType cannot be specified when StreamEnabled is false")),
+    }
+}
+
+pub(super) fn key_attribute(definition: &AttributeDefinition) -> KeyAttribute {
+    let kind = match definition.attribute_type {
+        ScalarType::S => KeyKind::S,
+        ScalarType::N => KeyKind::N,
+        ScalarType::B => KeyKind::B,
+    };
+    KeyAttribute { name: definition.attribute_name.clone(), kind }
+}
+
+pub(super) fn check_defined_once(defined: &[KeyAttribute]) -> Result<(), ApiError> {
+    match repeated(defined.iter().map(|known| &known.name)) {
+        Some(name) => Err(ApiError::validation(format!("Attribute Name is duplicated: {name}"))),
+        None => Ok(()),
+    }
+}
+
+/// The first name that comes a second time.
+fn repeated<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a String> {
+    let mut seen = BTreeSet::new();
+    names.into_iter().find(|name| !seen.insert(*name))
 }
 
 /// Every key is defined, and whatever is defined is part of a key.
 pub(super) fn check_definitions(partition: &str, sort: Option<&str>, settings: &TableSettings) -> Result<(), ApiError> {
     let defined = &settings.attributes;
-    let invalid =
-        |what: String| Err(ApiError::validation(format!("One or more parameter values were invalid: {what}")));
-    let mut seen = BTreeSet::new();
-    if let Some(twice) = defined.iter().find(|known| !seen.insert(&known.name)) {
-        return Err(ApiError::validation(format!("Attribute Name is duplicated: {}", twice.name)));
-    }
+    let invalid = |what: String| Err(ApiError::invalid_parameter(what));
+    check_defined_once(defined)?;
     if settings.tags.len() > MAX_TAGS {
         return invalid(SettingError::TooManyTags.to_string());
     }
@@ -176,13 +221,29 @@ pub(super) fn check_definitions(partition: &str, sort: Option<&str>, settings: &
             return invalid(format!("Index KeySchema does not have a range key for index: {}", index.name));
         }
     }
+    check_all_used(own.collect(), settings)
+}
+
+/// Each definition belongs to the table's key, which is `own`, or to the key of an index.
+fn check_all_used(own: Vec<&str>, settings: &TableSettings) -> Result<(), ApiError> {
     let indexes = settings.local_indexes.iter().chain(&settings.global_indexes);
-    let of_indexes = indexes.flat_map(|index| settings.key_names(index).concat());
-    let used: Vec<&str> = own.chain(of_indexes).collect();
-    if defined.iter().any(|known| !used.contains(&known.name.as_str())) {
-        return invalid("Number of attributes in KeySchema does not exactly match number of attributes defined in AttributeDefinitions".to_owned());
+    let of_indexes: Vec<&str> = indexes.flat_map(|index| settings.key_names(index).concat()).collect();
+    let defined: Vec<&str> = settings.attributes.iter().map(|known| known.name.as_str()).collect();
+    let used: Vec<&str> =
+        defined.iter().copied().filter(|name| own.contains(name) || of_indexes.contains(name)).collect();
+    if used.len() == defined.len() {
+        return Ok(());
     }
-    Ok(())
+    if of_indexes.is_empty() {
+        return Err(ApiError::invalid_parameter(
+            "Number of attributes in KeySchema does not exactly match number of attributes defined in AttributeDefinitions",
+        ));
+    }
+    Err(ApiError::invalid_parameter(format_args!(
+        "Some AttributeDefinitions are not used. AttributeDefinitions: [{}], keys used: [{}]",
+        defined.join(", "),
+        used.join(", ")
+    )))
 }
 
 pub(super) fn undefined<'a>(keys: impl IntoIterator<Item = &'a str>, defined: &[KeyAttribute]) -> ApiError {

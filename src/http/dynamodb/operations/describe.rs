@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
 use crate::http::census::{Count, Counts};
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
-use crate::item::{Billing, Echoed, IndexSchema, Projected, RestoreSource, TableSchema, TableSettings};
+use crate::item::{Billing, IndexSchema, Projected, RestoreSource, TableSchema, TableSettings};
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
@@ -54,10 +55,9 @@ fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
     let (name, settings) = (table.name.as_str(), &table.settings);
     let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
     out.name("AttributeDefinitions").array(|out| {
-        // A table that was not created over this API has no settings.
-        let defined: Vec<_> =
-            if settings.attributes.is_empty() { own.collect() } else { settings.attributes.iter().collect() };
-        for attribute in defined {
+        // The settings of a table that was not created over this API lack its own key.
+        let undefined = own.filter(|key| !settings.attributes.iter().any(|known| known.name == key.name));
+        for attribute in undefined.chain(&settings.attributes) {
             out.object(|out| {
                 out.name("AttributeName").text(&attribute.name);
                 out.name("AttributeType").text(attribute.kind.type_name());
@@ -80,7 +80,7 @@ pub(super) fn write_creation(out: &mut JsonWriter, table: &TableSchema, caller: 
         if !by_request {
             write_billing(out, settings.billing);
         }
-        write_on_demand(out, settings.echoed.on_demand);
+        write_on_demand(out, on_demand_in_force(settings.billing, settings.echoed.on_demand));
         if let Some(key) = &settings.echoed.encrypted_with {
             out.name("SSESpecification").object(|out| {
                 out.name("Enabled").boolean(true);
@@ -99,29 +99,13 @@ pub(super) fn write_creation(out: &mut JsonWriter, table: &TableSchema, caller: 
 
 /// Writes a description.
 pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, standing: &Standing, caller: &Caller<'_>) {
-    let Standing { status, counts, .. } = standing;
     let settings = &table.settings;
     let arn = arn(table.name.as_str(), caller);
     out.object(|out| {
         write_name_and_keys(out, table);
-        out.name("TableStatus").text(status);
         out.name("CreationDateTime").float(settings.created_ms as f64 / 1000.0);
-        write_billing(out, settings.billing);
-        out.name("TableSizeBytes").integer(counts.table.bytes);
-        out.name("ItemCount").integer(counts.table.items);
-        out.name("TableArn").text(&arn);
-        out.name("TableId").text(&uuid::Uuid::from_u128(settings.uuid).to_string());
-        let mode = if settings.billing == Billing::PayPerRequest { "PAY_PER_REQUEST" } else { "PROVISIONED" };
-        out.name("BillingModeSummary").object(|out| {
-            out.name("BillingMode").text(mode);
-            if settings.billing == Billing::PayPerRequest {
-                let since_ms = settings.echoed.by_request_since_ms.unwrap_or(settings.created_ms);
-                out.name("LastUpdateToPayPerRequestDateTime").float(since_ms as f64 / 1000.0);
-            }
-        });
+        write_summary(out, table, standing, caller);
         write_restore_summary(out, settings, caller);
-        write_echoed(out, &settings.echoed, caller);
-        write_warm_throughput(out, settings.billing, None);
         if !settings.local_indexes.is_empty() {
             out.name("LocalSecondaryIndexes").array(|out| {
                 settings.local_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, standing))
@@ -132,10 +116,6 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, standing: &Standi
                 settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, standing))
             });
         }
-        if settings.is_infrequent {
-            out.name("TableClassSummary").object(|out| out.name("TableClass").text("STANDARD_INFREQUENT_ACCESS"));
-        }
-        out.name("DeletionProtectionEnabled").boolean(settings.deletion_protected);
     });
 }
 
@@ -156,9 +136,41 @@ fn write_restore_summary(out: &mut JsonWriter, settings: &TableSettings, caller:
     });
 }
 
-fn write_echoed(out: &mut JsonWriter, echoed: &Echoed, caller: &Caller<'_>) {
-    write_on_demand(out, echoed.on_demand);
-    if let Some(key) = &echoed.encrypted_with {
+/// Writes the answer to `DeleteTable`, which has neither keys nor indexes.
+pub(super) fn write_deleted(out: &mut JsonWriter, table: &TableSchema, caller: &Caller<'_>) {
+    out.object(|out| {
+        out.name("TableName").text(table.name.as_str());
+        write_summary(out, table, &Standing::just("DELETING"), caller);
+    });
+}
+
+/// Writes the members that every description of a table has.
+fn write_summary(out: &mut JsonWriter, table: &TableSchema, standing: &Standing, caller: &Caller<'_>) {
+    let settings = &table.settings;
+    out.name("TableStatus").text(standing.status);
+    write_billing(out, settings.billing);
+    out.name("TableSizeBytes").integer(standing.counts.table.bytes);
+    out.name("ItemCount").integer(standing.counts.table.items);
+    out.name("TableArn").text(&arn(table.name.as_str(), caller));
+    out.name("TableId").text(&uuid::Uuid::from_u128(settings.uuid).to_string());
+    let mode = if settings.billing == Billing::PayPerRequest { "PAY_PER_REQUEST" } else { "PROVISIONED" };
+    out.name("BillingModeSummary").object(|out| {
+        out.name("BillingMode").text(mode);
+        if settings.billing == Billing::PayPerRequest {
+            let since_ms = settings.echoed.by_request_since_ms.unwrap_or(settings.created_ms);
+            out.name("LastUpdateToPayPerRequestDateTime").float(since_ms as f64 / 1000.0);
+        }
+    });
+    write_on_demand(out, on_demand_in_force(settings.billing, settings.echoed.on_demand));
+    write_warm_throughput(out, settings.billing, settings.echoed.warm);
+    write_encryption(out, settings, caller);
+    let class = if settings.is_infrequent { "STANDARD_INFREQUENT_ACCESS" } else { "STANDARD" };
+    out.name("TableClassSummary").object(|out| out.name("TableClass").text(class));
+    out.name("DeletionProtectionEnabled").boolean(settings.deletion_protected);
+}
+
+fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, caller: &Caller<'_>) {
+    if let Some(key) = &settings.echoed.encrypted_with {
         let region = caller.region.as_deref().unwrap_or(REGION);
         let arn = match key.as_str() {
             arn if arn.starts_with("arn:") => arn.to_owned(),
@@ -173,11 +185,11 @@ fn write_echoed(out: &mut JsonWriter, echoed: &Echoed, caller: &Caller<'_>) {
     }
 }
 
-fn write_on_demand(out: &mut JsonWriter, units: Option<[Option<i64>; 2]>) {
+fn write_on_demand(out: &mut JsonWriter, units: Units) {
     if let Some([read, write]) = units {
         out.name("OnDemandThroughput").object(|out| {
-            out.name("MaxReadRequestUnits").integer(read.unwrap_or(-1));
-            out.name("MaxWriteRequestUnits").integer(write.unwrap_or(-1));
+            out.name("MaxReadRequestUnits").integer(read.unwrap_or(UNLIMITED));
+            out.name("MaxWriteRequestUnits").integer(write.unwrap_or(UNLIMITED));
         });
     }
 }
@@ -209,16 +221,16 @@ pub(super) fn write_billing(out: &mut JsonWriter, billing: Billing) {
 
 /// What may be asked at once without being throttled, in the service's units; nothing is throttled
 /// here. Terraform waits after creating a table until this is active.
-fn write_warm_throughput(out: &mut JsonWriter, billing: Billing, asked: Option<[Option<i64>; 2]>) {
+fn write_warm_throughput(out: &mut JsonWriter, billing: Billing, asked: Units) {
     let (read, write) = match billing {
         Billing::PayPerRequest => WARM_ON_DEMAND,
         Billing::Provisioned { read, write } => (read, write),
     };
-    let [more_reads, more_writes] =
+    let [asked_read, asked_write] =
         asked.unwrap_or_default().map(|units| units.and_then(|units| units.try_into().ok()));
     out.name("WarmThroughput").object(|out| {
-        out.name("ReadUnitsPerSecond").integer(read.max(more_reads.unwrap_or_default()));
-        out.name("WriteUnitsPerSecond").integer(write.max(more_writes.unwrap_or_default()));
+        out.name("ReadUnitsPerSecond").integer(asked_read.unwrap_or(read));
+        out.name("WriteUnitsPerSecond").integer(asked_write.unwrap_or(write));
         out.name("Status").text("ACTIVE");
     });
 }
@@ -231,7 +243,7 @@ fn write_index(
     standing: &Standing,
 ) {
     let is_global = settings.global_indexes.iter().any(|global| global.name == index.name);
-    let limits = settings.later.limits.get(&index.name).copied().unwrap_or_default();
+    let (billing, limits) = (in_mode_of(settings.billing, index.billing), limits_in_force(settings, index));
     let Count { items, bytes } = standing.counts.indexes.get(&index.name).copied().unwrap_or_default();
     out.object(|out| {
         out.name("IndexName").text(&index.name);
@@ -244,8 +256,8 @@ fn write_index(
             if is_building {
                 out.name("Backfilling").boolean(true);
             }
-            write_billing(out, index.billing);
-            write_warm_throughput(out, index.billing, limits.warm);
+            write_billing(out, billing);
+            write_warm_throughput(out, billing, limits.warm);
             write_on_demand(out, limits.on_demand);
         }
         out.name("IndexSizeBytes").integer(bytes);
@@ -269,7 +281,7 @@ pub(super) fn write_features(out: &mut JsonWriter, settings: &TableSettings) {
                         write_keys(out, &settings.key_names(index));
                         write_projection(out, &index.projection);
                         if is_global {
-                            write_billing(out, index.billing);
+                            write_billing(out, in_mode_of(settings.billing, index.billing));
                         }
                     });
                 }

@@ -11,7 +11,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{Select, StartKey};
-use crate::item::expression::{IndexCondition, KeySpan, KeyTerms};
+use crate::item::expression::{Condition, DocumentPath, IndexCondition, KeySpan, KeyTerms, Projection};
 use crate::item::{IndexKeys, IndexSchema, Item, Key, Projected};
 
 /// An index that a request names.
@@ -55,15 +55,42 @@ impl<'a> IndexView<'a> {
     /// The attributes that the index has of an item; `None`: the item is not in it.
     pub(super) fn projected(&self, item: &Item) -> Option<Item> {
         self.keys.of_item(item)?;
-        let others = match &self.schema.projection {
-            Projected::All => return Some(item.clone()),
-            Projected::KeysOnly => &[][..],
-            Projected::Include(names) => names,
-        };
-        let names: BTreeSet<&str> =
-            self.table.key_names().chain(self.key_names()).chain(others.iter().map(String::as_str)).collect();
-        let kept = item.iter().filter(|(name, _)| names.contains(name.as_str()));
+        let kept = item.iter().filter(|(name, _)| self.projects(name));
         Some(kept.map(|(name, value)| (name.clone(), value.clone())).collect())
+    }
+
+    fn projects(&self, attribute: &str) -> bool {
+        let is_named = match &self.schema.projection {
+            Projected::All => true,
+            Projected::KeysOnly => false,
+            Projected::Include(names) => names.iter().any(|name| name == attribute),
+        };
+        is_named || self.table.key_names().chain(self.key_names()).any(|key| key == attribute)
+    }
+
+    /// Refuses a query's filter on attributes that a global index lacks. As in DynamoDB, a scan is
+    /// not refused for that: its filter sees them as absent.
+    pub(super) fn check_filter(&self, filter: Option<&Condition>) -> Result<(), ApiError> {
+        let Some(missing) = filter.and_then(|filter| self.missing(filter.paths())) else { return Ok(()) };
+        Err(ApiError::invalid_parameter(format_args!(
+            "Secondary index {} does not project one or more filter attributes: [{missing}]",
+            self.schema.name
+        )))
+    }
+
+    /// Refuses a projection of attributes that a global index lacks.
+    pub(super) fn check_projection(&self, projection: Option<&Projection>) -> Result<(), ApiError> {
+        let Some(missing) = projection.and_then(|projection| self.missing(projection.paths())) else { return Ok(()) };
+        let index = &self.schema.name;
+        Err(ApiError::invalid_parameter(format_args!("Global secondary index {index} does not project [{missing}]")))
+    }
+
+    /// Lists the attributes that a request cannot read here. A local index reads them from the
+    /// table.
+    fn missing<'p>(&self, paths: impl IntoIterator<Item = &'p DocumentPath>) -> Option<String> {
+        let names = paths.into_iter().map(DocumentPath::root);
+        let missing: BTreeSet<&str> = names.filter(|name| self.is_global && !self.projects(name)).collect();
+        (!missing.is_empty()).then(|| Vec::from_iter(missing).join(", "))
     }
 
     /// What expressions see of an item: a local index reads the rest from the table.

@@ -32,8 +32,12 @@ pub(super) fn filter(
 }
 
 /// What `KeyConditions` ask for.
-pub(super) fn key_conditions(asked: BTreeMap<String, requests::Condition>) -> Result<KeyTerms, ApiError> {
-    Ok(KeyTerms::of_key_conditions(conditions(asked))?)
+pub(super) fn key_conditions(
+    asked: BTreeMap<String, requests::Condition>,
+    of_index: bool,
+) -> Result<KeyTerms, ApiError> {
+    let terms = if of_index { KeyTerms::of_index_key_conditions } else { KeyTerms::of_key_conditions };
+    Ok(terms(conditions(asked))?)
 }
 
 /// What `AttributeUpdates` change, if they are there.

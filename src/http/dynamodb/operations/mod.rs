@@ -13,6 +13,7 @@
 //! | `items`, `queries`, `batches`, `transactions` | items |
 //! | `page`, `index_view` | what a query or scan has read, and what an index shows of it |
 //! | `tables`, `definitions`, `describe`, `settings` | tables |
+//! | `table_update`, `throughput` | what `UpdateTable` changes; billing modes and their units |
 //! | `backups`, `overrides` | backups of tables, and what a restored table has of its own |
 //! | `archives` | recovery to any second |
 //! | `transfers`, `transfer_view` | exports and imports |
@@ -40,7 +41,9 @@ mod page;
 mod queries;
 mod settings;
 mod table;
+mod table_update;
 mod tables;
+mod throughput;
 mod transactions;
 mod transfer_view;
 mod transfers;

@@ -1,7 +1,7 @@
 //! What a request to restore a table changes of its settings.
 
-use super::definitions::{check_definitions, set_global_indexes, set_local_indexes};
-use super::tables::{echoed, provisioned};
+use super::definitions::{check_definitions, echoed, set_global_indexes, set_local_indexes};
+use super::throughput::{index_billing, provisioned};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{BillingMode, RestoreTableFromBackup};
 use crate::item::{Billing, IndexSchema, KeyAttribute, TableSchema, TableSettings};
@@ -15,10 +15,11 @@ pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup)
     next.tags.clear();
     next.billing = billing(before.billing, restore)?;
     next.echoed = echoed(
-        next.echoed,
+        before,
+        next.billing,
         restore.on_demand_throughput_override.as_ref(),
         restore.sse_specification_override.as_ref(),
-    );
+    )?;
     if let Some(asked) = &restore.local_secondary_index_override {
         are_known(&before.local_indexes, asked.iter().map(|index| &index.index_name))?;
         set_local_indexes(&mut next, asked)?;
@@ -28,18 +29,8 @@ pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup)
         let table = next.billing;
         set_global_indexes(&mut next, asked, |index| {
             let before = before.global_indexes.iter().find(|known| known.name == index.index_name);
-            match (table, &index.provisioned_throughput) {
-                (Billing::PayPerRequest, Some(_)) => Err(ApiError::validation(format!(
-                    "One or more parameter values were invalid: ProvisionedThroughput should not be specified for index: {} when BillingMode is PAY_PER_REQUEST",
-                    index.index_name
-                ))),
-                (Billing::PayPerRequest, None) => Ok(table),
-                (Billing::Provisioned { .. }, Some(throughput)) => Ok(provisioned(throughput)),
-                (Billing::Provisioned { .. }, None) => Ok(before
-                    .map(|index| index.billing)
-                    .filter(|known| *known != Billing::PayPerRequest)
-                    .unwrap_or(table)),
-            }
+            let before = before.map_or(Billing::PayPerRequest, |known| known.billing);
+            index_billing(table, &index.index_name, before, index.provisioned_throughput.as_ref())
         })?;
     }
     let own: Vec<&KeyAttribute> = std::iter::once(&source.partition_key).chain(&source.sort_key).collect();

@@ -39,9 +39,8 @@ impl Store {
             projection => projection,
         };
         let terms = match (&query.key_condition_expression, query.key_conditions) {
-            (Some(text), _) if query.index_name.is_some() => KeyTerms::parse_for_index(text, &mut placeholders)?,
             (Some(text), _) => KeyTerms::parse(text, &mut placeholders)?,
-            (None, Some(conditions)) => legacy::key_conditions(conditions)?,
+            (None, Some(conditions)) => legacy::key_conditions(conditions, query.index_name.is_some())?,
             (None, None) => {
                 return Err(ApiError::validation(
                     "Either the KeyConditions or KeyConditionExpression parameter must be specified in the request.",
@@ -63,6 +62,8 @@ impl Store {
             old_filter.as_ref().map_or(Ok(()), |filter| check_old_query_filter(filter, index.key_names()))?;
             let r = table.replicas_to_read(query.consistent_read);
             let (filter, limit) = (filter.or(old_filter), query.limit);
+            index.check_projection(projection.as_ref())?;
+            index.check_filter(filter.as_ref())?;
             let mut page = Page::new(&table, Wanted { index: Some(&index), filter, projection, limit });
             self.read_index(&mut page, &index, range, partitions, r).await?;
             return Ok(page.reply(counts, query.return_consumed_capacity, query.consistent_read));
@@ -126,6 +127,7 @@ impl Store {
         let table = self.table(&scan.table_name).await?;
         let index = scan.index_name.as_ref();
         let index = index.map(|name| IndexView::find(&table, name, scan.select, scan.consistent_read)).transpose()?;
+        index.as_ref().map_or(Ok(()), |index| index.check_projection(projection.as_ref()))?;
         let [begin, until] = segment.partitions(table.partitions());
         let mut page = Page::new(&table, Wanted { index: index.as_ref(), filter, projection, limit: scan.limit });
         if let Some(index) = index.as_ref().filter(|index| index.is_global) {

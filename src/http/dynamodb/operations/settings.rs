@@ -40,16 +40,22 @@ pub(super) fn endpoints(caller: &Caller<'_>) -> Reply {
 
 impl Store {
     pub(super) async fn tag(&self, tag: TagResource) -> Result<Reply, ApiError> {
+        if tag.tags.is_empty() {
+            return Err(ApiError::validation("Atleast one Tag needs to be provided as Input."));
+        }
         let table = self.tagged(&tag.resource_arn).await?;
         let change = |Tag { key: name, value }: &Tag| SettingChange::Tag { name: name.clone(), value: value.clone() };
         self.configure(&table, tag.tags.iter().map(change).collect()).await?;
-        Ok(Reply::empty())
+        Ok(Reply::without_body())
     }
 
     pub(super) async fn untag(&self, untag: UntagResource) -> Result<Reply, ApiError> {
+        if untag.tag_keys.is_empty() {
+            return Err(ApiError::validation("Atleast one Tag Key needs to be provided as Input."));
+        }
         let table = self.tagged(&untag.resource_arn).await?;
         self.configure(&table, untag.tag_keys.into_iter().map(SettingChange::Untag).collect()).await?;
-        Ok(Reply::empty())
+        Ok(Reply::without_body())
     }
 
     pub(super) async fn list_tags(&self, list: ListTagsOfResource) -> Result<Reply, ApiError> {

@@ -1,5 +1,7 @@
 //! Requests on tables, their tags and their expiry.
 
+use std::ops::RangeInclusive;
+
 use super::decode::{Decode, Words, enumeration, name_of_table, structure};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
@@ -233,13 +235,19 @@ impl Decode for Tag {
         };
         let (key, value) = (text("Key"), text("Value"));
         match (key, value) {
-            (Some(key), _) if !(1..=128).contains(&key.chars().count()) => Err(refused("Key", Some(&key))),
-            (Some(_), Some(value)) if value.chars().count() > 256 => Err(refused("Value", Some(&value))),
+            (Some(key), _) if !is_tag_text(&key, 1..=128) => Err(refused("Key", Some(&key))),
+            (Some(_), Some(value)) if !is_tag_text(&value, 0..=256) => Err(refused("Value", Some(&value))),
             (Some(key), Some(value)) => Ok(Self { key, value }),
             (Some(_), None) => Err(refused("Value", None)),
             (None, _) => Err(refused("Key", None)),
         }
     }
+}
+
+/// Whether a text has a length in this range, and only characters that DynamoDB allows in tags.
+fn is_tag_text(text: &str, chars: RangeInclusive<usize>) -> bool {
+    let is_allowed = |char: char| char.is_alphanumeric() || char.is_whitespace() || "+-=._:/@".contains(char);
+    chars.contains(&text.chars().count()) && text.chars().all(is_allowed)
 }
 
 structure! {
@@ -261,6 +269,8 @@ structure! {
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
         /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
+        /// What could be used at once.
+        "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
         /// Its stream.
         "StreamSpecification" => stream_specification: Option<StreamSpecification>;
         /// Its encryption.

@@ -2,6 +2,7 @@
 
 use super::words::{
     BOOLEAN, TABLE_OF_ITEMS, TEXT, VALUE, VALUES, list, list_of, map, map_of, one_of, optional, required, structure,
+    text,
 };
 use super::{List, Map, Shape, Structure};
 
@@ -31,7 +32,7 @@ pub(super) const NAMES: Shape = map(&NAMES_MAP);
 static NAMES_MAP: Map = map_of(TEXT);
 
 pub(super) const ATTRIBUTES_TO_GET: Shape = list(&ATTRIBUTE_NAMES);
-static ATTRIBUTE_NAMES: List = list_of(TEXT, 1, 255);
+static ATTRIBUTE_NAMES: List = list_of(text(0, 65_535), 1, 255);
 
 pub(super) const ATTRIBUTE_VALUE_LIST: Shape = list(&ATTRIBUTE_VALUES);
 static ATTRIBUTE_VALUES: List = list_of(VALUE, 0, usize::MAX);

@@ -136,8 +136,9 @@ impl Server {
             .replace(table.as_str(), "$T")
             .replace(key.as_str(), "$K")
             .replace(&node.http, "$HOST");
-        let mut body: Value =
-            serde_json::from_str(&text).unwrap_or_else(|error| panic!("{operation}: {text}: {error}"));
+        // The answers to `TagResource` and `UntagResource` have no body.
+        let json = if text.is_empty() { "null" } else { &text };
+        let mut body: Value = serde_json::from_str(json).unwrap_or_else(|error| panic!("{operation}: {text}: {error}"));
         // A server that has no time to answer says nothing of a parameter.
         assert!(status < 500, "{operation} was answered with {status}: {body}");
         if let Some(time) = body.pointer_mut("/ExportDescription/ExportTime") {
