@@ -31,12 +31,14 @@ pub(super) fn open_text(bucket: &Folder, file: &InputFile, is_gzip: bool) -> Res
     let check = file.expected.as_ref().map(|expected| (Md5::new(), expected.md5_checksum.clone()));
     let mut parts = Parts { folder, name: file.name.clone(), left, part: Cursor::default(), check };
     parts.fetch()?;
-    match (parts.part.get_ref().starts_with(GZIP_MARK), is_gzip) {
-        (true, true) => Ok(Box::new(MultiGzDecoder::new(parts))),
-        (true, false) => Err(parts.invalid("it is packed: set InputCompressionType to GZIP")),
-        (false, true) if !parts.part.get_ref().is_empty() => Err(parts.invalid("it is not packed with gzip")),
-        (false, _) => Ok(Box::new(parts)),
+    let is_packed = parts.part.get_ref().starts_with(GZIP_MARK);
+    if is_packed != is_gzip && !parts.part.get_ref().is_empty() {
+        let advice =
+            if is_packed { "it is packed: set InputCompressionType to GZIP" } else { "it is not packed with gzip" };
+        return Err(parts.invalid(advice));
     }
+    parts.check_md5()?;
+    Ok(if is_packed { Box::new(MultiGzDecoder::new(parts)) } else { Box::new(parts) })
 }
 
 impl Parts {
@@ -51,6 +53,11 @@ impl Parts {
             hash.update(&part);
         }
         self.part = Cursor::new(part);
+        Ok(())
+    }
+
+    /// Does nothing before the last part has been fetched.
+    fn check_md5(&mut self) -> Result<(), FolderError> {
         let is_last = self.left.is_empty();
         let differs = |(hash, expected): (Md5, String)| !is_same_md5(&hash.finalize(), expected.as_bytes());
         if self.check.take_if(|_| is_last).is_some_and(differs) {
@@ -67,7 +74,7 @@ impl Parts {
 impl Read for Parts {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.part.fill_buf()?.is_empty() && !self.left.is_empty() {
-            self.fetch().map_err(io::Error::other)?;
+            self.fetch().and_then(|()| self.check_md5()).map_err(io::Error::other)?;
         }
         self.part.read(buffer)
     }
