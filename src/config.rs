@@ -13,6 +13,7 @@
 //! reported at once, each with the line or the environment variable it comes from.
 
 mod access_keys;
+mod bucket_key;
 pub mod declare;
 mod file_text;
 mod keys;
@@ -32,6 +33,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
+pub use bucket_key::BucketKey;
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, FailureDetectionSection,
     GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection, ReplicationSection,

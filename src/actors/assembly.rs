@@ -71,8 +71,8 @@ use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, Describ
 use crate::messages::archive::{ForgetChanges, ListArchives, ReadChanges};
 use crate::messages::backup::BackupRecipients;
 use crate::messages::backup::{
-    DescribeBackupTask, HoldInstant, ListBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld,
-    ResumeWrites, StartBackupTask,
+    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld,
+    ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
 };
 use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, Get, ListTables, Put, Query, Scan, Where};
@@ -704,6 +704,8 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .each::<StartBackupTask>(backups.clone())
         .each::<DescribeBackupTask>(backups.clone())
         .each::<ListBackups>(backups.clone())
+        .each::<ListForeignBackups>(backups.clone())
+        .together::<ShareBackupFolder>(backups.clone())
         .together::<ReadLoad>(load.clone())
         .each::<ReadLives>(lives.clone())
         .each::<DescribeStatus>(admin.clone())

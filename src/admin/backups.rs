@@ -12,8 +12,10 @@ use super::session::Session;
 use super::usage::UsageError;
 use super::view::backup::{BackupView, BackupsView};
 use super::view::units;
+use crate::client::CallError;
 use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
+    StartBackupTask,
 };
 
 /// How often the node is asked how far it is.
@@ -26,21 +28,18 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// [`Failure`], whose exit code says why.
 pub(super) async fn run(session: &Session, command: &BackupCommand, format: Format) -> Result<Answer, Failure> {
     let task = match command {
-        BackupCommand::List => {
-            let listed = session.link.ask(&ListBackups).await?;
-            return Ok(Answer::of(&BackupsView(listed.into_iter().map(BackupView::from).collect()), format));
-        }
+        BackupCommand::List => return Ok(Answer::of(&BackupsView(list(session).await?), format)),
         BackupCommand::Show { name } => {
-            let listed = session.link.ask(&ListBackups).await?;
-            let found = listed.into_iter().find(|backup| backup.name == *name);
+            let found = list(session).await?.into_iter().find(|backup| backup.name == *name);
             let reason = || format!("there is no backup {name} on this node: `backup list` shows which are there");
-            let view = BackupView::from(
-                found.ok_or_else(|| Failure::BackupTask { kind: FailureKind::BackupNotFound, reason: reason() })?,
-            );
-            return Ok(Answer::of(&view, format));
+            let missing = || Failure::BackupTask { kind: FailureKind::BackupNotFound, reason: reason() };
+            return Ok(Answer::of(&found.ok_or_else(missing)?, format));
         }
-        BackupCommand::Create { name, table } => {
+        BackupCommand::Create { name, table, full: false } => {
             BackupTask::Create { name: name.clone(), tables: table.clone(), title: String::new() }
+        }
+        BackupCommand::Create { name, table, full: true } => {
+            BackupTask::CreateFull { name: name.clone(), tables: table.clone() }
         }
         BackupCommand::Verify { name } => BackupTask::Verify { name: name.clone() },
         BackupCommand::Restore { name, table } => BackupTask::Restore {
@@ -59,7 +58,12 @@ pub(super) async fn run(session: &Session, command: &BackupCommand, format: Form
         (BackupCommand::Verify { .. }, Failure::BackupTask { reason, .. }) => Failure::Backup { reason },
         (_, failure) => failure,
     })?;
-    let view = BackupView::from(summary);
+    let mut view = BackupView::from(summary);
+    view.verdict = match command {
+        BackupCommand::Verify { .. } if view.problems.is_empty() => Some("all hashes are right"),
+        BackupCommand::Delete { .. } => Some("deleted"),
+        _ => None,
+    };
     let exit = if view.problems.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
     let answer = Answer::of(&view, format).exit(exit);
     if !matches!(command, BackupCommand::Restore { .. }) {
@@ -78,6 +82,21 @@ pub(super) async fn with_expiry_notes(session: &Session, restored: &[&str], answ
         Some(format!("expiry is off in `{name}`: `alter {name} --ttl-attribute {attribute}` turns it on again"))
     });
     notes.fold(answer, Answer::note)
+}
+
+async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
+    let listed = session.link.ask(&ListBackups).await?;
+    let mut foreign = unless_unknown(session.link.ask(&ListForeignBackups).await)?;
+    let view = |backup: BackupSummary| BackupView { other_cluster: foreign.remove(&backup.name), ..backup.into() };
+    Ok(listed.into_iter().map(view).collect())
+}
+
+/// A node of an earlier version closes the connection when it does not know a question.
+pub(super) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
+    match answer {
+        Err(Failure::Describe(CallError::ConnectionLost)) => Ok(T::default()),
+        answer => answer,
+    }
 }
 
 /// Has the node carry out a task, and waits for its end.

@@ -381,6 +381,9 @@ pub enum BackupCommand {
         /// Only this table; may be repeated
         #[arg(long, value_name = "TABLE")]
         table: Vec<String>,
+        /// Write all items, and reuse no file of an earlier backup
+        #[arg(long)]
+        full: bool,
     },
     /// Read all of it, and compare every hash and count
     Verify {

@@ -1,129 +1,109 @@
 //! Files in a bucket of an S3-compatible server.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use object_store::aws::{AmazonS3, AmazonS3Builder};
-use object_store::path::Path;
-use object_store::{
-    ClientOptions, Error, GetResult, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload,
-    RetryConfig,
-};
-use tokio::runtime::{Builder, Runtime};
+use bytes::Bytes;
+use chrono::DateTime;
+use reqwest::header::{CONTENT_LENGTH, IF_NONE_MATCH, LAST_MODIFIED, RANGE};
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
 
 use super::files::{FileError, Files};
+use super::s3_client::{BucketAccess, BucketSettings, Request, S3Client};
 
-/// A server that cannot be connected to by then is not there.
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+/// A page of a listing has up to 1,000 keys of 1 KiB, so a longer body is something else.
+const PAGE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// What was refused for now is tried again, so many times.
-const RETRIES: usize = 4;
-
-/// Where a bucket is, and how it is opened.
-#[derive(Clone, PartialEq, Eq)]
-pub struct BucketSettings {
-    /// Its name.
-    pub bucket: String,
-    /// All names of files begin with it, and a slash. Empty: with nothing.
-    pub prefix: String,
-    /// The server's address, as `https://host:port`; `None`: Amazon's.
-    pub endpoint: Option<String>,
-    /// The region that requests are signed for.
-    pub region: String,
-    /// Names the access key.
-    pub key_id: String,
-    /// Signs the requests.
-    pub secret: String,
-    /// How long one request may take.
-    pub timeout: Duration,
-}
-
-impl std::fmt::Debug for BucketSettings {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { bucket, prefix, endpoint, region, .. } = self;
-        f.debug_struct("BucketSettings")
-            .field("bucket", bucket)
-            .field("prefix", prefix)
-            .field("endpoint", endpoint)
-            .field("region", region)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A bucket.
+/// The objects of a bucket whose keys begin with a prefix.
 #[derive(Debug)]
 pub(super) struct Bucket {
-    /// `None` only while it is dropped.
-    runtime: Option<Arc<Runtime>>,
-    store: AmazonS3,
-    prefix: Path,
+    client: Arc<S3Client>,
+    /// It is empty, or ends with a slash.
+    prefix: String,
+}
+
+/// The answer to `ListObjectsV2`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Page {
+    contents: Vec<Listed>,
+    common_prefixes: Vec<Listed>,
+    is_truncated: bool,
+    next_continuation_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Listed {
+    #[serde(rename = "Key", alias = "Prefix")]
+    key: String,
 }
 
 impl Bucket {
-    /// Nothing is asked of the server yet.
-    pub(super) fn open(settings: &BucketSettings) -> io::Result<Self> {
-        // It fails where it is done already.
-        #[expect(deprecated, reason = "the other one is a much larger library in C")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let options =
-            ClientOptions::new().with_timeout(settings.timeout).with_connect_timeout(CONNECT_MAX).with_allow_http(true);
-        let retry = RetryConfig { max_retries: RETRIES, retry_timeout: settings.timeout * 2, ..RetryConfig::default() };
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(&settings.bucket)
-            .with_region(&settings.region)
-            .with_access_key_id(&settings.key_id)
-            .with_secret_access_key(&settings.secret)
-            .with_client_options(options)
-            .with_retry(retry);
-        if let Some(endpoint) = &settings.endpoint {
-            builder = builder.with_endpoint(endpoint);
+    /// Does not contact the server yet.
+    pub(super) fn open(settings: &BucketSettings, access: BucketAccess) -> io::Result<Self> {
+        // `Path` escapes some characters. Existing backups lie under the escaped prefix.
+        let prefix = object_store::path::Path::from(settings.prefix.as_str());
+        let prefix = prefix.parts().map(|part| format!("{}/", part.as_ref())).collect();
+        Ok(Self { client: Arc::new(S3Client::new(settings, access)?), prefix })
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    /// The names directly below the prefix. Those of folders end with a slash.
+    fn list(&self) -> io::Result<Vec<String>> {
+        let (mut names, mut token) = (Vec::new(), None::<String>);
+        loop {
+            let mut query = vec![("delimiter", "/"), ("list-type", "2")];
+            query.extend(Some(("prefix", self.prefix.as_str())).filter(|_| !self.prefix.is_empty()));
+            query.extend(token.as_deref().map(|token| ("continuation-token", token)));
+            let response = self.client.send(&Request { query, max_bytes: PAGE_BYTES_MAX, ..Request::default() });
+            // An empty prefix has an empty listing, so 404 is never about the files.
+            let response = response.map_err(|error| match error.kind() {
+                ErrorKind::NotFound => io::Error::other(error),
+                _ => error,
+            })?;
+            let page = Page::parse(&response.body)?;
+            let listed = page.contents.iter().chain(&page.common_prefixes);
+            let rests = listed.filter_map(|listed| listed.key.strip_prefix(&self.prefix));
+            // Consoles make an empty object that stands for the folder itself.
+            names.extend(rests.filter(|rest| !rest.is_empty()).map(str::to_owned));
+            token = page.next_continuation_token.filter(|token| !token.is_empty());
+            match (&token, page.is_truncated) {
+                (None, false) => return Ok(names),
+                (None, true) => return Err(io::Error::other("the server has sent only a part of the listing")),
+                (Some(_), _) => {}
+            }
         }
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let store = builder.build().map_err(told)?;
-        Ok(Self { runtime: Some(Arc::new(runtime)), store, prefix: Path::from(settings.prefix.as_str()) })
-    }
-
-    fn wait_for<T>(&self, answer: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
-        let runtime = self.runtime.as_ref().ok_or(io::ErrorKind::NotConnected)?;
-        runtime.block_on(answer).map_err(told)
-    }
-
-    fn path(&self, name: &str) -> Path {
-        // `join` would escape signs that a listing gives as they are.
-        Path::parse(format!("{}/{name}", self.prefix)).unwrap_or_else(|_| self.prefix.clone().join(name))
-    }
-
-    fn meta(&self, name: &str) -> io::Result<ObjectMeta> {
-        self.wait_for(self.store.head(&self.path(name)))
     }
 }
 
-impl Drop for Bucket {
-    fn drop(&mut self) {
-        // It may be dropped where nothing may wait.
-        if let Some(runtime) = self.runtime.take().and_then(Arc::into_inner) {
-            runtime.shutdown_background();
+impl Page {
+    fn parse(body: &[u8]) -> io::Result<Self> {
+        let xml = String::from_utf8_lossy(body);
+        // Any other document would be read as a listing without files.
+        if !xml.contains("<ListBucketResult") {
+            return Err(io::Error::other("the server's answer is not a listing: is backup.s3_endpoint right?"));
         }
+        quick_xml::de::from_str(&xml).map_err(io::Error::other)
     }
 }
 
 impl Files for Bucket {
     fn names(&self) -> Result<Vec<String>, FileError> {
-        let listed = self.wait_for(self.store.list_with_delimiter(Some(&self.prefix)))?;
-        // Consoles make an empty object that stands for the folder itself.
-        let files = listed.objects.iter().filter(|object| object.location != self.prefix);
-        Ok(files.filter_map(|object| object.location.filename().map(str::to_owned)).collect())
+        Ok(self.list()?.into_iter().filter(|name| !name.ends_with('/')).collect())
     }
 
     fn folders(&self) -> Result<Vec<String>, FileError> {
-        let listed = self.wait_for(self.store.list_with_delimiter(Some(&self.prefix)))?;
-        Ok(listed.common_prefixes.iter().filter_map(|folder| folder.filename().map(str::to_owned)).collect())
+        Ok(self.list()?.iter().filter_map(|name| name.strip_suffix('/')).map(str::to_owned).collect())
     }
 
     fn within(&self, names: &[&str], _: bool) -> Result<Box<dyn Files>, FileError> {
-        let prefix = self.path(&names.join("/"));
-        Ok(Box::new(Self { runtime: self.runtime.clone(), store: self.store.clone(), prefix }))
+        let prefix = names.iter().fold(self.prefix.clone(), |prefix, name| prefix + name + "/");
+        Ok(Box::new(Self { client: Arc::clone(&self.client), prefix }))
     }
 
     /// A folder of a bucket goes with its last file.
@@ -132,166 +112,134 @@ impl Files for Bucket {
     }
 
     fn whole(&self, name: &str, max_bytes: u64) -> Result<Vec<u8>, FileError> {
-        let path = self.path(name);
-        let read = async {
-            let found: GetResult = self.store.get(&path).await?;
-            // What is too long is no file of ours, and is not read.
-            if found.meta.size > max_bytes { Ok(None) } else { found.bytes().await.map(Some) }
-        };
-        Ok(self.wait_for(read)?.unwrap_or_default().to_vec())
+        Ok(self.client.send(&Request { key: &self.key(name), max_bytes, ..Request::default() })?.body)
     }
 
     fn part(&self, name: &str, offset: u64, bytes: usize) -> Result<Vec<u8>, FileError> {
         if bytes == 0 {
             return Ok(Vec::new());
         }
-        let end = offset + bytes as u64;
-        match self.wait_for(self.store.get_range(&self.path(name), offset..end)) {
-            Ok(part) => Ok(part.to_vec()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(error.into()),
-            // A server says in its own way that the file ends before.
-            Err(error) => {
-                if self.meta(name)?.size < end {
-                    Ok(Vec::new())
-                } else {
-                    Err(error.into())
-                }
-            }
-        }
-    }
-
-    fn status(&self, name: &str) -> Result<(u64, Duration), FileError> {
-        let found = self.meta(name)?;
-        let age = SystemTime::from(found.last_modified).elapsed().unwrap_or_default();
-        Ok((found.size, age))
-    }
-
-    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError> {
-        let path = self.path(name);
-        let payload = PutPayload::from(bytes.to_vec());
-        let stored = self.wait_for(self.store.put_opts(&path, payload, PutMode::Create.into()));
-        match stored {
-            Ok(_) => Ok(()),
-            // The first try may have succeeded without an answer.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                if self.whole(name, bytes.len() as u64)? == bytes { Ok(()) } else { Err(error.into()) }
-            }
+        let max_bytes = bytes as u64;
+        let header = Some((RANGE, format!("bytes={offset}-{}", offset.saturating_add(max_bytes - 1))));
+        match self.client.send(&Request { key: &self.key(name), header, max_bytes, ..Request::default() }) {
+            Ok(part) if part.status == StatusCode::PARTIAL_CONTENT || offset == 0 => Ok(part.body),
+            Ok(_) => Err(io::Error::other("the server ignores the header Range").into()),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(Vec::new()),
             Err(error) => Err(error.into()),
         }
     }
 
-    fn delete(&self, name: &str) -> Result<(), FileError> {
-        Ok(self.wait_for(self.store.delete(&self.path(name)))?)
+    fn status(&self, name: &str) -> Result<(u64, Duration), FileError> {
+        let found = self.client.send(&Request { method: Method::HEAD, key: &self.key(name), ..Request::default() })?;
+        let header = |name| found.headers.get(name)?.to_str().ok();
+        let bytes = header(CONTENT_LENGTH).and_then(|length| length.parse().ok());
+        let written = header(LAST_MODIFIED).and_then(|time| DateTime::parse_from_rfc2822(time).ok());
+        let (bytes, written) =
+            bytes.zip(written).ok_or_else(|| io::Error::other("the server does not tell the file's length and age"))?;
+        Ok((bytes, SystemTime::from(written).elapsed().unwrap_or_default()))
     }
-}
 
-/// In the server's own words, without what only matters to those who wrote the client.
-fn told(error: Error) -> io::Error {
-    let kind = match &error {
-        Error::NotFound { .. } => io::ErrorKind::NotFound,
-        Error::AlreadyExists { .. } | Error::Precondition { .. } => io::ErrorKind::AlreadyExists,
-        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => io::ErrorKind::PermissionDenied,
-        _ => io::ErrorKind::Other,
-    };
-    let mut cause: &dyn std::error::Error = &error;
-    let mut text = String::new();
-    // The last but one says what was done, the last one what came of it.
-    while let Some(next) = cause.source() {
-        cause = next;
-        text = cause.to_string();
-    }
-    let text = if text.is_empty() { error.to_string() } else { text };
-    let is_refused =
-        kind == io::ErrorKind::PermissionDenied || text.contains("code: 403") || text.contains("code: 401");
-    let kind = if is_refused { io::ErrorKind::PermissionDenied } else { kind };
-    let element = |name: &str| {
-        let (_, rest) = text.split_once(&format!("<{name}>"))?;
-        rest.split_once(&format!("</{name}>")).map(|(inner, _)| inner)
-    };
-    let text = match (element("Code"), element("Message")) {
-        (Some(code), Some(message)) => format!("the server says {code}: {message}"),
-        (Some(code), None) => format!("the server says {code}"),
-        _ => text.clone(),
-    };
-    let text = match kind {
-        io::ErrorKind::PermissionDenied => {
-            format!("{text} (it refuses the key of backup.s3_key_file, or what was to be done with it)")
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError> {
+        let (header, body) = (Some((IF_NONE_MATCH, "*".to_owned())), Bytes::copy_from_slice(bytes));
+        let put = Request { method: Method::PUT, key: &self.key(name), header, body, ..Request::default() };
+        match self.client.send(&put) {
+            // An earlier attempt may have succeeded without an answer.
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                if self.whole(name, bytes.len() as u64 + 1)? == bytes { Ok(()) } else { Err(error.into()) }
+            }
+            stored => Ok(stored.map(drop)?),
         }
-        _ => text,
-    };
-    io::Error::new(kind, text)
+    }
+
+    fn delete(&self, name: &str) -> Result<(), FileError> {
+        match self.client.send(&Request { method: Method::DELETE, key: &self.key(name), ..Request::default() }) {
+            // An earlier attempt may have succeeded without an answer.
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            deleted => Ok(deleted.map(drop)?),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead as _, BufReader, Write as _};
-    use std::net::TcpListener;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::{AtomicU32, Ordering};
 
+    use object_store::aws::AwsCredential;
+
+    use super::super::mock_bucket::{Fault, MockBucket};
     use super::*;
 
-    /// A server that says the same to all, or nothing. Returns the bucket, and how often it was
-    /// asked.
-    fn server(answer: Option<&'static str>) -> (Bucket, Arc<AtomicUsize>) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let (asked, count) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-        let counted = Arc::clone(&count);
-        std::thread::spawn(move || {
-            let mut open = Vec::new();
-            for stream in listener.incoming() {
-                let Ok(mut stream) = stream else { return };
-                asked.fetch_add(1, Ordering::Relaxed);
-                counted.fetch_add(1, Ordering::Relaxed);
-                if let Some(answer) = answer {
-                    let head = BufReader::new(&stream).lines().map_while(Result::ok);
-                    let _ = head.take_while(|line| !line.is_empty()).count();
-                    let _ = stream.write_all(answer.as_bytes());
-                } else {
-                    open.push(stream);
-                }
-            }
-        });
-        let settings = BucketSettings {
-            bucket: "b".to_owned(),
-            prefix: "p".to_owned(),
-            endpoint: Some(endpoint),
-            region: "r".to_owned(),
-            key_id: "id".to_owned(),
-            secret: "secret".to_owned(),
-            timeout: Duration::from_millis(400),
-        };
-        (Bucket::open(&settings).unwrap(), count)
-    }
-
-    fn said(answer: Option<&'static str>) -> (String, usize) {
-        let (bucket, asked) = server(answer);
-        let error = bucket.status("x").unwrap_err().to_string();
-        (error, asked.load(Ordering::Relaxed))
+    fn open(mock: &MockBucket) -> Bucket {
+        let settings = mock.settings();
+        let access = BucketAccess { retry_for: Duration::from_secs(1), ..BucketAccess::of(&settings) };
+        Bucket::open(&settings, access).unwrap()
     }
 
     #[test]
     fn what_a_server_refuses_is_told_in_its_words() {
-        let refused = "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
-        let (error, asked) = said(Some(refused));
+        let mock = MockBucket::start();
+        mock.fail(|_| Some(Fault::Error(403, "InvalidAccessKeyId")));
+        let bucket = open(&mock);
+        let error = bucket.status("x").unwrap_err().to_string();
         assert!(error.contains("403 Forbidden") && error.contains("backup.s3_key_file"), "{error}");
-        assert_eq!(asked, 1, "asking again does not help");
-        let (bucket, _) = server(Some(
-            "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 93\r\n\r\n\
-             <Error><Code>InvalidAccessKeyId</Code><Message>There is no such key here.</Message>  </Error>",
-        ));
+        assert_eq!(mock.state().requests.len(), 1, "asking again does not help");
         let error = bucket.names().unwrap_err().to_string();
-        assert!(error.starts_with("the server says InvalidAccessKeyId: There is no such key here. ("), "{error}");
-        assert!(!format!("{bucket:?}").contains("secret\""), "{bucket:?}");
+        assert!(error.starts_with("the server says InvalidAccessKeyId: Sorry. ("), "{error}");
+        assert!(!format!("{bucket:?}").contains("secret"), "{bucket:?}");
     }
 
     #[test]
     fn a_server_that_is_busy_or_silent_is_asked_again_and_then_named() {
-        let busy = "HTTP/1.1 503 Slow Down\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
-        let (error, asked) = said(Some(busy));
+        let mock = MockBucket::start();
+        mock.fail(|_| Some(Fault::Error(503, "SlowDown")));
+        let bucket = open(&mock);
+        let error = bucket.status("x").unwrap_err().to_string();
+        let asked = mock.state().requests.len();
         assert!(error.contains("503") && asked > 1, "{asked} {error}");
-        let (error, _) = said(None);
+        bucket.status("y").unwrap_err();
+        assert_eq!(mock.state().requests.len(), asked + 1, "the task has waited long enough");
+        mock.fail(|_| Some(Fault::Silence));
+        let error = open(&mock).status("x").unwrap_err().to_string();
         assert!(error.contains("timed out"), "{error}");
+    }
+
+    #[test]
+    fn requests_are_repeated_for_minutes_by_default() {
+        let settings = BucketSettings { timeout: Duration::from_secs(60), ..MockBucket::start().settings() };
+        assert_eq!(BucketAccess::of(&settings).retry_for, Duration::from_secs(180));
+    }
+
+    #[test]
+    fn each_request_has_the_latest_session_token() {
+        let (mock, renewals) = (MockBucket::start(), AtomicU32::new(0));
+        let credential = Box::new(move || {
+            let token = Some(format!("token-{}", renewals.fetch_add(1, Ordering::Relaxed)));
+            AwsCredential { key_id: "dummy".to_owned(), secret_key: "dummy".to_owned(), token }
+        });
+        let bucket = Bucket::open(&mock.settings(), BucketAccess { credential, retry_for: Duration::ZERO }).unwrap();
+        ["a", "b"].into_iter().try_for_each(|name| bucket.put(name, b"")).unwrap();
+        let sent: Vec<_> =
+            mock.state().requests.iter().map(|sent| sent.headers["x-amz-security-token"].clone()).collect();
+        assert_eq!(sent, ["token-0", "token-1"]);
+    }
+
+    #[test]
+    fn a_key_with_two_slashes_lies_in_a_folder_without_a_name() {
+        let mock = MockBucket::start();
+        mock.state().objects.insert("p//items.csv".to_owned(), b"id".to_vec());
+        let bucket = open(&mock);
+        assert_eq!(bucket.folders().unwrap(), [""]);
+        let nameless = bucket.within(&[""], false).unwrap();
+        assert_eq!(nameless.names().unwrap(), ["items.csv"]);
+        assert_eq!([0, 1, 2].map(|at| nameless.part("items.csv", at, 9).unwrap().len()), [2, 1, 0]);
+    }
+
+    #[test]
+    fn a_file_is_never_replaced() {
+        let mock = MockBucket::start();
+        let bucket = open(&mock);
+        bucket.put("x", b"first").unwrap();
+        assert!(bucket.put("x", b"other").is_err() && bucket.put("x", b"fir").is_err());
+        assert_eq!(bucket.whole("x", 99).unwrap(), b"first");
     }
 }

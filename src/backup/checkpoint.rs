@@ -6,7 +6,6 @@
 use super::backup_name::BackupName;
 use super::folder::{CHECKPOINTS, Folder, FolderError};
 use super::manifest::Manifest;
-use super::piece::PackName;
 
 /// A backup writes at least so many bytes between two checkpoints.
 pub(super) const BYTES_BETWEEN: u64 = 8 * 1024 * 1024;
@@ -28,19 +27,4 @@ pub(super) fn put(folder: &Folder, checkpoint: &Manifest) -> Result<(), FolderEr
 /// One that cannot be deleted does no harm, and goes once its packs have gone.
 pub(super) fn delete(folder: &Folder, name: &BackupName) {
     let _ = folder.within(CHECKPOINTS).and_then(|folder| folder.delete_manifest(name));
-}
-
-/// Whether a backup can add to this one. `packs` are those of the folder, in order.
-pub(super) fn is_whole(manifest: &Manifest, packs: &[PackName]) -> bool {
-    manifest.packs.keys().all(|pack| packs.binary_search(pack).is_ok())
-}
-
-/// Deletes those whose packs have gone.
-pub(super) fn delete_useless(folder: &Folder) -> Result<(), FolderError> {
-    let found = all(folder);
-    if !found.is_empty() {
-        let packs = folder.contents()?.packs;
-        found.iter().filter(|found| !is_whole(found, &packs)).for_each(|found| delete(folder, &found.name));
-    }
-    Ok(())
 }

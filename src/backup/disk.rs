@@ -2,13 +2,13 @@
 //! or deleted.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags};
+use rustix::fs::{AtFlags, Dir, FileType, FlockOperation, Mode, OFlags};
+use rustix::io::Errno;
 
 use super::files::{FileError, Files};
 
@@ -37,6 +37,35 @@ impl Disk {
         let is_file = file.metadata()?.is_file();
         if is_file { Ok(file) } else { Err(FileError::NotOrdinary) }
     }
+
+    /// Gives a finished file its name, unless a file has that name already.
+    fn publish(&self, unfinished: &str, name: &str) -> Result<(), Errno> {
+        match rustix::fs::linkat(&self.0, unfinished, &self.0, name, AtFlags::empty()) {
+            // FAT, exFAT and many network and FUSE file systems have no hard links.
+            Err(Errno::PERM | Errno::OPNOTSUPP | Errno::NOSYS | Errno::MLINK) => self.rename_if_free(unfinished, name),
+            linked => linked,
+        }
+    }
+
+    /// A plain rename would replace a file, so writers take turns by locking the folder.
+    fn rename_if_free(&self, unfinished: &str, name: &str) -> Result<(), Errno> {
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let lock = rustix::fs::openat(&self.0, ".", flags, Mode::empty())?;
+        unless_unsupported(rustix::fs::flock(&lock, FlockOperation::LockExclusive))?;
+        match rustix::fs::statat(&self.0, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(_) => Err(Errno::EXIST),
+            Err(Errno::NOENT) => rustix::fs::renameat(&self.0, unfinished, &self.0, name),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Some file systems can neither sync nor lock a folder, and backups have to work without that.
+fn unless_unsupported(outcome: Result<(), Errno>) -> Result<(), Errno> {
+    match outcome {
+        Err(Errno::INVAL | Errno::OPNOTSUPP | Errno::NOSYS | Errno::NOLCK) => Ok(()),
+        other => other,
+    }
 }
 
 impl Files for Disk {
@@ -56,10 +85,10 @@ impl Files for Disk {
 
     fn within(&self, names: &[&str], creates: bool) -> Result<Box<dyn Files>, FileError> {
         let mut folder = self.0.try_clone()?;
-        for name in names {
+        for name in names.iter().filter(|name| !name.is_empty()) {
             match creates.then(|| rustix::fs::mkdirat(&folder, *name, Mode::RWXU)) {
-                None | Some(Err(rustix::io::Errno::EXIST)) => {}
-                Some(made) => made.and_then(|()| rustix::fs::fsync(&folder))?,
+                None | Some(Err(Errno::EXIST)) => {}
+                Some(made) => made.and_then(|()| unless_unsupported(rustix::fs::fsync(&folder)))?,
             }
             let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
             folder = rustix::fs::openat(&folder, *name, flags, Mode::empty())?;
@@ -78,17 +107,20 @@ impl Files for Disk {
     }
 
     fn part(&self, name: &str, offset: u64, bytes: usize) -> Result<Vec<u8>, FileError> {
-        let mut part = vec![0; bytes];
-        match self.file(name)?.read_exact_at(&mut part, offset) {
-            Ok(()) => Ok(part),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Vec::new()),
-            Err(error) => Err(error.into()),
-        }
+        let (mut file, mut part) = (self.file(name)?, Vec::with_capacity(bytes));
+        file.seek(SeekFrom::Start(offset))?;
+        file.take(bytes as u64).read_to_end(&mut part)?;
+        Ok(part)
     }
 
+    /// The file is not opened, because it may belong to the user of another cluster.
     fn status(&self, name: &str) -> Result<(u64, Duration), FileError> {
-        let found = self.file(name)?.metadata()?;
-        Ok((found.len(), found.modified()?.elapsed().unwrap_or_default()))
+        let found = rustix::fs::statat(&self.0, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        if !FileType::from_raw_mode(found.st_mode).is_file() {
+            return Err(FileError::NotOrdinary);
+        }
+        let written = SystemTime::UNIX_EPOCH + Duration::from_secs(found.st_mtime.try_into().unwrap_or(0));
+        Ok((found.st_size.try_into().unwrap_or(0), written.elapsed().unwrap_or_default()))
     }
 
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError> {
@@ -99,9 +131,10 @@ impl Files for Disk {
             let mut file = File::from(rustix::fs::openat(&self.0, &unfinished, flags, MODE)?);
             file.write_all(bytes)?;
             file.sync_all()?;
-            // A link fails where there is a file of that name: nothing is ever replaced.
-            rustix::fs::linkat(&self.0, &unfinished, &self.0, name, AtFlags::empty())?;
-            Ok(rustix::fs::fsync(&self.0)?)
+            // Some network file systems do not rename a file that is open.
+            drop(file);
+            self.publish(&unfinished, name)?;
+            Ok(unless_unsupported(rustix::fs::fsync(&self.0))?)
         };
         let written = write();
         // Where the disk is full it would keep its room from others.
@@ -111,6 +144,26 @@ impl Files for Disk {
 
     fn delete(&self, name: &str) -> Result<(), FileError> {
         rustix::fs::unlinkat(&self.0, name, AtFlags::empty())?;
-        Ok(rustix::fs::fsync(&self.0)?)
+        Ok(unless_unsupported(rustix::fs::fsync(&self.0))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_hard_links_exactly_one_of_several_writers_gets_a_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Disk::open(directory.path()).unwrap();
+        let writers = ["a", "b", "c", "d"];
+        writers.iter().for_each(|name| std::fs::write(directory.path().join(name), name).unwrap());
+        let outcomes = std::thread::scope(|scope| {
+            let disk = &disk;
+            writers.map(|name| scope.spawn(move || disk.rename_if_free(name, "x"))).map(|writer| writer.join().unwrap())
+        });
+        assert_eq!(outcomes.iter().filter(|outcome| **outcome == Err(Errno::EXIST)).count(), 3);
+        let winner = writers[outcomes.iter().position(Result::is_ok).unwrap()];
+        assert_eq!(disk.whole("x", 9).unwrap(), winner.as_bytes());
     }
 }

@@ -21,6 +21,12 @@ impl From<rustix::io::Errno> for FileError {
     }
 }
 
+/// Whether the whole disk or server is busy or away. Such an error says nothing about the file.
+pub(super) fn is_outage(error: &io::Error) -> bool {
+    use io::ErrorKind::{HostUnreachable, NetworkDown, NetworkUnreachable, NotConnected, ResourceBusy, TimedOut};
+    matches!(error.kind(), HostUnreachable | NetworkDown | NetworkUnreachable | NotConnected | ResourceBusy | TimedOut)
+}
+
 /// A place for files. All calls wait.
 pub(super) trait Files: fmt::Debug + Send + Sync {
     /// The names of all files, in any order.
@@ -46,6 +52,7 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     fn status(&self, name: &str) -> Result<(u64, Duration), FileError>;
 
     /// Stores a file: all of it, or none. It is safe when this returns. None is ever replaced.
+    /// After an error other than `AlreadyExists`, the file may have been stored all the same.
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError>;
 
     /// Deletes a file.

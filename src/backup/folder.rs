@@ -3,14 +3,17 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::backup_name::BackupName;
-use super::bucket::{Bucket, BucketSettings};
+use super::bucket::Bucket;
 use super::disk::{Disk, UNFINISHED};
-use super::files::{FileError, Files};
+use super::files::{FileError, Files, is_outage};
 use super::manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError};
+use super::pack_cache::PackCache;
 use super::piece::{PackName, Piece, PieceError};
+use super::s3_client::{BucketAccess, BucketSettings};
 
 /// Ends the name of a manifest.
 const SUFFIX: &str = ".backup";
@@ -24,6 +27,9 @@ pub(super) const ARCHIVES: &str = "archives";
 /// Holds the checkpoints of backups that have not come to their end.
 pub(super) const CHECKPOINTS: &str = "checkpoints";
 
+/// Holds a note for each pack in which damage was found.
+pub(super) const DAMAGED: &str = "damaged";
+
 /// Holds what is remembered of exports and imports.
 pub(super) const TRANSFERS: &str = "transfers";
 
@@ -35,6 +41,8 @@ const BUCKETS: &str = "buckets";
 pub struct Folder {
     path: PathBuf,
     files: Box<dyn Files>,
+    /// Only a bucket has one, because the system caches a disk.
+    cache: Option<Mutex<PackCache>>,
 }
 
 /// Why something could not be done with a file of the folder.
@@ -81,6 +89,14 @@ pub enum FolderError {
         /// What it lacks.
         marker: PathBuf,
     },
+    /// Storing the manifest has failed in a way that leaves its outcome open.
+    #[error("{error}; the backup {name} may have been stored all the same: see `backup list`")]
+    Unconfirmed {
+        /// The backup, whose packs were all stored.
+        name: BackupName,
+        /// Why the manifest is not known to be stored.
+        error: Box<Self>,
+    },
     /// A manifest that cannot be used.
     #[error("{}: {error}", .path.display())]
     Manifest {
@@ -94,7 +110,36 @@ pub enum FolderError {
     Piece(#[from] PieceError),
 }
 
+/// What an error proves about the file that was asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    /// The folder was reached, and does not have the file.
+    Absent,
+    /// The file was read, and is not what was written.
+    Damaged,
+    /// The file may be sound. It must be neither reported as missing or damaged, nor deleted.
+    Unknown,
+}
+
 impl FolderError {
+    pub(crate) fn finding(&self) -> Finding {
+        match self {
+            Self::NoSuchBackup { .. } => Finding::Absent,
+            Self::Io { .. } if self.is(io::ErrorKind::NotFound) => Finding::Absent,
+            Self::Io { .. } if self.is(io::ErrorKind::InvalidData) => Finding::Damaged,
+            Self::Manifest { error: ManifestError::LaterFormat { .. }, .. } => Finding::Unknown,
+            Self::Manifest { .. } | Self::NoFile { .. } | Self::Piece(_) => Finding::Damaged,
+            Self::Io { .. } | Self::NameTaken { .. } | Self::Exchanged { .. } | Self::Unconfirmed { .. } => {
+                Finding::Unknown
+            }
+        }
+    }
+
+    /// Whether the whole disk or server is busy or away, so that other files would fail too.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Io { error, .. } if is_outage(error))
+    }
+
     pub(super) fn is(&self, kind: io::ErrorKind) -> bool {
         matches!(self, Self::Io { error, .. } if error.kind() == kind)
     }
@@ -123,7 +168,7 @@ impl Folder {
     /// [`FolderError::Io`] where that is not allowed, or it is no folder.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let disk = Disk::open(path).map_err(|error| FolderError::Io { path: path.to_owned(), error })?;
-        Ok(Self { path: path.to_owned(), files: Box::new(disk) })
+        Ok(Self { path: path.to_owned(), files: Box::new(disk), cache: None })
     }
 
     /// Opens a bucket.
@@ -132,9 +177,17 @@ impl Folder {
     ///
     /// [`FolderError::Io`] where the settings cannot be right. The server is not asked yet.
     pub fn in_bucket(settings: &BucketSettings) -> Result<Self, FolderError> {
+        Self::in_bucket_with(settings, BucketAccess::of(settings))
+    }
+
+    pub(crate) fn in_bucket_with(settings: &BucketSettings, access: BucketAccess) -> Result<Self, FolderError> {
         let path = PathBuf::from(format!("s3://{}", settings.bucket)).join(&settings.prefix);
-        let bucket = Bucket::open(settings).map_err(|error| FolderError::Io { path: path.clone(), error })?;
-        Ok(Self { path, files: Box::new(bucket) })
+        let bucket = Bucket::open(settings, access).map_err(|error| FolderError::Io { path: path.clone(), error })?;
+        Ok(Self { path, files: Box::new(bucket), cache: Some(Mutex::default()) })
+    }
+
+    pub(super) const fn is_bucket(&self) -> bool {
+        self.cache.is_some()
     }
 
     /// What lies in it.
@@ -153,7 +206,7 @@ impl Folder {
                 contents.unfinished.push(name);
             } else if name == MARKER {
                 contents.is_marked = true;
-            } else if ![ARCHIVES, CHECKPOINTS, TRANSFERS, BUCKETS].contains(&name.as_str()) {
+            } else if ![ARCHIVES, CHECKPOINTS, DAMAGED, TRANSFERS, BUCKETS].contains(&name.as_str()) {
                 contents.strange.push(name);
             }
         }
@@ -172,17 +225,31 @@ impl Folder {
     /// [`FolderError`]: `is_known` says that backups were written to it before, and it is not
     /// marked.
     pub fn mark(&self, is_known: bool) -> Result<(), FolderError> {
-        let contents = self.contents()?;
-        if contents.is_marked {
+        if self.is_marked()? {
             return Ok(());
         }
-        if is_known && contents.backups.is_empty() {
-            return Err(FolderError::Exchanged { path: self.path.clone(), marker: self.path.join(MARKER) });
+        if is_known {
+            self.refuse_if_exchanged()?;
         }
         match self.put(MARKER, b"Backups of Slipring are kept here.\n") {
             // Another node has marked it meanwhile.
-            Err(_) if self.contents()?.is_marked => Ok(()),
+            Err(_) if self.is_marked()? => Ok(()),
             marked => marked,
+        }
+    }
+
+    /// Fails if the folder has no sign that backups were written to it.
+    pub(crate) fn refuse_if_exchanged(&self) -> Result<(), FolderError> {
+        if self.is_marked()? || !self.contents()?.backups.is_empty() {
+            return Ok(());
+        }
+        Err(FolderError::Exchanged { path: self.path.clone(), marker: self.path.join(MARKER) })
+    }
+
+    fn is_marked(&self) -> Result<bool, FolderError> {
+        match self.file_bytes(MARKER) {
+            Err(error) if error.finding() == Finding::Absent => Ok(false),
+            found => found.map(|_| true),
         }
     }
 
@@ -209,10 +276,17 @@ impl Folder {
     ///
     /// [`FolderError`] where the pack is missing, or the piece is too large.
     pub fn bytes(&self, piece: &Piece) -> Result<Vec<u8>, FolderError> {
+        let Some(cache) = &self.cache else { return self.bytes_alone(piece) };
         piece.check_size()?;
-        let name = piece.pack.to_string();
+        let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.read(piece, |offset, bytes| self.part(&piece.pack.to_string(), offset, bytes))
+    }
+
+    /// Like [`bytes`](Self::bytes), for a reader that does not need the neighbouring pieces.
+    pub(super) fn bytes_alone(&self, piece: &Piece) -> Result<Vec<u8>, FolderError> {
+        piece.check_size()?;
         // Where the pack was cut, what is left cannot have the right hash.
-        self.files.part(&name, piece.offset, piece.bytes as usize).map_err(|error| self.failed(&name, error))
+        self.part(&piece.pack.to_string(), piece.offset, piece.bytes as usize)
     }
 
     /// How long a pack is.
@@ -221,7 +295,7 @@ impl Folder {
     ///
     /// [`FolderError`] where it is missing.
     pub fn pack_bytes(&self, pack: PackName) -> Result<u64, FolderError> {
-        Ok(self.status(pack)?.0)
+        self.file_bytes(&pack.to_string())
     }
 
     /// How long ago a pack was written, by this machine's clock.
@@ -230,14 +304,18 @@ impl Folder {
     ///
     /// [`FolderError`] where it is missing.
     pub fn pack_age(&self, pack: PackName) -> Result<Duration, FolderError> {
-        Ok(self.status(pack)?.1)
+        self.file_age(&pack.to_string())
+    }
+
+    pub(super) fn manifest_age(&self, name: &BackupName) -> Result<Duration, FolderError> {
+        self.file_age(&format!("{name}{SUFFIX}"))
     }
 
     /// Stores a pack. It is safe when this returns.
     ///
     /// # Errors
     ///
-    /// [`FolderError::Io`]; then there is no such pack.
+    /// [`FolderError::Io`]; then the pack is either whole or absent.
     pub fn put_pack(&self, pack: PackName, bytes: &[u8]) -> Result<(), FolderError> {
         self.put(&pack.to_string(), bytes)
     }
@@ -289,13 +367,15 @@ impl Folder {
     }
 
     fn descend(&self, path: &str, creates: bool) -> Result<Self, FolderError> {
-        let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
+        // An empty name counts in a bucket, where `a//b` and `a/b` are different keys.
+        let names: Vec<&str> = path.split_terminator('/').collect();
         let path = names.join("/");
         if names.iter().any(|name| matches!(*name, "." | "..")) {
             return Err(self.invalid(&path, &"a path may have no part `.` or `..`"));
         }
         let files = self.files.within(&names, creates).map_err(|error| self.failed(&path, error))?;
-        Ok(Self { path: self.path.join(path), files })
+        let cache = self.cache.as_ref().map(|_| Mutex::default());
+        Ok(Self { path: self.path.join(path.trim_start_matches('/')), files, cache })
     }
 
     /// In order.
@@ -338,9 +418,8 @@ impl Folder {
         self.failed(name, io::Error::new(io::ErrorKind::InvalidData, reason.to_string()).into())
     }
 
-    fn status(&self, pack: PackName) -> Result<(u64, Duration), FolderError> {
-        let name = pack.to_string();
-        self.files.status(&name).map_err(|error| self.failed(&name, error))
+    fn file_age(&self, name: &str) -> Result<Duration, FolderError> {
+        self.files.status(name).map(|(_, age)| age).map_err(|error| self.failed(name, error))
     }
 
     pub(super) fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FolderError> {

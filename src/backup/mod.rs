@@ -24,8 +24,14 @@
 //! | `files` | what a place for files can do |
 //! | `disk` | files in a folder of this machine |
 //! | `bucket` | files on an S3-compatible server |
+//! | `s3_client` | signs requests to that server, and repeats them |
+//! | `pack_cache` | reads packs from it with few requests |
 //! | `folder` | the files of all backups, by what they are |
-//! | `writing` | writes a backup, and deletes one |
+//! | `catalog` | all backups of a folder, and which cluster each belongs to |
+//! | `base` | the earlier backup that a new one adds to |
+//! | `damage` | the packs in which damage was found |
+//! | `writing` | writes a backup |
+//! | `deleting` | deletes a backup, and the packs that none needs |
 //! | `reading` | gives back what was backed up, and checks it |
 //! | `schedule` | backups that the configuration asks for |
 //! | `visible` | what a reader would have been shown of a record |
@@ -35,9 +41,13 @@
 
 pub mod archive;
 mod backup_name;
+mod base;
 mod bucket;
+mod catalog;
 mod checkpoint;
 mod compressed;
+mod damage;
+mod deleting;
 mod disk;
 mod entries;
 mod entry;
@@ -45,25 +55,37 @@ mod files;
 mod folder;
 mod layers;
 mod manifest;
+#[cfg(test)]
+mod mock_bucket;
+mod pack_cache;
 mod piece;
 mod reading;
+mod s3_client;
 mod schedule;
 mod section;
+#[cfg(test)]
+mod tests;
 pub mod transfer;
 mod visible;
 mod writing;
 
 pub use backup_name::{BackupName, BackupNameError};
-pub use bucket::BucketSettings;
+pub(crate) use catalog::Catalog;
 pub use compressed::Compressed;
+pub(crate) use deleting::delete_own_left_over;
+pub use deleting::{delete_backup, delete_left_over};
 pub use entries::Entries;
 pub use entry::{ContentDigest, Entry, KeyDigest, SavedValue, StateDigest};
+pub(crate) use folder::Finding;
 pub use folder::{Contents, Folder, FolderError};
 pub use layers::{Known, Layer, Newest};
 pub use manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError, TableBackup};
 pub use piece::{PACK_BYTES, PackName, PackWriter, Piece, PieceError};
+pub(crate) use reading::check_tables;
 pub use reading::{Checked, PartitionReader, TableReader, check, layers_of};
+pub(crate) use s3_client::BucketAccess;
+pub use s3_client::BucketSettings;
 pub use schedule::{Schedule, scheduled_at_s, scheduled_name};
 pub use section::{Listing, Section, SectionWriter};
 pub use visible::{Decisions, decided, visible_entry};
-pub use writing::{BackupWriter, delete_backup, delete_left_over};
+pub use writing::BackupWriter;

@@ -106,6 +106,13 @@ impl Piece {
     }
 }
 
+impl PieceError {
+    pub(super) const fn pack(&self) -> PackName {
+        let (Self::TooLarge { pack, .. } | Self::Changed { pack, .. } | Self::Unreadable { pack, .. }) = self;
+        *pack
+    }
+}
+
 impl PackWriter {
     /// For one backup. `id` is drawn at random.
     #[must_use]

@@ -1,14 +1,20 @@
 //! Reads backups back, and checks them: everything is read, and every hash and count compared.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::backup_name::BackupName;
+use super::damage;
 use super::entries::Entries;
 use super::entry::{ContentDigest, Entry};
-use super::folder::{Folder, FolderError};
+use super::folder::{Finding, Folder, FolderError};
 use super::layers::{Layer, Newest};
 use super::manifest::{Manifest, TableBackup};
+use super::piece::PackName;
 use super::section::Section;
+
+/// A check names at most this many problems of a table, because one lost pack has thousands.
+const PROBLEMS_MAX: usize = 10;
 
 /// What a check has found.
 #[derive(Debug, Default)]
@@ -109,57 +115,89 @@ impl Entries for TableReader {
     }
 }
 
-/// Reads all of a backup. Problems do not end the check.
+/// Reads all of a backup. Problems do not end the check. Damaged packs are noted in the folder, so
+/// that no later backup builds on them.
 ///
 /// # Errors
 ///
-/// [`FolderError`] where its manifest cannot be used.
+/// [`FolderError`] where its manifest cannot be used, or a file cannot be read for now. That does
+/// not prove damage.
 pub fn check(folder: &Folder, name: &BackupName) -> Result<Checked, FolderError> {
     let manifest = folder.manifest(name)?;
-    let mut checked = Checked::default();
+    let mut problems = Vec::new();
     for (pack, bytes) in &manifest.packs {
         match folder.pack_bytes(*pack) {
             Ok(found) if found == *bytes => {}
-            Ok(found) => checked.problems.push(format!("{pack} has {found} bytes instead of {bytes}")),
-            Err(error) => checked.problems.push(error.to_string()),
+            Ok(found) => problems.push(format!("{pack} has {found} bytes instead of {bytes}")),
+            Err(error) if error.finding() == Finding::Unknown => return Err(error),
+            Err(error) => problems.push(error.to_string()),
         }
     }
     // Other files are none of its business, because backups share their folder.
     let own = manifest.tables.first().map(|table| table.parts().pack.id());
     let packs = folder.contents()?.packs;
     let unlisted = packs.iter().filter(|pack| Some(pack.id()) == own && !manifest.packs.contains_key(pack));
-    checked.problems.extend(unlisted.map(|pack| format!("{pack} is one too many: the backup does not list it")));
-    for table in &manifest.tables {
-        let (mut keys, mut digest, before) = (0, ContentDigest::default(), checked.problems.len());
-        let partitions = layers_of(folder, table).unwrap_or_else(|error| {
-            checked.problems.push(format!("table {}: {error}", table.schema.name));
-            Vec::new()
-        });
-        for layers in partitions {
+    problems.extend(unlisted.map(|pack| format!("{pack} is one too many: the backup does not list it")));
+    let checked = check_tables(folder, &manifest, &Vec::from_iter(0..manifest.tables.len()))?;
+    Ok(Checked { problems: [problems, checked.problems].concat(), ..checked })
+}
+
+/// Like [`check`], but reads only what the tables at these places of the manifest need.
+pub(crate) fn check_tables(folder: &Folder, manifest: &Manifest, places: &[usize]) -> Result<Checked, FolderError> {
+    let (mut checked, mut damaged) = (Checked::default(), BTreeSet::new());
+    let outcome = places.iter().map(|at| &manifest.tables[*at]).try_for_each(|table| {
+        let mut check = TableCheck { keys: 0, problems: Vec::new(), damaged: &mut damaged };
+        check.read(folder, manifest, table)?;
+        checked.keys += check.keys;
+        checked.problems.extend(check.problems.iter().map(|problem| format!("table {}: {problem}", table.schema.name)));
+        Ok(())
+    });
+    damaged.into_iter().for_each(|pack| damage::note(folder, pack));
+    outcome.map(|()| checked)
+}
+
+/// What the check of one table has found so far.
+struct TableCheck<'a> {
+    keys: u64,
+    problems: Vec<String>,
+    damaged: &'a mut BTreeSet<PackName>,
+}
+
+impl TableCheck<'_> {
+    fn read(&mut self, folder: &Folder, manifest: &Manifest, table: &TableBackup) -> Result<(), FolderError> {
+        let mut digest = ContentDigest::default();
+        for layers in self.unless_damaged(layers_of(folder, table))?.unwrap_or_default() {
             let mut reader = PartitionReader::new(layers);
-            loop {
-                match reader.next(folder, &manifest) {
-                    Ok(Some(entries)) => {
-                        keys += entries.len() as u64;
-                        entries.iter().for_each(|entry| digest.add(entry));
-                    }
-                    Ok(None) => break,
-                    Err(error) => {
-                        checked.problems.push(format!("table {}: {error}", table.schema.name));
-                        break;
-                    }
-                }
+            while let Some(entries) = self.unless_damaged(reader.next(folder, manifest))?.flatten() {
+                self.keys += entries.len() as u64;
+                entries.iter().for_each(|entry| digest.add(entry));
             }
         }
-        checked.keys += keys;
-        if (keys, digest) != (table.keys, table.digest) && checked.problems.len() == before {
-            checked.problems.push(format!(
-                "table {}: {keys} keys with the digest {digest} were read, and {} with {} were backed up",
-                table.schema.name, table.keys, table.digest
+        if self.problems.is_empty() && (self.keys, digest) != (table.keys, table.digest) {
+            self.damaged.insert(table.parts().pack);
+            self.problems.push(format!(
+                "{} keys with the digest {digest} were read, and {} with {} were backed up",
+                self.keys, table.keys, table.digest
             ));
         }
+        Ok(())
     }
-    Ok(checked)
+
+    /// Records a missing or damaged piece and returns `None`. Other errors end the check.
+    fn unless_damaged<T>(&mut self, read: Result<T, FolderError>) -> Result<Option<T>, FolderError> {
+        let error = match read {
+            Err(error) if error.finding() != Finding::Unknown => error,
+            read => return read.map(Some),
+        };
+        if let FolderError::Piece(damage) = &error {
+            self.damaged.insert(damage.pack());
+        }
+        let problem = error.to_string();
+        if self.problems.len() < PROBLEMS_MAX && !self.problems.contains(&problem) {
+            self.problems.push(problem);
+        }
+        Ok(None)
+    }
 }
 
 #[cfg(test)]

@@ -2,22 +2,20 @@
 //! the backup before.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::time::Duration;
+use std::io::ErrorKind;
 
 use super::backup_name::BackupName;
+use super::base::Base;
+use super::catalog::Catalog;
 use super::checkpoint;
 use super::entry::{ContentDigest, Entry};
-use super::folder::{Folder, FolderError};
+use super::folder::{Finding, Folder, FolderError};
 use super::layers::{Known, Layer};
 use super::manifest::{Manifest, TableBackup};
-use super::piece::{PackName, PackWriter};
-use super::reading::layers_of;
+use super::piece::PackWriter;
+use super::schedule::{scheduled_at_s, scheduled_name};
 use super::section::SectionWriter;
 use crate::item::{TableId, TableSchema};
-
-/// A backup that is under way writes a pack more often.
-const LEFT_OVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A backup that is being written. Until it is finished there is none of its name.
 #[derive(Debug)]
@@ -25,8 +23,8 @@ pub struct BackupWriter {
     folder: Folder,
     manifest: Manifest,
     packs: PackWriter,
-    /// The backup that this one adds to, and its packs.
-    base: Option<Manifest>,
+    /// The backup that this one adds to.
+    base: Option<Base>,
     tables: BTreeMap<TableId, TableWriter>,
     id: u64,
     /// How many partitions are done.
@@ -74,22 +72,18 @@ impl BackupWriter {
         partitions: u32,
         id: u64,
     ) -> Result<Self, FolderError> {
-        let contents = folder.contents()?;
-        if contents.backups.contains(name) {
-            return Err(folder.taken(name.clone()));
+        let catalog = Catalog::read(&folder)?;
+        let mut manifest = Manifest::new(name.clone(), cluster.to_owned(), 0, partitions);
+        while catalog.has(&manifest.name) {
+            let holder = catalog.manifests.iter().find(|found| found.name == manifest.name);
+            manifest.name = next_name(&manifest, holder).ok_or_else(|| folder.taken(manifest.name.clone()))?;
         }
-        // A backup that cannot be read, or lacks a pack, must not keep another from being taken.
-        let finished = contents.backups.iter().filter_map(|found| Some((folder.manifest(found).ok()?, true)));
-        let latest = finished
-            .chain(checkpoint::all(&folder).into_iter().map(|found| (found, false)))
-            .filter(|(found, _)| found.cluster == cluster && found.partitions == partitions)
-            .filter(|(found, _)| checkpoint::is_whole(found, &contents.packs))
-            .max_by_key(|(found, is_finished)| (found.taken_at_ms, *is_finished));
+        let (base, id) = (Base::find(&folder, &catalog, &manifest)?, catalog.new_pack_id(cluster, id));
         Ok(Self {
-            manifest: Manifest::new(name.clone(), cluster.to_owned(), 0, partitions),
             packs: PackWriter::new(id),
-            checkpoint: latest.as_ref().filter(|(_, is_finished)| !is_finished).map(|(found, _)| found.name.clone()),
-            base: latest.map(|(found, _)| found),
+            checkpoint: base.as_ref().filter(|base| base.is_checkpoint).map(|base| base.manifest.name.clone()),
+            manifest,
+            base,
             tables: BTreeMap::new(),
             done: 0,
             checkpointed: None,
@@ -110,16 +104,18 @@ impl BackupWriter {
         self.manifest.left_out = tables;
     }
 
+    /// Makes the backup write all items, so that it needs no file of an earlier one.
+    #[must_use]
+    pub(crate) fn in_full(mut self) -> Self {
+        self.base = None;
+        self
+    }
+
     /// Says of which instant it is, and which tables there were.
     pub fn at(&mut self, taken_at_ms: u64, tables: impl IntoIterator<Item = TableSchema>) {
         self.manifest.taken_at_ms = taken_at_ms;
         let writer = |schema: TableSchema| {
-            let before = self.base.as_ref().and_then(|base| {
-                let table = base.tables.iter().find(|table| table.schema.id == schema.id)?;
-                let layers = layers_of(&self.folder, table).ok()?;
-                let is_fresh = |layers: &Vec<Layer>| !table.is_worn_out(layers, self.manifest.partitions as usize);
-                Some(layers.into_iter().map(|layers| if is_fresh(&layers) { layers } else { Vec::new() }).collect())
-            });
+            let before = self.base.as_ref().map(|base| base.layers(&self.folder, schema.id));
             let (parts, before) = (Vec::new(), before.unwrap_or_default());
             (schema.id, TableWriter { schema, keys: 0, digest: ContentDigest::default(), parts, before, open: None })
         };
@@ -135,7 +131,7 @@ impl BackupWriter {
         let Some(writer) = self.tables.get_mut(&table) else { return Ok(()) };
         writer.keys += 1;
         writer.digest.add(entry);
-        let part = writer.open(&self.folder)?;
+        let part = writer.open(&self.folder, self.base.as_mut())?;
         if part.known.is_news(entry) {
             part.listed += 1;
             part.sections.add(entry, &mut self.packs).map_err(|error| self.folder.unwritable(&error))?;
@@ -150,7 +146,7 @@ impl BackupWriter {
     /// [`FolderError`]: the backup cannot be finished.
     pub fn end_partition(&mut self) -> Result<(), FolderError> {
         for writer in self.tables.values_mut() {
-            writer.open(&self.folder)?;
+            writer.open(&self.folder, self.base.as_mut())?;
             let Some(Part { mut sections, mut listed, known, before: mut layers }) = writer.open.take() else {
                 continue;
             };
@@ -193,35 +189,54 @@ impl BackupWriter {
     ///
     /// # Errors
     ///
-    /// [`FolderError`]: there is no such backup.
+    /// [`FolderError`]: there is no such backup, unless the error is [`FolderError::Unconfirmed`].
     pub fn finish(mut self) -> Result<(Manifest, u64), FolderError> {
         let finished = self.write_manifest();
-        if finished.is_err() {
+        if finished.as_ref().is_err_and(|error| !matches!(error, FolderError::Unconfirmed { .. })) {
             self.abandon();
         }
         finished
     }
 
     fn write_manifest(&mut self) -> Result<(Manifest, u64), FolderError> {
-        let manifest = self.store_tables()?;
+        let mut manifest = self.store_tables()?;
         // The backup before may have been deleted meanwhile, and its packs.
         for (pack, bytes) in manifest.packs.iter().filter(|(pack, _)| pack.id() != self.id) {
             if self.folder.pack_bytes(*pack)? != *bytes {
                 return Err(self.folder.unwritable(&format!("{pack} was changed meanwhile")));
             }
         }
-        self.folder.put_manifest(&manifest)?;
+        self.publish(&mut manifest)?;
         if let Some(name) = &self.checkpoint {
             checkpoint::delete(&self.folder, name);
         }
         Ok((manifest, self.packs.bytes()))
     }
 
+    /// Stores the manifest. A failed write may have taken effect, or may still do so. The packs are
+    /// therefore given up only if the folder shows that this manifest cannot be there.
+    fn publish(&self, manifest: &mut Manifest) -> Result<(), FolderError> {
+        while let Err(error) = self.folder.put_manifest(manifest) {
+            let is_taken = error.is(ErrorKind::AlreadyExists);
+            let is_full = error.is(ErrorKind::StorageFull) || error.is(ErrorKind::QuotaExceeded);
+            match self.folder.manifest(&manifest.name) {
+                Ok(found) if found == *manifest && (is_taken || self.folder.is_bucket()) => break,
+                Ok(found) if found != *manifest => {
+                    let taken = || self.folder.taken(found.name.clone());
+                    manifest.name = next_name(manifest, Some(&found)).ok_or_else(taken)?;
+                }
+                Err(found) if is_full && found.finding() == Finding::Absent => return Err(error),
+                _ => return Err(FolderError::Unconfirmed { name: manifest.name.clone(), error: Box::new(error) }),
+            }
+        }
+        Ok(())
+    }
+
     /// Stores all that is written so far, and returns its manifest. Partitions that are not done
     /// are as in the backup before.
     fn store_tables(&mut self) -> Result<Manifest, FolderError> {
         let mut manifest = self.manifest.clone();
-        let earlier = self.base.as_ref().map(|base| &base.packs);
+        let earlier = self.base.as_ref().map(|base| &base.manifest.packs);
         for TableWriter { schema, keys, digest, parts, before, .. } in self.tables.values() {
             let parts: Vec<Vec<Layer>> = parts.iter().chain(before.iter().skip(parts.len())).cloned().collect();
             for pack in parts.iter().flatten().flat_map(|layer| &layer.sections).flat_map(|section| section.packs()) {
@@ -246,7 +261,9 @@ impl BackupWriter {
         }
         for pack in self.packs.closed().keys() {
             // A pack that cannot be deleted takes room, and is of no other harm.
-            let _ = self.folder.delete_pack(*pack);
+            if self.folder.delete_pack(*pack).is_err_and(|error| error.is_outage()) {
+                return;
+            }
         }
     }
 
@@ -259,78 +276,34 @@ impl BackupWriter {
 }
 
 impl TableWriter {
-    fn open(&mut self, folder: &Folder) -> Result<&mut Part, FolderError> {
+    fn open(&mut self, folder: &Folder, base: Option<&mut Base>) -> Result<&mut Part, FolderError> {
         if self.open.is_none() {
             let before = self.before.get_mut(self.parts.len()).map(std::mem::take).unwrap_or_default();
-            let mut known = Known::default();
-            for section in before.iter().flat_map(|layer| &layer.sections) {
-                known.learn(section.read_listing(&folder.bytes(&section.listing)?)?);
-            }
+            let known = base.map(|base| base.known(folder, &before)).transpose()?.flatten();
+            let (known, before) = known.map(|known| (known, before)).unwrap_or_default();
             self.open = Some(Part { known, before, ..Part::default() });
         }
         self.open.as_mut().ok_or_else(|| folder.unwritable(&"no partition is open"))
     }
 }
 
-/// Deletes a backup, and what no other one needs.
-///
-/// # Errors
-///
-/// [`FolderError`]. Packs may be left then, which take room and do no other harm.
-pub fn delete_backup(folder: &Folder, name: &BackupName) -> Result<Manifest, FolderError> {
-    let deleted = folder.manifest(name)?;
-    let mut needed: BTreeMap<PackName, u64> = BTreeMap::new();
-    for other in folder.contents()?.backups.into_iter().filter(|other| other != name) {
-        // One that cannot be read may need any of them.
-        needed.extend(folder.manifest(&other)?.packs);
-    }
-    folder.delete_manifest(name)?;
-    for pack in deleted.packs.keys().filter(|pack| !needed.contains_key(pack)) {
-        match folder.delete_pack(*pack) {
-            Err(FolderError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => {}
-            other => other?,
-        }
-    }
-    Ok(deleted)
-}
-
-/// Deletes packs that a node has left which was killed while it took a backup. Another one may be
-/// under way: so they go once the newest of them is a day old. Returns how many went.
-///
-/// # Errors
-///
-/// [`FolderError`], also where a backup cannot be read: it may need any of them.
-pub fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
-    let contents = folder.contents()?;
-    let mut needed: BTreeMap<PackName, u64> = BTreeMap::new();
-    for backup in &contents.backups {
-        needed.extend(folder.manifest(backup)?.packs);
-    }
-    let mut left: BTreeMap<u64, Vec<PackName>> = BTreeMap::new();
-    for pack in contents.packs.into_iter().filter(|pack| !needed.contains_key(pack)) {
-        left.entry(pack.id()).or_default().push(pack);
-    }
-    let mut deleted = 0;
-    for packs in left.into_values() {
-        // They are numbered as they are written.
-        let newest = packs.last().map(|pack| folder.pack_age(*pack)).transpose()?;
-        if newest.is_some_and(|age| age >= LEFT_OVER_AGE) {
-            packs.iter().try_for_each(|pack| folder.delete_pack(*pack))?;
-            deleted += packs.len();
-        }
-    }
-    checkpoint::delete_useless(folder)?;
-    Ok(deleted)
+/// The name that a backup moves on to because `holder` has its present one. The schedules of two
+/// clusters may ask for a backup in the same second, and then the later one takes the next second.
+fn next_name(backup: &Manifest, holder: Option<&Manifest>) -> Option<BackupName> {
+    holder.filter(|holder| holder.cluster != backup.cluster)?;
+    scheduled_name(scheduled_at_s(&backup.name)? + 1).parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::time::Duration;
 
     use proptest::prelude::*;
 
+    use super::super::deleting::{LEFT_OVER_AGE, delete_backup, delete_left_over};
     use super::super::entry::tests::entry;
-    use super::super::reading::{PartitionReader, check};
+    use super::super::reading::{PartitionReader, check, layers_of};
     use super::*;
 
     type State = [BTreeMap<String, String>; 2];

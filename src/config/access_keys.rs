@@ -49,6 +49,12 @@ pub enum AccessKeysError {
         /// Which, from 1.
         line: usize,
     },
+    /// A line is not the key of a bucket.
+    #[error("line {line} must be `ID SECRET` or `ID SECRET SESSION_TOKEN`")]
+    BucketLine {
+        /// The number of the line, from 1.
+        line: usize,
+    },
     /// An id is there twice.
     #[error("line {line} has the id of a line before it")]
     Twice {
@@ -66,16 +72,24 @@ pub enum AccessKeysError {
 ///
 /// See [`AccessKeysError`].
 pub fn read_access_keys(path: &Path) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
+    keys_of(&read_key_file(path)?)
+}
+
+pub(super) fn read_key_file(path: &Path) -> Result<String, AccessKeysError> {
     let bytes = read_private(path, FILE_MAX_BYTES + 1)?;
     let text = String::from_utf8(bytes).ok().filter(|text| text.len() <= FILE_MAX_BYTES);
-    keys_of(&text.ok_or(AccessKeysError::NotText)?)
+    text.ok_or(AccessKeysError::NotText)
+}
+
+/// The lines that are neither empty nor comments, with their numbers from 1.
+pub(super) fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
 }
 
 fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
     let mut keys = Vec::new();
     let mut ids = BTreeSet::new();
-    for (at, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#')) {
-        let line_number = at + 1;
+    for (line_number, line) in key_lines(text) {
         let mut words = line.split_whitespace();
         let (Some(id), Some(secret), None) = (words.next(), words.next(), words.next()) else {
             return Err(AccessKeysError::Line { line: line_number });

@@ -363,7 +363,7 @@ declare_config! {
         directory: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
             choose "A folder on another disk than `node.data_dir`, or of another machine: what is on the same disk is lost with it. \
-                Only one node at a time may take backups in a folder.";
+                Give all nodes of a cluster the same shared folder or bucket.";
         /// Address of the S3-compatible server; empty: Amazon's in `backup.s3_region`.
         s3_endpoint: Option<String> = None,
             unit "", within Rule::Server,
@@ -372,13 +372,13 @@ declare_config! {
         s3_region: String = "us-east-1".to_owned(),
             unit "", within Rule::Name { optional: false },
             choose "The bucket's. Servers of your own mostly take any.";
-        /// File with the access key of the bucket: a line `ID SECRET`. It is read anew for each
-        /// task.
+        /// File with the access key of the bucket: a line `ID SECRET`, or `ID SECRET SESSION_TOKEN`
+        /// for a temporary key. It is read anew for each request.
         s3_key_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
             choose "Readable by its owner only. The key must be allowed to list, read, write and delete what begins with the prefix.";
-        /// Time that one request for the bucket may take. What fails for now is tried again a few
-        /// times.
+        /// Time that one request for the bucket may take. A request that fails for a passing
+        /// reason is repeated for three times as long, and for at least 15 seconds.
         s3_timeout_ms: u64 = 60_000,
             unit "ms", within Rule::Integer { min: 100, max: 3_600_000 },
             choose "Enough for 32 MiB on your slowest day.";

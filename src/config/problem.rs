@@ -251,6 +251,14 @@ pub enum Fault {
         /// The address.
         value: String,
     },
+    /// The folder for backups looks like the address of a server.
+    #[error(
+        "backup.directory = {value} looks like an address: write a bucket as \"s3://BUCKET/PREFIX\" with its server in backup.s3_endpoint, and begin a folder of this name with \"./\""
+    )]
+    AddressAsFolder {
+        /// The address.
+        value: String,
+    },
     /// Backups are to go to a bucket, and there is no key for it.
     #[error("backup.directory = {value} needs backup.s3_key_file, the file with the access key of the bucket")]
     BucketWithoutKey {

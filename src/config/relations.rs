@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::setting::Field;
-use super::{Config, Fault, Origin, Problem, Secret, read_access_keys};
+use super::{BucketKey, Config, Fault, Origin, Problem, Secret, read_access_keys};
 
 /// Where each key that is set was written, by its path.
 pub(super) type Origins = BTreeMap<&'static str, Origin>;
@@ -194,14 +194,24 @@ fn backups_go_somewhere(view: &View) -> Option<Fault> {
 fn buckets_have_keys(view: &View) -> Option<Fault> {
     let backup = &view.config.backup;
     let shown = || view.shown("backup.directory", &backup.directory);
-    let (bucket, _) = view.config.backup_bucket()?;
-    if bucket.is_empty() {
+    let Some((bucket, _)) = view.config.backup_bucket() else {
+        let is_address = looks_like_an_address(backup.directory.as_deref()?.to_str()?);
+        return is_address.then(|| Fault::AddressAsFolder { value: shown() });
+    };
+    if bucket.is_empty() || bucket.contains([':', '@']) {
         return Some(Fault::NoBucket { value: shown() });
     }
     let Some(path) = &backup.s3_key_file else { return Some(Fault::BucketWithoutKey { value: shown() }) };
-    read_access_keys(path)
+    BucketKey::read(path)
         .err()
         .map(|source| Fault::BucketKey { value: view.shown("backup.s3_key_file", &backup.s3_key_file), source })
+}
+
+/// `S3://x`, `http://x` or `host:/x` is a valid relative path, but backups in such a folder would
+/// lie on the node's own disk while the operator believes them to be elsewhere.
+fn looks_like_an_address(path: &str) -> bool {
+    let first = path.split('/').next().unwrap_or_default();
+    first.contains(':') || path.to_ascii_lowercase().starts_with("s3//")
 }
 
 fn founders_hold_self(view: &View) -> Option<Fault> {

@@ -23,6 +23,12 @@ pub enum AdminError {
         /// The most tasks that a node keeps open.
         limit: usize,
     },
+    /// The folder or bucket does not tell which backups it has.
+    #[error("the backups cannot be read: {reason}")]
+    BackupsUnreadable {
+        /// What the disk or the server has said.
+        reason: String,
+    },
 }
 
 /// The answer to [`DescribeStatus`].

@@ -13,8 +13,12 @@
 //!  StartBackupTask      an operator: take a backup, check it, restore it, delete it
 //!  DescribeBackupTask   an operator: how far is that?
 //!  ListBackups          an operator: which are there?
+//!  ListForeignBackups   an operator: which of them belong to other clusters?
+//!  ShareBackupFolder    node to node: has the cluster written to this folder before?
 //!  ShowBackup           this node's HTTP API: what is in it?
 //! ```
+
+use std::collections::BTreeMap;
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
@@ -205,6 +209,13 @@ pub enum BackupTask {
         /// The id in the records of its tables.
         restore: u64,
     },
+    /// Take a backup that needs no file of an earlier one.
+    CreateFull {
+        /// The name of the backup.
+        name: String,
+        /// Only these tables; none: all.
+        tables: Vec<String>,
+    },
 }
 
 /// Which tasks have you begun that are not over? The answer has their numbers, too.
@@ -314,6 +325,8 @@ pub struct ShownBackup {
     pub summary: BackupSummary,
     /// In the order of the summary.
     pub tables: Vec<TableSchema>,
+    /// Another cluster has taken the backup.
+    pub is_foreign: bool,
 }
 
 /// Where questions about backups go on this node.
@@ -340,13 +353,28 @@ pub struct BackupRecipients {
 #[rtype(result = "Result<Vec<BackupSummary>, AdminError>")]
 pub struct ListBackups;
 
+/// Which backups were taken by other clusters? The answer maps their names to the clusters' UUIDs.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<BTreeMap<String, String>, AdminError>")]
+pub struct ListForeignBackups;
+
+/// Do you know that the cluster has written to the folder with this path?
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<bool, LinkError>")]
+pub struct ShareBackupFolder {
+    /// The absolute path of the sender's `backup.directory`.
+    pub path: String,
+    /// The sender has just written to the folder, and the receiver should remember that.
+    pub is_used: bool,
+}
+
 impl HeldSlice {
     /// What several copies of the same stretch know together, as far as all of them have looked,
     /// and at most about `max_bytes` of it.
     #[must_use]
     pub fn joined(slices: Vec<Self>, max_bytes: usize) -> Self {
         let mut covers_up_to = slices.iter().filter_map(|slice| slice.covers_up_to.clone()).min();
-        let mut records = std::collections::BTreeMap::<RecordKey, Siblings>::new();
+        let mut records = BTreeMap::<RecordKey, Siblings>::new();
         let mut damaged = std::collections::BTreeSet::new();
         for slice in slices {
             damaged.extend(slice.damaged);
@@ -413,7 +441,7 @@ mod tests {
             page in 1..5_usize,
             max_bytes in 1..40_usize,
         ) {
-            let slice = |copy: &std::collections::BTreeMap<u8, u64>, after: Option<&RecordKey>| {
+            let slice = |copy: &BTreeMap<u8, u64>, after: Option<&RecordKey>| {
                 let rest = copy.iter().map(|(number, time)| (key(*number), written("v", *time + 10 * u64::from(*number))));
                 let mut rest: Vec<_> = rest.filter(|(key, _)| after.is_none_or(|after| key > after)).collect();
                 let covers_up_to = (rest.len() > page).then(|| rest[page - 1].0.clone());
@@ -429,7 +457,7 @@ mod tests {
                     break;
                 }
             }
-            let mut all = std::collections::BTreeMap::<RecordKey, Siblings>::new();
+            let mut all = BTreeMap::<RecordKey, Siblings>::new();
             for (number, time) in copies.iter().flatten() {
                 all.entry(key(*number)).or_default().merge(&written("v", *time + 10 * u64::from(*number)));
             }

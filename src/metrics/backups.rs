@@ -52,11 +52,11 @@ impl BackupMetrics {
     /// A task is over.
     pub fn count(&self, task: &BackupTask, is_done: bool, now_ms: u64) {
         match (task, is_done) {
-            (BackupTask::Create { .. }, true) => {
+            (BackupTask::Create { .. } | BackupTask::CreateFull { .. }, true) => {
                 self.taken.inc();
                 self.last_taken.set(now_ms / 1_000);
             }
-            (BackupTask::Create { .. }, false) => {
+            (BackupTask::Create { .. } | BackupTask::CreateFull { .. }, false) => {
                 self.failed.inc();
             }
             _ => {}

@@ -228,4 +228,8 @@ operations! {
     ReadBase = 78 for Peer, backup::ReadBase => backup::HeldSlice, archive::ChangeLogError;
     /// The archives.
     ListArchives = 79 for Admin, archive::ListArchives => Result<Vec<archive::ArchiveSummary>, String>, admin::AdminError;
+    /// Say whether the cluster has written to a folder for backups.
+    ShareBackupFolder = 90 for Peer, backup::ShareBackupFolder => bool, crate::messages::LinkError;
+    /// The backups of other clusters.
+    ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
 }

@@ -178,9 +178,26 @@ fn numbers_that_clash_name_each_other() {
             "[backup]\ndirectory = \"s3:///db\"",
             "node.toml:2: backup.directory = \"s3:///db\" is no bucket: write it as \"s3://BUCKET/PREFIX\"",
         ),
+        (
+            "[backup]\ndirectory = \"s3://host:9000/nightly\"",
+            "node.toml:2: backup.directory = \"s3://host:9000/nightly\" is no bucket: write it as \"s3://BUCKET/PREFIX\"",
+        ),
         // A key that is broken by itself is not compared with others.
         ("[replication]\nn = 99\nr = 9", "node.toml:2: replication.n = 99 is out of range: must be 1..=9"),
     ]);
+}
+
+#[test]
+fn an_address_is_not_taken_for_a_folder_of_backups() {
+    for address in
+        ["S3://nightly/db", "s3:nightly", "s3:/nightly", "s3//nightly", " s3://nightly", "http://x", "nas:/db"]
+    {
+        let said = format!(
+            "node.toml:2: backup.directory = {address:?} looks like an address: write a bucket as \"s3://BUCKET/PREFIX\" with \
+             its server in backup.s3_endpoint, and begin a folder of this name with \"./\""
+        );
+        assert_said(&[(&format!("[backup]\ndirectory = {address:?}"), &said)]);
+    }
 }
 
 #[test]

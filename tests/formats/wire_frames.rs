@@ -94,6 +94,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ForgetChanges", 77),
     ("ReadBase", 78),
     ("ListArchives", 79),
+    ("ShareBackupFolder", 90),
+    ("ListForeignBackups", 91),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -226,6 +228,7 @@ fn record_operations() -> Records {
     indexes::index_operations(&mut records);
     backups::backup_operations(&mut records);
     backups::archive_operations(&mut records);
+    backups::folder_operations(&mut records);
     samples::ring_operations(&mut records);
     samples::balancing_operations(&mut records);
     records

@@ -5,6 +5,7 @@
 //! [`machine::alone`].
 
 mod archives;
+mod backup_folders;
 mod backups;
 mod backups_in_a_bucket;
 mod cluster;
@@ -125,4 +126,5 @@ mod shipped {
     mod playground;
     mod quickstart_page;
     mod shop;
+    mod systemd;
 }

@@ -1,7 +1,6 @@
 //! What an operator does with the archive of a table: turns it on and off, checks it, and restores
 //! a time from it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -9,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::archives::{OpenArchive, attend, find, is_on, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
+use super::mount_guard::open_to_write;
 use super::restore_plan::Target;
 use super::restore_tables::{plan_restore, restore_tables};
 use super::tasks::Progress;
@@ -49,11 +49,10 @@ pub(super) async fn set_archive(
     let table_name = table.name.clone();
     let change = TableChange::configure_bound(&table, vec![SettingChange::Archive(archive)]);
     if let Some(id) = new {
-        let (place, storage) = (backups.location()?, Arc::clone(&backups.parts.storage));
+        let place = open_to_write(backups).await?;
         let (cluster, writer, timeline) = (backups.cluster(), view.local.clone(), Timeline::default());
         let heading = Heading { cluster, table, writer, dropped_ms: None, timeline };
-        let create = move || Chain::create(&place.open_to_write(&storage)?, id, heading).map_err(BackupError::from);
-        backups.blocking(create).await??;
+        backups.blocking(move || Chain::create(&place, id, heading)).await??;
     }
     let changed = backups.tables().send(ChangeTables { change }).await?;
     changed.map_err(|error| BackupError::TableNotChanged { table: table_name, error })?;

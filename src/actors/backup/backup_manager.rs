@@ -11,6 +11,7 @@
 //! It decides nothing about versions. If it dies, no backup comes of what was begun. What other
 //! nodes keep for it is released once it has not been read for ten minutes.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,17 +23,18 @@ pub use super::context::{AttachClients, BackupParts, RestoreClients};
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
 use super::resume_restore::{self, Resumptions};
-use super::run_task::{list, run_task, show};
+use super::run_task::{list, list_foreign, run_task, show};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
-use super::{archives, own_log};
+use super::{archives, mount_guard, own_log};
 use crate::actors::bridge::links::LinksChanged;
 use crate::messages::admin::AdminError;
 use crate::messages::archive::{ArchiveSummary, ForgetChanges, ListArchives, ReadChanges};
 use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, PauseWrites,
-    ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShowBackup, ShownBackup, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
+    PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
+    ShownBackup, StartBackupTask,
 };
 use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
@@ -103,6 +105,7 @@ impl Actor for BackupManager {
                 start(backups, backups.draw(), BackupTask::Resume { restore });
             }
         });
+        ctx.spawn(mount_guard::look_for_marker(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_log(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
@@ -232,7 +235,7 @@ impl Handler<ShowBackup> for BackupManager {
 
     fn handle(&mut self, ShowBackup { name }: ShowBackup, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
-        Box::pin(async move { Ok(show(&backups, &name).await) })
+        Box::pin(async move { show(&backups, &name).await })
     }
 }
 
@@ -241,7 +244,24 @@ impl Handler<ListBackups> for BackupManager {
 
     fn handle(&mut self, _: ListBackups, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
-        Box::pin(async move { Ok(list(&backups).await) })
+        Box::pin(async move { list(&backups).await })
+    }
+}
+
+impl Handler<ListForeignBackups> for BackupManager {
+    type Result = Later<Result<BTreeMap<String, String>, AdminError>>;
+
+    fn handle(&mut self, _: ListForeignBackups, _: &mut Self::Context) -> Self::Result {
+        let backups = Rc::clone(&self.0);
+        Box::pin(async move { list_foreign(&backups).await })
+    }
+}
+
+impl Handler<Together<ShareBackupFolder>> for BackupManager {
+    type Result = ();
+
+    fn handle(&mut self, asked: Together<ShareBackupFolder>, _: &mut Self::Context) {
+        self.answer_each(asked, mount_guard::answer_member);
     }
 }
 

@@ -5,7 +5,7 @@ use actix::{Actor, Addr, Handler, Recipient};
 
 use crate::messages::archive::{ForgetChanges, ReadChanges};
 use crate::messages::backup::{
-    HoldInstant, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites,
+    HoldInstant, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
 };
 use crate::messages::together::Together;
 
@@ -20,6 +20,7 @@ pub struct BackupPeer {
     pub(super) changes: Recipient<Together<ReadChanges>>,
     pub(super) forget: Recipient<Together<ForgetChanges>>,
     pub(super) base: Recipient<Together<ReadBase>>,
+    pub(super) share_folder: Recipient<Together<ShareBackupFolder>>,
     pub(super) work: Recipient<Together<ReadBackupWork>>,
 }
 
@@ -36,6 +37,7 @@ impl BackupPeer {
             + Handler<Together<ReadChanges>>
             + Handler<Together<ForgetChanges>>
             + Handler<Together<ReadBase>>
+            + Handler<Together<ShareBackupFolder>>
             + Handler<Together<ReadBackupWork>>,
         A::Context: ToEnvelope<A, Together<PauseWrites>>
             + ToEnvelope<A, Together<HoldInstant>>
@@ -45,6 +47,7 @@ impl BackupPeer {
             + ToEnvelope<A, Together<ReadChanges>>
             + ToEnvelope<A, Together<ForgetChanges>>
             + ToEnvelope<A, Together<ReadBase>>
+            + ToEnvelope<A, Together<ShareBackupFolder>>
             + ToEnvelope<A, Together<ReadBackupWork>>,
     {
         Self {
@@ -56,6 +59,7 @@ impl BackupPeer {
             changes: peer.clone().recipient(),
             forget: peer.clone().recipient(),
             base: peer.clone().recipient(),
+            share_folder: peer.clone().recipient(),
             work: peer.clone().recipient(),
         }
     }

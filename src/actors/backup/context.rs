@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::backup_peer::BackupPeer;
 use super::blocking::Blocking;
 use super::error::BackupError;
-use super::location::BackupLocation;
+use super::location::{BackupLocation, GuardedLocation};
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
 use super::throttle::{Rates, Throttle};
@@ -234,7 +234,7 @@ impl Backups {
     }
 
     pub(super) fn buckets(&self) -> Result<BackupLocation, BackupError> {
-        self.parts.buckets.clone().map_or_else(|| self.location(), Ok)
+        self.parts.buckets.clone().or_else(|| self.parts.place.clone()).ok_or(BackupError::NoLocation)
     }
 
     /// Writes to this node's storage.
@@ -297,8 +297,9 @@ impl Backups {
         self.clients.borrow().clone().ok_or(BackupError::Starting)
     }
 
-    pub(super) fn location(&self) -> Result<BackupLocation, BackupError> {
-        self.parts.place.clone().ok_or(BackupError::NoLocation)
+    pub(super) fn location(&self) -> Result<GuardedLocation, BackupError> {
+        let location = self.parts.place.clone().ok_or(BackupError::NoLocation)?;
+        Ok(GuardedLocation { location, storage: Arc::clone(&self.parts.storage) })
     }
 
     pub(super) async fn blocking<T: Send + 'static>(

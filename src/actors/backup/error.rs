@@ -1,11 +1,9 @@
 //! Why a task of the backup manager fails, and the kind of failure that its user is told.
 
-use std::io::ErrorKind;
-
 use actix::MailboxError;
 use thiserror::Error;
 
-use crate::backup::{BackupName, BackupNameError, FolderError, ManifestError};
+use crate::backup::{BackupName, BackupNameError, Finding, FolderError, ManifestError};
 use crate::calendar::utc;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -128,7 +126,7 @@ pub(super) enum RestoreError {
     NotEmpty { table: TableName },
     #[error("the table `{table}` is not whole yet, and {node} is restoring a backup: wait until it is done")]
     UnderWay { table: TableName, node: NodeId },
-    #[error("the backup is damaged, and nothing was restored: {}", problems.join("; "))]
+    #[error("the backup is damaged, and nothing was restored: {} (`--table` restores the other tables)", problems.join("; "))]
     DamagedBackup { problems: Vec<String> },
     #[error("nothing was restored: {0}")]
     UnreadableArchive(Box<BackupError>),
@@ -225,9 +223,8 @@ fn kind_of_location(error: &FolderError) -> FailureKind {
         FolderError::NoSuchBackup { .. } => FailureKind::BackupNotFound,
         FolderError::NameTaken { .. } => FailureKind::BackupInUse,
         FolderError::Manifest { error: ManifestError::LaterFormat { .. }, .. } => FailureKind::Invalid,
-        FolderError::Manifest { .. } | FolderError::Piece(_) | FolderError::NoFile { .. } => FailureKind::Damaged,
-        FolderError::Io { error, .. } if error.kind() == ErrorKind::InvalidData => FailureKind::Damaged,
-        FolderError::Io { .. } | FolderError::Exchanged { .. } => FailureKind::LocationUnavailable,
+        _ if error.finding() == Finding::Damaged => FailureKind::Damaged,
+        _ => FailureKind::LocationUnavailable,
     }
 }
 

@@ -1,16 +1,21 @@
 //! Where this node keeps its backups.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use object_store::aws::AwsCredential;
+
 use super::error::BackupError;
-use crate::backup::{BucketSettings, Folder, FolderError};
-use crate::config::{Config, read_access_keys};
+use crate::backup::{BucketAccess, BucketSettings, Folder, FolderError};
+use crate::config::{BucketKey, Config};
 use crate::storage::{Batch, Persist, Space, Storage};
 
-/// Begins what a node remembers of the folders that it has written backups to.
+/// A client is waiting for the answer, so a request to a bucket is repeated only for this long.
+const BRIEF_RETRY_TIME: Duration = Duration::from_secs(3);
+
+/// Begins what a node remembers of the folders that its cluster has written to.
 const KNOWN_PREFIX: &[u8] = b"backup-folder/";
 
 /// A folder, or a bucket.
@@ -68,35 +73,104 @@ impl BackupLocation {
     }
 
     /// Opens it. This waits for the disk.
-    pub(super) fn open(&self) -> Result<Folder, FolderError> {
+    fn open(&self) -> Result<Folder, FolderError> {
+        self.open_with(None)
+    }
+
+    fn open_with(&self, retry_for: Option<Duration>) -> Result<Folder, FolderError> {
         match self {
             Self::Folder(path) => Folder::open(path),
             Self::Bucket(settings, key_file) => {
-                let unusable = |error: &dyn ToString| {
-                    let error = io::Error::other(error.to_string());
-                    FolderError::Io { path: key_file.clone(), error }
-                };
-                let keys = read_access_keys(key_file).map_err(|error| unusable(&error))?;
-                let key = keys.into_iter().next().ok_or_else(|| unusable(&"holds no key"))?;
-                Folder::in_bucket(&BucketSettings { key_id: key.id, secret: key.secret, ..settings.clone() })
+                let retry_for = retry_for.unwrap_or_else(|| BucketAccess::of(settings).retry_for);
+                Folder::in_bucket_with(settings, BucketAccess { credential: credential_in(key_file)?, retry_for })
             }
         }
     }
+}
 
-    /// Opens it for a new backup. A folder that was used before and is empty now is refused: the
-    /// disk with it may not be mounted. Buckets have no such day.
-    pub(super) fn open_to_write(&self, storage: &Arc<dyn Storage>) -> Result<Folder, BackupError> {
-        let folder = self.open()?;
-        if let Self::Folder(path) = self {
-            let key = [KNOWN_PREFIX, path.as_os_str().as_encoded_bytes()].concat();
-            let known = storage.get(Space::Meta, &key)?;
-            folder.mark(known.is_some())?;
-            if known.is_none() {
-                let mut batch = Batch::default();
-                batch.put(Space::Meta, bytes::Bytes::from(key), bytes::Bytes::from_static(b"1"));
-                storage.commit(&batch, Persist::Sync)?;
-            }
+/// Reads the key anew for each request. While the file is being replaced, the first key is used.
+fn credential_in(key_file: &Path) -> Result<Box<dyn Fn() -> AwsCredential + Send + Sync>, FolderError> {
+    let path = key_file.to_owned();
+    let unusable = |error| FolderError::Io { path: path.clone(), error: io::Error::other(error) };
+    let first = BucketKey::read(&path).map_err(unusable)?;
+    Ok(Box::new(move || {
+        let BucketKey { id, secret, token } = BucketKey::read(&path).unwrap_or_else(|_| first.clone());
+        AwsCredential { key_id: id, secret_key: secret, token }
+    }))
+}
+
+/// A location, with this node's memory of whether it was written to. A folder that was, and is
+/// empty now, is refused even for reading, because its disk may not be mounted. All calls block.
+#[derive(Clone)]
+pub(super) struct GuardedLocation {
+    pub(super) location: BackupLocation,
+    pub(super) storage: Arc<dyn Storage>,
+}
+
+impl GuardedLocation {
+    /// Opens it for a task, which waits minutes for a bucket that is busy.
+    pub(super) fn open(&self) -> Result<Folder, FolderError> {
+        self.guarded(self.location.open()?)
+    }
+
+    /// Opens it to answer a client, which learns of an outage within seconds.
+    pub(super) fn open_briefly(&self) -> Result<Folder, FolderError> {
+        self.guarded(self.location.open_with(Some(BRIEF_RETRY_TIME))?)
+    }
+
+    fn guarded(&self, folder: Folder) -> Result<Folder, FolderError> {
+        if self.is_used() {
+            folder.refuse_if_exchanged()?;
         }
         Ok(folder)
+    }
+
+    /// Opens it for writing. A folder without a marker gets one, unless it `is_used` already.
+    pub(super) fn open_and_mark(&self, is_used: bool) -> Result<Folder, BackupError> {
+        let folder = self.location.open()?;
+        if self.path().is_some() {
+            folder.mark(is_used)?;
+            self.remember_used()?;
+        }
+        Ok(folder)
+    }
+
+    /// The path by which members recognise the same folder. A bucket needs no guard, and has none.
+    pub(super) fn folder_path(&self) -> Option<String> {
+        Some(std::path::absolute(self.path()?).ok()?.components().collect::<PathBuf>().display().to_string())
+    }
+
+    /// A node that cannot read its memory assumes that the folder was written to.
+    pub(super) fn is_used(&self) -> bool {
+        self.key().is_some_and(|key| !matches!(self.storage.get(Space::Meta, &key), Ok(None)))
+    }
+
+    pub(super) fn remember_used(&self) -> Result<(), BackupError> {
+        if let Some(key) = self.key().filter(|_| !self.is_used()) {
+            let mut batch = Batch::default();
+            batch.put(Space::Meta, bytes::Bytes::from(key), bytes::Bytes::from_static(b"1"));
+            self.storage.commit(&batch, Persist::Sync)?;
+        }
+        Ok(())
+    }
+
+    /// Does not create a folder that is missing.
+    pub(super) fn remember_if_marked(&self) -> Result<(), BackupError> {
+        if self.path().is_some_and(Path::is_dir) {
+            self.location.open()?.refuse_if_exchanged()?;
+            self.remember_used()?;
+        }
+        Ok(())
+    }
+
+    fn path(&self) -> Option<&Path> {
+        match &self.location {
+            BackupLocation::Folder(path) => Some(path),
+            BackupLocation::Bucket(..) => None,
+        }
+    }
+
+    fn key(&self) -> Option<Vec<u8>> {
+        Some([KNOWN_PREFIX, self.path()?.as_os_str().as_encoded_bytes()].concat())
     }
 }

@@ -9,6 +9,7 @@ pub mod blocking;
 mod context;
 mod error;
 pub mod location;
+mod mount_guard;
 mod own_log;
 mod peer_tasks;
 mod restore_backup;

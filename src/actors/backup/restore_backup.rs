@@ -7,7 +7,7 @@ use super::error::{BackupError, RestoreError};
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{Sources, plan_restore, restore_tables};
 use super::tasks::{Progress, summary};
-use crate::backup::{BackupName, Entries, Folder, FolderError, Manifest, TableReader, check};
+use crate::backup::{BackupName, Entries, Folder, FolderError, Manifest, TableReader, check_tables};
 use crate::item::{RestoreOrigin, RestoreSource, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::backup::BackupSummary;
 use crate::messages::cluster::View;
@@ -56,7 +56,7 @@ impl OpenBackup {
         Ok(opened.await??)
     }
 
-    /// Reads and checks the backup, and returns a reader for each table of the plan.
+    /// Checks the tables of the plan, and returns a reader for each. Other tables may be damaged.
     pub(super) async fn checked(&self, backups: &Backups, plan: &[PlannedTable]) -> Result<Sources, BackupError> {
         let mut places = Vec::with_capacity(plan.len());
         for RestoreOrigin { table, at_ms, .. } in plan.iter().map(|planned| &planned.restore.origin) {
@@ -65,8 +65,8 @@ impl OpenBackup {
             }
             places.push(self.place_of(table.as_str())?);
         }
-        let (folder, name) = (Arc::clone(&self.folder), self.manifest.name.clone());
-        let problems = backups.blocking(move || check(&folder, &name)).await??.problems;
+        let (folder, manifest, needed) = (Arc::clone(&self.folder), Arc::clone(&self.manifest), places.clone());
+        let problems = backups.blocking(move || check_tables(&folder, &manifest, &needed)).await??.problems;
         if !problems.is_empty() {
             return Err(RestoreError::DamagedBackup { problems }.into());
         }

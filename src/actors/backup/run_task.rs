@@ -1,5 +1,7 @@
 //! What is done with the folder of backups.
 
+use std::collections::BTreeMap;
+
 use tracing::{info, warn};
 
 use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify_archive};
@@ -10,7 +12,8 @@ use super::resume_restore::resume_restore;
 use super::take_backup::{BackupRequest, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
-use crate::backup::{BackupName, Folder, FolderError, check, delete_backup, delete_left_over};
+use crate::backup::{BackupName, Catalog, Folder, FolderError, check, delete_backup, delete_own_left_over};
+use crate::messages::admin::AdminError;
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 use crate::messages::cluster::View;
 
@@ -41,9 +44,10 @@ async fn work_on(
 ) -> Result<BackupSummary, BackupError> {
     match task {
         BackupTask::Create { name, tables, title } => {
-            let taken = take_backup(backups, BackupRequest { name, title, tables, asked_in }, progress).await?;
-            clear_up(backups).await;
-            Ok(taken)
+            create(backups, BackupRequest { name, title, tables, asked_in, is_full: false }, progress).await
+        }
+        BackupTask::CreateFull { name, tables } => {
+            create(backups, BackupRequest { name, title: "", tables, asked_in, is_full: true }, progress).await
         }
         BackupTask::Restore { name, tables, settings } => {
             let request = RestoreRequest { backup: name, tables, settings: settings.as_deref(), asked_in };
@@ -70,6 +74,16 @@ async fn work_on(
     }
 }
 
+async fn create(
+    backups: &Backups,
+    request: BackupRequest<'_>,
+    progress: &Progress,
+) -> Result<BackupSummary, BackupError> {
+    let taken = take_backup(backups, request, progress).await?;
+    clear_up(backups).await;
+    Ok(taken)
+}
+
 async fn in_folder<T: Send + 'static>(
     backups: &Backups,
     name: &str,
@@ -84,7 +98,8 @@ async fn in_folder<T: Send + 'static>(
 /// What was left by a node that was killed. It takes room, and no backup fails because of it.
 async fn clear_up(backups: &Backups) {
     let Ok(place) = backups.location() else { return };
-    match backups.blocking(move || delete_left_over(&place.open()?)).await {
+    let cluster = backups.cluster();
+    match backups.blocking(move || delete_own_left_over(&place.open_briefly()?, &cluster)).await {
         Ok(Ok(0)) => {}
         Ok(Ok(packs)) => info!(packs, "what an unfinished backup has left is deleted"),
         Ok(Err(error)) => warn!(%error, "what unfinished backups may have left stays"),
@@ -92,44 +107,45 @@ async fn clear_up(backups: &Backups) {
     }
 }
 
-/// The names of all backups.
-pub(super) async fn names(backups: &Backups) -> Result<Vec<BackupName>, BackupError> {
-    let place = backups.location()?;
-    let listed = backups.blocking(move || place.open()?.contents());
-    Ok(listed.await??.backups)
-}
-
-/// A backup with its tables, if there is one of that name that can be read.
-pub(super) async fn show(backups: &Backups, name: &str) -> Option<ShownBackup> {
-    let shown = in_folder(backups, name, |folder, name| {
-        let manifest = folder.manifest(name)?;
-        let summary = summary(&manifest);
-        Ok(ShownBackup { summary, tables: manifest.tables.into_iter().map(|table| table.schema).collect() })
-    });
-    shown.await.ok()
+/// A backup with its tables; `None` only if it is certain that there is none of that name.
+pub(super) async fn show(backups: &Backups, name: &str) -> Result<Option<ShownBackup>, AdminError> {
+    let (Ok(name), Ok(location)) = (name.parse::<BackupName>(), backups.location()) else { return Ok(None) };
+    let manifest = match backups.blocking(move || location.open_briefly()?.manifest(&name)).await.map_err(unreadable)? {
+        Err(FolderError::NoSuchBackup { .. }) => return Ok(None),
+        manifest => manifest.map_err(unreadable)?,
+    };
+    Ok(Some(ShownBackup {
+        summary: summary(&manifest),
+        is_foreign: manifest.cluster != backups.parts.cluster,
+        tables: manifest.tables.into_iter().map(|table| table.schema).collect(),
+    }))
 }
 
 /// All backups, in the order of their instants.
-pub(super) async fn list(backups: &Backups) -> Vec<BackupSummary> {
-    let Ok(place) = backups.location() else { return Vec::new() };
-    let listed = backups.blocking(move || {
-        let folder = place.open()?;
-        let one = |name: BackupName| match folder.manifest(&name) {
-            Ok(manifest) => summary(&manifest),
-            Err(error) => {
-                BackupSummary { name: name.to_string(), problems: vec![error.to_string()], ..BackupSummary::default() }
-            }
-        };
-        Ok::<_, FolderError>(folder.contents()?.backups.into_iter().map(one).collect::<Vec<_>>())
-    });
-    match listed.await {
-        Ok(Ok(mut listed)) => {
-            listed.sort_by(|one, other| (one.taken_at_ms, &one.name).cmp(&(other.taken_at_ms, &other.name)));
-            listed
-        }
-        Ok(Err(error)) => {
-            vec![BackupSummary { problems: vec![error.to_string()], ..BackupSummary::default() }]
-        }
-        Err(error) => vec![BackupSummary { problems: vec![error.to_string()], ..BackupSummary::default() }],
-    }
+pub(super) async fn list(backups: &Backups) -> Result<Vec<BackupSummary>, AdminError> {
+    let Catalog { manifests, unreadable, .. } = catalog(backups).await?;
+    let with_problem = |(name, error): (BackupName, FolderError)| BackupSummary {
+        name: name.to_string(),
+        problems: vec![error.to_string()],
+        ..BackupSummary::default()
+    };
+    let mut listed: Vec<_> = manifests.iter().map(summary).chain(unreadable.into_iter().map(with_problem)).collect();
+    listed.sort_by(|one, other| (one.taken_at_ms, &one.name).cmp(&(other.taken_at_ms, &other.name)));
+    Ok(listed)
+}
+
+/// The names of the backups that other clusters have taken, each with its cluster.
+pub(super) async fn list_foreign(backups: &Backups) -> Result<BTreeMap<String, String>, AdminError> {
+    let manifests = catalog(backups).await?.manifests.into_iter();
+    let foreign = manifests.filter(|manifest| manifest.cluster != backups.parts.cluster);
+    Ok(foreign.map(|manifest| (manifest.name.into(), manifest.cluster)).collect())
+}
+
+async fn catalog(backups: &Backups) -> Result<Catalog, AdminError> {
+    let Ok(location) = backups.location() else { return Ok(Catalog::default()) };
+    backups.blocking(move || Catalog::read(&location.open_briefly()?)).await.map_err(unreadable)?.map_err(unreadable)
+}
+
+fn unreadable(error: impl ToString) -> AdminError {
+    AdminError::BackupsUnreadable { reason: error.to_string() }
 }

@@ -1,6 +1,7 @@
 //! Takes the backups that the configuration asks for, and deletes those that are kept no longer.
+//! Only the backups of this cluster count, whatever else lies in the folder.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,9 +9,9 @@ use tokio::time::Instant;
 
 use super::context::Backups;
 use super::error::BackupError;
-use super::run_task::{names, run_task};
+use super::run_task::run_task;
 use super::tasks::Progress;
-use crate::backup::{Schedule, scheduled_at_s, scheduled_name};
+use crate::backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
 use crate::messages::backup::BackupTask;
 
 /// The time between two looks at whether a backup is due.
@@ -22,13 +23,15 @@ const PAUSE: Duration = Duration::from_secs(300);
 /// Goes by a schedule.
 pub(super) struct Scheduled {
     schedule: Schedule,
+    /// The cluster's backups at the last look. The folder is read again only when one seems due.
+    known: RefCell<Vec<BackupName>>,
     is_at_work: Cell<bool>,
     not_before: Cell<Option<Instant>>,
 }
 
 impl Scheduled {
     pub(super) fn new(schedule: Schedule) -> Rc<Self> {
-        Rc::new(Self { schedule, is_at_work: Cell::default(), not_before: Cell::default() })
+        Rc::new(Self { schedule, known: RefCell::default(), is_at_work: Cell::default(), not_before: Cell::default() })
     }
 
     /// Takes a backup if one is due.
@@ -44,8 +47,11 @@ impl Scheduled {
     }
 
     async fn take_if_due(&self, backups: &Backups) -> Result<(), BackupError> {
+        if !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
+            return Ok(());
+        }
         // Where the folder cannot be read a backup is due, and its failure is shown.
-        let there = names(backups).await.unwrap_or_default();
+        let there = self.own_backups(backups).await.unwrap_or_default();
         let now_s = backups.now_ms() / 1_000;
         if let Some(last_s) = there.iter().filter_map(scheduled_at_s).filter(|at_s| *at_s <= now_s).max() {
             backups.parts.metrics.backups.knows_of(last_s);
@@ -54,11 +60,23 @@ impl Scheduled {
             return Ok(());
         }
         let create = BackupTask::Create { name: scheduled_name(now_s), tables: Vec::new(), title: String::new() };
-        run_task(backups, create, &Progress::default()).await?;
-        for outlived in self.schedule.outlived(&names(backups).await?, now_s) {
-            run_task(backups, BackupTask::Delete { name: outlived.to_string() }, &Progress::default()).await?;
+        let taken = run_task(backups, create, &Progress::default()).await?;
+        // The name has a later second if another cluster has taken this one.
+        let now_s = taken.name.parse().ok().and_then(|name| scheduled_at_s(&name)).unwrap_or(now_s);
+        for outlived in self.schedule.outlived(&self.own_backups(backups).await?, now_s) {
+            let delete = BackupTask::Delete { name: outlived.to_string() };
+            // The task has logged its failure. That must delay neither other deletions nor backups.
+            let _ = run_task(backups, delete, &Progress::default()).await;
         }
         Ok(())
+    }
+
+    async fn own_backups(&self, backups: &Backups) -> Result<Vec<BackupName>, BackupError> {
+        let location = backups.location()?;
+        let catalog = backups.blocking(move || Catalog::read(&location.open()?)).await??;
+        let own = catalog.names_of(&backups.parts.cluster);
+        self.known.replace(own.clone());
+        Ok(own)
     }
 }
 

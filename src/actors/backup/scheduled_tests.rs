@@ -122,3 +122,32 @@ async fn six_weeks_go_by_and_the_right_backups_are_left() {
         assert_eq!(check(&opened, name).unwrap().problems, [""; 0], "{name}");
     }
 }
+
+#[actix::test]
+async fn a_schedule_counts_and_deletes_only_the_backups_of_its_cluster() {
+    tokio::time::pause();
+    let folder = tempfile::tempdir().unwrap();
+    let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
+    let schedule = Schedule { interval_s: STEP.as_secs(), keep_last: 2, keep_daily: 0, keep_weekly: 0 };
+    let clusters = ["staging", "production"].map(|cluster| {
+        let mut backups = node(folder.path(), &now_ms, 1);
+        backups.parts.cluster = cluster.to_owned();
+        (backups, Scheduled::new(schedule.clone()))
+    });
+    std::fs::write(folder.path().join("cut.backup"), "{").unwrap();
+    // Both run for three periods, and then only the first one.
+    for running in [2, 2, 2, 1, 1, 1] {
+        for (backups, scheduled) in &clusters[..running] {
+            scheduled.look(backups).await;
+        }
+        now_ms.fetch_add(STEP.as_secs() * 1_000, Ordering::Relaxed);
+    }
+    let opened = Folder::open(folder.path()).unwrap();
+    let catalog = Catalog::read(&opened).unwrap();
+    let names_of = |cluster| catalog.names_of(cluster).iter().map(ToString::to_string).collect::<Vec<_>>();
+    assert_eq!(names_of("production"), ["auto-20261228-001001", "auto-20261228-002001"]);
+    assert_eq!(names_of("staging"), ["auto-20261228-004000", "auto-20261228-005000"]);
+    for backup in &catalog.manifests {
+        assert_eq!(check(&opened, &backup.name).unwrap().problems, [""; 0], "{}", backup.name);
+    }
+}

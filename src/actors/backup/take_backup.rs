@@ -8,6 +8,7 @@ use tracing::warn;
 
 use super::context::Backups;
 use super::error::BackupError;
+use super::mount_guard::open_to_write;
 use super::snapshot_barrier::{ClusterSnapshot, read_everywhere, release, take_snapshot};
 use super::tasks::{Progress, summary};
 use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
@@ -26,6 +27,8 @@ pub(super) struct BackupRequest<'a> {
     pub(super) title: &'a str,
     /// An empty list asks for all tables.
     pub(super) tables: &'a [String],
+    /// The backup must not reuse the files of an earlier one.
+    pub(super) is_full: bool,
     /// The cluster as it was when the request arrived.
     pub(super) asked_in: &'a View,
 }
@@ -51,15 +54,13 @@ pub(super) async fn take_backup(
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let name: BackupName = request.name.parse()?;
-    let (location, view) = (backups.location()?, backups.view());
+    let view = backups.view();
     request.check_tables(&view.tables)?;
     let (cluster, partitions, id) = (backups.cluster(), view.ring().partitions(), backups.draw());
-    let (storage, title) = (Arc::clone(&backups.parts.storage), request.title.to_owned());
-    let begun = backups.blocking(move || {
-        let folder = location.open_to_write(&storage)?;
-        Ok::<_, BackupError>(BackupWriter::begin(folder, &name, &cluster, partitions, id)?.titled(title))
-    });
-    let writer = Some(begun.await??);
+    let folder = open_to_write(backups).await?;
+    let begun = backups.blocking(move || BackupWriter::begin(folder, &name, &cluster, partitions, id));
+    let writer = begun.await??.titled(request.title.to_owned());
+    let writer = Some(if request.is_full { writer.in_full() } else { writer });
     let snapshot = take_snapshot(backups).await?;
     let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, missing: Vec::new() };
     let copied = run.copy_tables(&request).await;

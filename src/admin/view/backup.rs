@@ -32,6 +32,12 @@ pub struct BackupView {
     /// Tables that it lacks, because they were being restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The UUID of the cluster that has taken it, if that is not the cluster that was asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_cluster: Option<String>,
+    /// The last line of the text, which says what the command has found or done.
+    #[serde(skip)]
+    pub verdict: Option<&'static str>,
 }
 
 /// A table of a backup.
@@ -53,6 +59,8 @@ impl From<BackupSummary> for BackupView {
             new_bytes: (summary.new_bytes > 0).then_some(summary.new_bytes),
             problems: summary.problems,
             left_out: summary.left_out,
+            other_cluster: None,
+            verdict: None,
         }
     }
 }
@@ -79,6 +87,7 @@ impl View for BackupsView {
                 number(units::bytes(backup.bytes)),
                 match backup.problems.first() {
                     Some(problem) => alarming(problem, true),
+                    None if backup.other_cluster.is_some() => Cell::new("of another cluster"),
                     None if backup.left_out.is_empty() => Cell::new("listed"),
                     None => alarming(&format!("lacks {}", backup.left_out.join(", ")), true),
                 },
@@ -90,7 +99,11 @@ impl View for BackupsView {
 
 impl View for BackupView {
     fn text(&self, _: Paint) -> String {
-        let mut text = format!("{}, taken at {}: {}", self.name, self.taken_at, units::bytes(self.bytes));
+        let mut text = self.name.clone();
+        // Only the name is known of a backup whose manifest cannot be read.
+        if !self.tables.is_empty() {
+            text += &format!(", taken at {}: {}", self.taken_at, units::bytes(self.bytes));
+        }
         text += &self.new_bytes.map_or_else(String::new, |bytes| format!(", of which {} are new", units::bytes(bytes)));
         text.push('\n');
         for BackedUpTable { table, items } in &self.tables {
@@ -98,6 +111,8 @@ impl View for BackupView {
         }
         text.extend(self.left_out.iter().map(|table| format!("  {table}: left out, because it was being restored\n")));
         text.extend(self.problems.iter().map(|problem| format!("damaged: {problem}\n")));
+        text.extend(self.other_cluster.iter().map(|cluster| format!("taken by another cluster: {cluster}\n")));
+        text.extend(self.verdict.map(|verdict| format!("{verdict}\n")));
         text
     }
 }

@@ -11,8 +11,9 @@ use slipring::messages::archive::{
     ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, LoggedChange, ReadChanges,
 };
 use slipring::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant,
-    ListBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant, ListBackups,
+    ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
+    StartBackupTask,
 };
 
 use super::Records;
@@ -55,6 +56,16 @@ pub fn backup_operations(records: &mut Records) {
     let failed = BackupProgress { ended, failure, ..BackupProgress::default() };
     records.another_answer(&DescribeBackupTask { number }, "failed", &Some(failed));
     records.operation(&ListBackups, &vec![summary], &[AdminError::Stopping]);
+}
+
+pub fn folder_operations(records: &mut Records) {
+    let name = || "nightly".to_owned();
+    let unreadable = AdminError::BackupsUnreadable { reason: "the bucket is away".to_owned() };
+    records.operation(&ListForeignBackups, &[(name(), "6f".to_owned())].into(), &[unreadable]);
+    let share = ShareBackupFolder { path: "/mnt/backups".to_owned(), is_used: true };
+    records.operation(&share, &true, &[LinkError::Stopped]);
+    let task = BackupTask::CreateFull { name: name(), tables: vec!["orders".to_owned()] };
+    records.another("create-full", &StartBackupTask { number: 0xBEEF, task });
 }
 
 pub fn archive_operations(records: &mut Records) {

@@ -82,7 +82,7 @@ pub(super) fn of_place<T>(answer: Result<Result<T, String>, AdminError>) -> Resu
 fn of_manager(error: AdminError) -> ApiError {
     let message = error.to_string().into();
     match error {
-        AdminError::Stopping => ApiError::ServiceUnavailable { message },
+        AdminError::Stopping | AdminError::BackupsUnreadable { .. } => ApiError::ServiceUnavailable { message },
         AdminError::TooManyTasks { .. } => ApiError::LimitExceeded { message },
     }
 }
@@ -197,13 +197,20 @@ impl Store {
                 summary.name
             )));
         }
+        let shown = self.backups.show.send(ShowBackup { name: summary.name.clone() }).await?.map_err(of_manager)?;
+        if shown.is_some_and(|shown| shown.is_foreign) {
+            return Err(ApiError::validation(format!(
+                "The backup {0} belongs to another cluster: delete it with `slipring-admin backup delete {0}`",
+                summary.name
+            )));
+        }
         let task = BackupTask::Delete { name: summary.name.clone() };
         self.run_task(self.traces.next().0, task).await?;
         Ok(description(&summary, &table, "DELETED", caller))
     }
 
     pub(super) async fn list_backups(&self, list: List, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let listed = self.backups.list.send(ListBackups).await?.unwrap_or_default();
+        let listed = self.backups.list.send(ListBackups).await?.map_err(of_manager)?;
         let is_of_users = matches!(list.backup_type, None | Some(ListedBackupType::User | ListedBackupType::All));
         let wanted = list.table_name.as_deref().map(table_of);
         let [from_ms, until_ms] =
@@ -316,7 +323,7 @@ impl Store {
     /// A backup and one of its tables, if they are there.
     async fn shown(&self, named: &Named<'_>) -> Result<Option<Found>, ApiError> {
         let shown = self.backups.show.send(ShowBackup { name: named.backup.to_owned() }).await?;
-        let Some(shown) = shown.ok().flatten() else { return Ok(None) };
+        let Some(shown) = shown.map_err(of_manager)? else { return Ok(None) };
         let table = shown.tables.into_iter().find(|table| table.name.as_str() == named.table);
         Ok(table.map(|table| Found::Whole(shown.summary, Box::new(table))))
     }

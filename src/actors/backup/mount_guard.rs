@@ -1,0 +1,70 @@
+//! Keeps every member from writing into an empty mount point.
+//!
+//! A folder that was written to has a marker file, and each member remembers that it should have
+//! one. A member learns this when it first writes there, when another member tells it so, or when
+//! it sees the marker at its start. A member that knows nothing, such as a new one, asks the others
+//! before it marks a folder.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::context::Backups;
+use super::error::BackupError;
+use crate::actors::coordinator::coordination::ask;
+use crate::backup::Folder;
+use crate::messages::LinkError;
+use crate::messages::backup::ShareBackupFolder;
+
+/// A member that has not answered by then counts as one that knows nothing.
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Opens the location for a new backup or archive, and marks it if it is a new folder.
+pub(super) async fn open_to_write(backups: &Backups) -> Result<Folder, BackupError> {
+    let location = backups.location()?;
+    let asked = location.clone();
+    let is_known = backups.blocking(move || asked.is_used()).await?;
+    let unknown_path = location.folder_path().filter(|_| !is_known);
+    let is_used = match unknown_path.clone() {
+        Some(path) => ask_members(backups, ShareBackupFolder { path, is_used: false }).await,
+        None => is_known,
+    };
+    let folder = backups.blocking(move || location.open_and_mark(is_used)).await??;
+    if let Some(path) = unknown_path {
+        ask_members(backups, ShareBackupFolder { path, is_used: true }).await;
+    }
+    Ok(folder)
+}
+
+/// Whether another member knows that the folder was written to.
+async fn ask_members(backups: &Backups, question: ShareBackupFolder) -> bool {
+    let view = backups.view();
+    let peers: Vec<_> = view.reachable.iter().filter_map(|node| backups.peer(node)).collect();
+    let answers = peers.iter().map(|peer| timeout(PEER_TIMEOUT, ask(Some(&peer.share_folder), question.clone())));
+    join_all(answers).await.into_iter().any(|answer| matches!(answer, Ok(Ok(true))))
+}
+
+pub(super) async fn answer_member(backups: &Backups, question: ShareBackupFolder) -> Result<bool, LinkError> {
+    let same = backups.location().ok().filter(|location| location.folder_path() == Some(question.path));
+    let Some(location) = same else { return Ok(false) };
+    let answer = backups.blocking(move || {
+        if question.is_used
+            && let Err(error) = location.remember_used()
+        {
+            warn!(%error, "the node cannot store that its folder for backups is in use");
+        }
+        location.is_used()
+    });
+    answer.await.map_err(|_| LinkError::Stopped)
+}
+
+/// Remembers a folder that was marked while this node was down, or by an earlier version.
+pub(super) async fn look_for_marker(backups: Rc<Backups>) {
+    if let Ok(location) = backups.location() {
+        // The first task that needs the folder reports why it cannot be used.
+        let _ = backups.blocking(move || location.remember_if_marked()).await;
+    }
+}

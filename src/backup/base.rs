@@ -1,0 +1,102 @@
+//! The earlier backup that a new one adds to, and which parts of it are fit for that.
+//!
+//! A partition is written anew if one of its layers is damaged. The writer finds most damage
+//! itself, because it compares the hashes of the sections that it reuses. The exception is a large
+//! section in a bucket, whose download would cost as much as a full backup. For those the writer
+//! relies on the notes that `backup verify` and restores leave.
+
+use std::collections::BTreeSet;
+
+use tracing::warn;
+
+use super::catalog::Catalog;
+use super::folder::{Folder, FolderError};
+use super::layers::{Known, Layer};
+use super::manifest::Manifest;
+use super::piece::PackName;
+use super::reading::layers_of;
+use super::section::{Listing, Section};
+use super::{checkpoint, damage};
+use crate::item::TableId;
+
+/// The entries of a section in a bucket are downloaded and checked up to this size.
+const CHECKED_BYTES_MAX: u32 = 128 * 1024;
+
+/// The latest backup or checkpoint of a cluster.
+#[derive(Debug)]
+pub(super) struct Base {
+    pub(super) manifest: Manifest,
+    pub(super) is_checkpoint: bool,
+    /// The packs that must not be built on.
+    damaged: BTreeSet<PackName>,
+}
+
+impl Base {
+    /// Finds the base for the backup `new`. One that lacks a pack is passed over.
+    pub(super) fn find(folder: &Folder, catalog: &Catalog, new: &Manifest) -> Result<Option<Self>, FolderError> {
+        let checkpoints = checkpoint::all(folder);
+        let latest = (checkpoints.iter().map(|found| (found, true)))
+            .chain(catalog.manifests.iter().map(|found| (found, false)))
+            .filter(|(found, _)| found.cluster == new.cluster && found.partitions == new.partitions)
+            .filter(|(found, _)| catalog.has_packs_of(found))
+            .max_by_key(|(found, is_checkpoint)| (found.taken_at_ms, !is_checkpoint));
+        let Some((manifest, is_checkpoint)) = latest else { return Ok(None) };
+        let mut damaged = damage::noted(folder)?;
+        for (pack, bytes) in &manifest.packs {
+            match folder.pack_bytes(*pack) {
+                Ok(found) if found == *bytes => {}
+                Err(error) if error.is_outage() => return Err(error),
+                Ok(_) | Err(_) => damaged.extend([*pack]),
+            }
+        }
+        Ok(Some(Self { manifest: manifest.clone(), is_checkpoint, damaged }))
+    }
+
+    /// The layers of each partition of a table. A partition that should be written anew has none.
+    pub(super) fn layers(&self, folder: &Folder, table: TableId) -> Vec<Vec<Layer>> {
+        let table = self.manifest.tables.iter().find(|found| found.schema.id == table);
+        let Some(table) = table.filter(|table| !self.damaged.contains(&table.parts().pack)) else { return Vec::new() };
+        let mut partitions = layers_of(folder, table).unwrap_or_default();
+        for layers in &mut partitions {
+            if table.is_worn_out(layers, self.manifest.partitions as usize) {
+                layers.clear();
+            }
+        }
+        partitions
+    }
+
+    /// What these layers hold; `None` if the partition has to be written anew.
+    pub(super) fn known(&mut self, folder: &Folder, layers: &[Layer]) -> Result<Option<Known>, FolderError> {
+        let sections = || layers.iter().flat_map(|layer| &layer.sections);
+        if sections().flat_map(Section::packs).any(|pack| self.damaged.contains(&pack)) {
+            return Ok(None);
+        }
+        let mut known = Known::default();
+        for section in sections() {
+            match checked_listing(folder, section) {
+                Ok(listing) => known.learn(listing),
+                Err(error) if error.is_outage() => return Err(error),
+                Err(error) => {
+                    warn!(backup = %self.manifest.name, %error, "an earlier backup cannot be read, so its items are written anew");
+                    self.damaged.extend(section.packs());
+                    if let FolderError::Piece(damage) = error {
+                        damage::note(folder, damage.pack());
+                    }
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(known))
+    }
+}
+
+fn checked_listing(folder: &Folder, section: &Section) -> Result<Listing, FolderError> {
+    let entries = section.entries.as_ref().map(|entries| &entries.piece);
+    if folder.is_bucket() && entries.is_some_and(|entries| entries.bytes > CHECKED_BYTES_MAX) {
+        return Ok(section.read_listing(&folder.bytes_alone(&section.listing)?)?);
+    }
+    if let Some(entries) = entries {
+        entries.check(&folder.bytes(entries)?)?;
+    }
+    Ok(section.read_listing(&folder.bytes(&section.listing)?)?)
+}

@@ -1,0 +1,125 @@
+//! Deletes backups, and the packs that no backup needs any more.
+//!
+//! A manifest that cannot be read may be repaired from a copy, so the packs that it may list stay.
+//! Those are the packs that were written before it. Younger ones go as usual, or else one damaged
+//! file would fill the disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::backup_name::BackupName;
+use super::catalog::{Catalog, is_written_by};
+use super::folder::{Finding, Folder, FolderError};
+use super::manifest::Manifest;
+use super::piece::PackName;
+use super::{checkpoint, damage};
+
+/// A backup that is under way writes a pack more often.
+pub(super) const LEFT_OVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The times of two files may be wrong by this much, because different machines wrote them.
+const CLOCK_MARGIN: Duration = Duration::from_secs(60);
+
+/// Deletes a backup, and what no other one needs. Of a backup whose manifest is damaged, only the
+/// name is returned.
+///
+/// # Errors
+///
+/// [`FolderError`]. Packs may be left then, which take room and do no other harm.
+pub fn delete_backup(folder: &Folder, name: &BackupName) -> Result<Manifest, FolderError> {
+    let deleted = match folder.manifest(name) {
+        Err(error) if error.finding() == Finding::Damaged => return delete_damaged(folder, name),
+        manifest => manifest?,
+    };
+    let mut others = Catalog::read(folder)?;
+    others.manifests.retain(|other| other.name != *name);
+    let unneeded = unneeded(folder, &others, deleted.packs.keys().copied())?;
+    folder.delete_manifest(name)?;
+    delete_packs(folder, &unneeded)?;
+    Ok(deleted)
+}
+
+/// The manifest no longer says which packs it needs or whose it is. If the folder has no trace of a
+/// second cluster, all packs that are left over go with it.
+fn delete_damaged(folder: &Folder, name: &BackupName) -> Result<Manifest, FolderError> {
+    folder.delete_manifest(name)?;
+    let manifests = Catalog::read(folder)?.manifests.into_iter().chain(checkpoint::all(folder));
+    if manifests.map(|manifest| manifest.cluster).collect::<BTreeSet<_>>().len() <= 1 {
+        delete_left_over(folder)?;
+    }
+    Ok(Manifest::new(name.clone(), String::new(), 0, 0))
+}
+
+/// Deletes the packs that unfinished backups of any cluster have left. A backup may still be under
+/// way, so its packs go once the newest of them is a day old. Returns how many went.
+///
+/// # Errors
+///
+/// [`FolderError`] where the folder cannot be read, or a pack cannot be deleted.
+pub fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
+    sweep(folder, None)
+}
+
+/// Like [`delete_left_over`], but leaves the files of other clusters alone.
+pub(crate) fn delete_own_left_over(folder: &Folder, cluster: &str) -> Result<usize, FolderError> {
+    sweep(folder, Some(cluster))
+}
+
+fn sweep(folder: &Folder, owner: Option<&str>) -> Result<usize, FolderError> {
+    let mut catalog = Catalog::read(folder)?;
+    let own = catalog.packs.iter().copied().filter(|pack| owner.is_none_or(|owner| is_written_by(*pack, owner)));
+    let mut by_backup: BTreeMap<u64, Vec<PackName>> = BTreeMap::new();
+    for pack in unneeded(folder, &catalog, own)? {
+        by_backup.entry(pack.id()).or_default().push(pack);
+    }
+    let mut deleted = 0;
+    for packs in by_backup.into_values() {
+        // They are numbered as they are written.
+        let newest = packs.last().map(|pack| folder.pack_age(*pack)).transpose()?;
+        if newest.is_some_and(|age| age >= LEFT_OVER_AGE) {
+            delete_packs(folder, &packs)?;
+            deleted += packs.len();
+        }
+    }
+    // The checkpoints come first, because a running backup stores its packs before its checkpoint.
+    let checkpoints = checkpoint::all(folder);
+    if !checkpoints.is_empty() {
+        catalog.packs = folder.contents()?.packs;
+    }
+    for found in checkpoints.iter().filter(|found| owner.is_none_or(|owner| found.cluster == owner)) {
+        if !catalog.has_packs_of(found) {
+            checkpoint::delete(folder, &found.name);
+        }
+    }
+    damage::forget_deleted(folder)?;
+    Ok(deleted)
+}
+
+/// Those of `packs` that are in the folder, and that no backup of the catalog can need.
+fn unneeded(
+    folder: &Folder,
+    catalog: &Catalog,
+    packs: impl Iterator<Item = PackName>,
+) -> Result<Vec<PackName>, FolderError> {
+    let listed: BTreeSet<&PackName> = catalog.manifests.iter().flat_map(|manifest| manifest.packs.keys()).collect();
+    let ages = catalog.unreadable.iter().map(|(name, _)| folder.manifest_age(name));
+    let youngest_unreadable = ages.collect::<Result<Vec<_>, _>>()?.into_iter().min();
+    let mut unneeded = Vec::new();
+    for pack in packs.filter(|pack| !listed.contains(pack) && catalog.packs.binary_search(pack).is_ok()) {
+        match youngest_unreadable {
+            Some(age) if folder.pack_age(pack)? + CLOCK_MARGIN >= age => {}
+            _ => unneeded.push(pack),
+        }
+    }
+    Ok(unneeded)
+}
+
+fn delete_packs(folder: &Folder, packs: &[PackName]) -> Result<(), FolderError> {
+    for pack in packs {
+        match folder.delete_pack(*pack) {
+            Err(error) if error.finding() == Finding::Absent => {}
+            deleted => deleted?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,275 @@
+//! Sends signed requests to a bucket, and repeats those that fail for a passing reason.
+//!
+//! `object_store` signs the requests and provides the connections. Its `AmazonS3` is not used,
+//! because it does not repeat a conditional PUT whose answer was lost, and because a single key
+//! with `//` makes its whole listing fail.
+
+use std::io::{self, ErrorKind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use object_store::ClientOptions;
+use object_store::aws::{AwsAuthorizer, AwsCredential};
+use object_store::client::{HttpClient, HttpConnector as _, HttpError, HttpRequest, ReqwestConnector};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
+use reqwest::{Method, StatusCode, Url};
+use tokio::runtime::{Builder, Runtime};
+use tracing::info;
+
+use super::files::is_outage;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A request is repeated for this many times its timeout, and at least for [`RETRY_TIME_MIN`].
+const RETRY_TIMEOUTS: u32 = 3;
+const RETRY_TIME_MIN: Duration = Duration::from_secs(15);
+
+/// The pause between two attempts doubles from the first value up to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// At most this much of an error's body is read.
+const ERROR_BYTES_MAX: u64 = 64 * 1024;
+
+/// Error codes that ask for another attempt although their status does not.
+const PASSING_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ConditionalRequestConflict", "OperationAborted"];
+
+/// The characters that AWS Signature Version 4 escapes in a query and in a path.
+const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
+
+/// Where a bucket is, and how it is opened.
+#[derive(Clone, PartialEq, Eq)]
+pub struct BucketSettings {
+    /// The name of the bucket.
+    pub bucket: String,
+    /// All names of files begin with it, and a slash. Empty: with nothing.
+    pub prefix: String,
+    /// The server's address, as `https://host:port`; `None`: Amazon's.
+    pub endpoint: Option<String>,
+    /// The region that requests are signed for.
+    pub region: String,
+    /// Names the access key.
+    pub key_id: String,
+    /// Signs the requests.
+    pub secret: String,
+    /// How long one request may take.
+    pub timeout: Duration,
+}
+
+impl std::fmt::Debug for BucketSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { bucket, prefix, endpoint, region, .. } = self;
+        f.debug_struct("BucketSettings")
+            .field("bucket", bucket)
+            .field("prefix", prefix)
+            .field("endpoint", endpoint)
+            .field("region", region)
+            .finish_non_exhaustive()
+    }
+}
+
+/// How the requests of one task are signed and repeated.
+pub(crate) struct BucketAccess {
+    /// Called for each attempt, because a session token may be renewed during a long task.
+    pub(crate) credential: Box<dyn Fn() -> AwsCredential + Send + Sync>,
+    /// No further attempt begins once a request has been failing for this long.
+    pub(crate) retry_for: Duration,
+}
+
+impl BucketAccess {
+    /// Signs with the key in `settings`, and derives the time for retries from their timeout.
+    pub(crate) fn of(settings: &BucketSettings) -> Self {
+        let BucketSettings { key_id, secret, timeout, .. } = settings.clone();
+        let credential = move || AwsCredential { key_id: key_id.clone(), secret_key: secret.clone(), token: None };
+        Self { credential: Box::new(credential), retry_for: RETRY_TIME_MIN.max(timeout * RETRY_TIMEOUTS) }
+    }
+}
+
+/// A request for an object, or for the bucket itself if the key is empty.
+#[derive(Default)]
+pub(super) struct Request<'a> {
+    pub(super) method: Method,
+    pub(super) key: &'a str,
+    pub(super) query: Vec<(&'static str, &'a str)>,
+    pub(super) header: Option<(HeaderName, String)>,
+    pub(super) body: Bytes,
+    /// The body of the response is cut to this length.
+    pub(super) max_bytes: u64,
+}
+
+/// A successful response.
+pub(super) struct Response {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) body: Vec<u8>,
+}
+
+/// A blocking client for one bucket.
+pub(super) struct S3Client {
+    /// `None` only while the client is dropped.
+    runtime: Option<Runtime>,
+    http: HttpClient,
+    bucket_url: String,
+    region: String,
+    access: BucketAccess,
+    /// The last request used up its retries. Until one succeeds, each gets a single attempt, so
+    /// that a task does not wait for minutes again while it cleans up.
+    has_given_up: AtomicBool,
+}
+
+impl S3Client {
+    /// Does not contact the server yet.
+    pub(super) fn new(settings: &BucketSettings, access: BucketAccess) -> io::Result<Self> {
+        // This fails only if a provider is installed already.
+        #[expect(deprecated, reason = "the other one is a much larger library in C")]
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let amazon = || format!("https://s3.{}.amazonaws.com", settings.region);
+        let endpoint = settings.endpoint.clone().unwrap_or_else(amazon);
+        let options = ClientOptions::new()
+            .with_timeout(settings.timeout)
+            .with_connect_timeout(CONNECT_TIMEOUT)
+            .with_allow_http(true)
+            // Loading them fails on a machine that has none, and plain HTTP does not need them.
+            .with_no_system_certificates(endpoint.starts_with("http://"));
+        let http = ReqwestConnector::default().connect(&options).map_err(|error| io::Error::other(cause(&error)))?;
+        let bucket = utf8_percent_encode(&settings.bucket, IN_QUERY);
+        Ok(Self {
+            runtime: Some(Builder::new_current_thread().enable_all().build()?),
+            bucket_url: format!("{}/{bucket}", endpoint.trim_end_matches('/')),
+            region: settings.region.clone(),
+            has_given_up: AtomicBool::new(false),
+            http,
+            access,
+        })
+    }
+
+    /// Sends a request until the server has given a final answer, or the time for retries is over.
+    /// The server may carry it out more than once.
+    pub(super) fn send(&self, request: &Request<'_>) -> io::Result<Response> {
+        let runtime = self.runtime.as_ref().ok_or(ErrorKind::NotConnected)?;
+        let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+        loop {
+            let error = match runtime.block_on(self.attempt(request)) {
+                Err(error) if is_outage(&error) => error,
+                answer => {
+                    self.has_given_up.store(false, Ordering::Relaxed);
+                    return answer;
+                }
+            };
+            if self.has_given_up.load(Ordering::Relaxed) || began.elapsed() + pause > self.access.retry_for {
+                self.has_given_up.store(true, Ordering::Relaxed);
+                return Err(error);
+            }
+            if pause == PAUSE_MIN {
+                info!(method = %request.method, key = request.key, %error, "repeating a request to the bucket");
+            }
+            std::thread::sleep(pause);
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    async fn attempt(&self, request: &Request<'_>) -> io::Result<Response> {
+        let (head, body) = self.http.execute(self.signed(request)?).await.map_err(transport_error)?.into_parts();
+        let max_bytes = if head.status.is_success() { request.max_bytes } else { ERROR_BYTES_MAX };
+        let max_bytes = usize::try_from(max_bytes).unwrap_or(usize::MAX);
+        let (mut chunks, mut body) = (body.bytes_stream(), Vec::new());
+        while body.len() <= max_bytes
+            && let Some(chunk) = chunks.try_next().await.map_err(transport_error)?
+        {
+            body.extend_from_slice(&chunk);
+        }
+        body.truncate(max_bytes);
+        if !head.status.is_success() {
+            return Err(status_error(head.status, &String::from_utf8_lossy(&body)));
+        }
+        Ok(Response { status: head.status, headers: head.headers, body })
+    }
+
+    fn signed(&self, request: &Request<'_>) -> io::Result<HttpRequest> {
+        let mut url = self.bucket_url.clone();
+        if !request.key.is_empty() {
+            url += &format!("/{}", utf8_percent_encode(request.key, IN_PATH));
+        }
+        for (at, (name, value)) in request.query.iter().enumerate() {
+            url += &format!("{}{name}={}", if at == 0 { '?' } else { '&' }, utf8_percent_encode(value, IN_QUERY));
+        }
+        let mut signed = HttpRequest::new(request.body.clone().into());
+        *signed.method_mut() = request.method.clone();
+        // The signer panics on an address that `Url` does not accept.
+        *signed.uri_mut() = Url::parse(&url).map_err(io::Error::other)?.as_str().parse().map_err(io::Error::other)?;
+        if let Some((name, value)) = &request.header {
+            signed.headers_mut().insert(name.clone(), value.parse().map_err(io::Error::other)?);
+        }
+        if request.method == Method::PUT {
+            signed.headers_mut().insert(CONTENT_LENGTH, request.body.len().into());
+        }
+        let credential = (self.access.credential)();
+        AwsAuthorizer::new(&credential, "s3", &self.region)
+            .try_authorize(&mut signed, None)
+            .map_err(io::Error::other)?;
+        Ok(signed)
+    }
+}
+
+impl std::fmt::Debug for S3Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("S3Client").field("bucket_url", &self.bucket_url).finish_non_exhaustive()
+    }
+}
+
+impl Drop for S3Client {
+    fn drop(&mut self) {
+        // The client may be dropped on a thread that must not block.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// The innermost message of an error. The outer ones only name the layers of the HTTP client.
+fn cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
+
+/// The server has not answered. That may pass, unless its certificate was refused.
+fn transport_error(error: HttpError) -> io::Error {
+    let cause = cause(&error);
+    if cause.contains("invalid peer certificate") {
+        return io::Error::other(format!("{cause} (name a private CA in the node's variable SSL_CERT_FILE)"));
+    }
+    io::Error::new(ErrorKind::NotConnected, format!("no answer from the server: {cause}"))
+}
+
+/// The server has refused a request. The error has the server's own words.
+fn status_error(status: StatusCode, body: &str) -> io::Error {
+    let element = |name: &str| Some(body.split_once(&format!("<{name}>"))?.1.split_once(&format!("</{name}>"))?.0);
+    let code = element("Code");
+    let kind = match status.as_u16() {
+        _ if code.is_some_and(|code| PASSING_CODES.contains(&code)) => ErrorKind::ResourceBusy,
+        401 | 403 => ErrorKind::PermissionDenied,
+        404 if code != Some("NoSuchBucket") => ErrorKind::NotFound,
+        304 | 409 | 412 => ErrorKind::AlreadyExists,
+        416 => ErrorKind::UnexpectedEof,
+        507 => ErrorKind::StorageFull,
+        408 | 429 | 500 | 502.. => ErrorKind::ResourceBusy,
+        _ => ErrorKind::Other,
+    };
+    let words = match (code, element("Message")) {
+        (Some(code), Some(message)) => format!("{code}: {message}"),
+        (Some(code), None) => code.to_owned(),
+        (None, _) => status.to_string(),
+    };
+    let advice = match kind {
+        ErrorKind::PermissionDenied => " (it refuses the key of backup.s3_key_file, or what was to be done with it)",
+        _ if status.is_redirection() => " (is backup.s3_region the region of the bucket?)",
+        _ => "",
+    };
+    io::Error::new(kind, format!("the server says {words}{advice}"))
+}
