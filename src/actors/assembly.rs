@@ -68,7 +68,7 @@ use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use crate::messages::archive::{ForgetChanges, ListArchives, ReadChanges};
+use crate::messages::archive::{ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::BackupRecipients;
 use crate::messages::backup::{
     DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld,
@@ -704,6 +704,7 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .each::<StartBackupTask>(backups.clone())
         .each::<DescribeBackupTask>(backups.clone())
         .each::<ListBackups>(backups.clone())
+        .each::<ListForeignArchives>(backups.clone())
         .each::<ListForeignBackups>(backups.clone())
         .together::<ShareBackupFolder>(backups.clone())
         .together::<ReadLoad>(load.clone())

@@ -32,7 +32,7 @@ pub enum ArchiveCommand {
 /// The arguments of `restore`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct RestoreArguments {
-    /// A table that has an archive; it may have been dropped
+    /// A table that has an archive; it may have been dropped. `TABLE@UUID` is another cluster's
     pub table: String,
     /// A time with its zone, or seconds since 1970 [default: as late as can be]
     #[arg(long, value_name = "TIME", value_parser = unix_ms)]

@@ -2,13 +2,13 @@
 
 use super::answer::{Answer, Format};
 use super::archive_command::{ArchiveCommand, RestoreArguments};
-use super::backups::{watch_task, with_expiry_notes};
+use super::backups::{unless_unknown, watch_task, with_expiry_notes};
 use super::exit::Exit;
 use super::failure::Failure;
 use super::session::Session;
 use super::view::archive::{ArchiveView, ArchivesView, RestoredView};
 use super::view::units;
-use crate::messages::archive::ListArchives;
+use crate::messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
 use crate::messages::backup::BackupTask;
 
 /// Carries out an `archive` command, and shows the archives that it was about.
@@ -24,8 +24,13 @@ pub(super) async fn run(session: &Session, command: &ArchiveCommand, format: For
         None => (None, Vec::new()),
     };
     let listed = session.link.ask(&ListArchives { table, up_to_ms: None }).await?;
-    let mut views: Vec<ArchiveView> =
-        listed.map_err(|reason| Failure::Backup { reason })?.into_iter().map(Into::into).collect();
+    let listed = listed.map_err(|reason| Failure::Backup { reason })?;
+    let mut foreign = unless_unknown(session.link.ask(&ListForeignArchives).await)?;
+    let view = |archive: ArchiveSummary| ArchiveView {
+        other_cluster: archive.table.archive_id().and_then(|id| foreign.remove(&id)),
+        ..archive.into()
+    };
+    let mut views: Vec<ArchiveView> = listed.into_iter().map(view).collect();
     let exit = if damage.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
     if let Some(view) = views.last_mut().filter(|_| !damage.is_empty()) {
         view.problems = damage;

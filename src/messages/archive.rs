@@ -8,6 +8,8 @@
 //!  ListArchives     an operator: which times can be restored?
 //! ```
 
+use std::collections::BTreeMap;
+
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -107,11 +109,16 @@ pub enum ChangeLogError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Result<Vec<ArchiveSummary>, String>, AdminError>")]
 pub struct ListArchives {
-    /// Only those of tables with this name.
+    /// Only those of tables with this name, in one cluster. `TABLE@UUID` names another cluster.
     pub table: Option<String>,
     /// Try for some seconds to bring them up to this time first.
     pub up_to_ms: Option<u64>,
 }
+
+/// Which archives were written by other clusters? The answer maps their ids to the clusters' UUIDs.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<BTreeMap<u64, String>, AdminError>")]
+pub struct ListForeignArchives;
 
 /// An archive, in a few numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

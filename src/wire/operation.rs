@@ -232,4 +232,6 @@ operations! {
     ShareBackupFolder = 90 for Peer, backup::ShareBackupFolder => bool, crate::messages::LinkError;
     /// The backups of other clusters.
     ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
+    /// The archives of other clusters.
+    ListForeignArchives = 92 for Admin, archive::ListForeignArchives => std::collections::BTreeMap<u64, String>, admin::AdminError;
 }

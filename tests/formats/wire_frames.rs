@@ -96,6 +96,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ListArchives", 79),
     ("ShareBackupFolder", 90),
     ("ListForeignBackups", 91),
+    ("ListForeignArchives", 92),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -62,6 +62,26 @@ fn the_backups_of_a_lost_cluster_are_marked_and_deleted_only_by_name() {
 }
 
 #[test]
+fn the_archives_and_exports_of_another_cluster_are_not_taken_for_own_ones() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let clusters = [start(1, folder.path()), start(1, folder.path())];
+    let [staging, production] = clusters.each_ref().map(|cluster| &cluster.nodes[0]);
+    for node in [staging, production] {
+        ask(node, &["create", "orders", "--key", "id", "--conflict", "lww"]);
+    }
+    ask(staging, &["put", "orders", "toy", "{}"]);
+    ask(staging, &["archive", "on", "orders"]);
+    let export = json!({"TableArn": "orders", "S3Bucket": "moving"});
+    assert!(dynamodb(staging, "ExportTableToPointInTime", &export).contains("ExportArn"));
+
+    assert!(refusal(production, &["restore", "orders", "--as", "back"]).1.contains("TABLE@UUID"));
+    assert!(!dynamodb(production, "ListExports", &json!({})).contains("ExportArn"));
+    let listed = ask(production, &["archive", "list"]);
+    let name = format!("orders@{}", listed[0]["other_cluster"].as_str().expect("a UUID"));
+    assert_eq!(ask(production, &["restore", &name, "--as", "back"])["items"], 1);
+}
+
+#[test]
 fn a_bucket_that_is_away_is_an_error_on_every_surface() {
     let mut cluster = Cluster::prepare(1, &[]);
     // The test holds the lease of this address, and nothing listens on it.

@@ -3,7 +3,7 @@
 //! The node that has written an archive's last segment writes the next one. Others that share the
 //! place step in when the archive stands still. Two that write at once do no harm.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::archive_name::ArchiveName;
 use super::archive_round::run_round;
 use super::context::{Backups, KnownArchive};
 use super::error::BackupError;
 use super::own_log;
 use crate::backup::archive::{Chain, Head, Heading};
 use crate::backup::{Folder, FolderError};
-use crate::item::TableSchema;
+use crate::item::{TableId, TableSchema};
 use crate::messages::archive::{ArchiveSummary, ListArchives};
 
 /// The time between two looks for what has ended. The last changes of a dropped table are fetched
@@ -197,7 +198,8 @@ async fn delete_if_outlived(
 pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<OpenArchive>, BackupError> {
     let (place, ids) = open_place(backups).await?;
     let (mut found, mut failure) = (Vec::new(), None);
-    let is_meant = |name: &str| asked.table.as_ref().is_none_or(|table| table == name);
+    let name = asked.table.as_deref().map(ArchiveName::parse);
+    let is_meant = |table: &str| name.as_ref().is_none_or(|name| name.table == table);
     for id in ids {
         if backups.archive(id).head.borrow().as_ref().is_some_and(|head| !is_meant(head.heading.table.name.as_str())) {
             continue;
@@ -207,6 +209,7 @@ pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<
                 found.push(catch_up(backups, &place, archive, asked.up_to_ms).await?);
             }
             Ok(_) => {}
+            Err(BackupError::Location(error)) if error.is_outage() => return Err(error.into()),
             // An older archive must not stand in for the present one.
             Err(error)
                 if backups
@@ -220,8 +223,34 @@ pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<
             Err(error) => failure = Some(error),
         }
     }
+    if let Some(name) = &name {
+        keep_one_cluster(backups, name, &mut found);
+    }
     found.sort_by_key(|archive| (is_on(backups, archive.id), archive.head.heading.timeline.written_ms));
     failure.filter(|_| found.is_empty()).map_or(Ok(found), Err)
+}
+
+fn keep_one_cluster(backups: &Backups, name: &ArchiveName<'_>, found: &mut Vec<OpenArchive>) {
+    // Every cluster has `kv`, and a table that is being restored may be the target of this archive.
+    let counts = |table: &TableSchema| table.id != TableId::BUILT_IN && !table.settings.later.is_restoring;
+    let has_table = backups.view().table(name.table).is_some_and(counts);
+    let owners: Vec<&str> = found.iter().map(|archive| archive.head.heading.cluster.as_str()).collect();
+    let cluster = name.cluster(&backups.parts.cluster, has_table, &owners);
+    found.retain(|archive| archive.head.heading.cluster == cluster);
+}
+
+/// The ids of the archives that other clusters have written, each with its cluster.
+pub(super) async fn list_foreign(backups: &Backups) -> Result<BTreeMap<u64, String>, BackupError> {
+    let mut foreign = BTreeMap::new();
+    if backups.parts.place.is_some() {
+        let (place, ids) = open_place(backups).await?;
+        for id in ids {
+            // `list` reports an archive that cannot be read.
+            let cluster = open(backups, &place, id).await.ok().flatten().map(|archive| archive.head.heading.cluster);
+            foreign.extend(cluster.filter(|cluster| *cluster != backups.parts.cluster).map(|cluster| (id, cluster)));
+        }
+    }
+    Ok(foreign)
 }
 
 async fn catch_up(

@@ -23,14 +23,14 @@ pub use super::context::{AttachClients, BackupParts, RestoreClients};
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
 use super::resume_restore::{self, Resumptions};
-use super::run_task::{list, list_foreign, run_task, show};
+use super::run_task::{list, list_foreign, run_task, show, unreadable};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, mount_guard, own_log};
 use crate::actors::bridge::links::LinksChanged;
 use crate::messages::admin::AdminError;
-use crate::messages::archive::{ArchiveSummary, ForgetChanges, ListArchives, ReadChanges};
+use crate::messages::archive::{ArchiveSummary, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
     PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
@@ -295,6 +295,15 @@ impl Handler<ListArchives> for BackupManager {
     fn handle(&mut self, asked: ListArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
         Box::pin(async move { Ok(archives::list(&backups, &asked).await.map_err(|error| error.to_string())) })
+    }
+}
+
+impl Handler<ListForeignArchives> for BackupManager {
+    type Result = Later<Result<BTreeMap<u64, String>, AdminError>>;
+
+    fn handle(&mut self, _: ListForeignArchives, _: &mut Self::Context) -> Self::Result {
+        let backups = Rc::clone(&self.0);
+        Box::pin(async move { archives::list_foreign(&backups).await.map_err(unreadable) })
     }
 }
 

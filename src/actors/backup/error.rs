@@ -82,7 +82,9 @@ pub(super) enum BarrierError {
 pub(super) enum ArchiveError {
     #[error("the table is not archived")]
     NotArchived,
-    #[error("backup.directory of this node has no archive of a table `{table}`: see `archive list`")]
+    #[error(
+        "backup.directory of this node has no archive of a table `{table}`: see `archive list`, which shows those of other clusters as TABLE@UUID"
+    )]
     NotFound { table: String },
     #[error("the archive of `{table}` holds no time yet: see `archive list`")]
     Empty { table: String },

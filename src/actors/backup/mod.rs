@@ -1,5 +1,6 @@
 //! Takes backups, keeps archives, and restores both. `src/backup` says what they are on a disk.
 
+mod archive_name;
 mod archive_round;
 mod archive_tasks;
 mod archives;

@@ -146,6 +146,6 @@ async fn catalog(backups: &Backups) -> Result<Catalog, AdminError> {
     backups.blocking(move || Catalog::read(&location.open_briefly()?)).await.map_err(unreadable)?.map_err(unreadable)
 }
 
-fn unreadable(error: impl ToString) -> AdminError {
+pub(super) fn unreadable(error: impl ToString) -> AdminError {
     AdminError::BackupsUnreadable { reason: error.to_string() }
 }

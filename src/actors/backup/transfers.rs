@@ -20,8 +20,8 @@ pub(super) async fn in_register<T: Send + 'static>(
     backups: &Backups,
     work: impl FnOnce(&Register) -> Result<T, FolderError> + Send + 'static,
 ) -> Result<T, BackupError> {
-    let place = backups.location()?;
-    backups.blocking(move || work(&Register::open(&place.open()?)?)).await?.map_err(BackupError::from)
+    let (place, cluster) = (backups.location()?, backups.cluster());
+    backups.blocking(move || work(&Register::of_cluster(&place.open()?, &cluster)?)).await?.map_err(BackupError::from)
 }
 
 /// Carries out a transfer that is in the register, and enters its end. An import that is

@@ -26,6 +26,9 @@ pub struct ArchiveView {
     pub spans: Vec<SpanView>,
     /// What holds it up, or is damaged.
     pub problems: Vec<String>,
+    /// The UUID of the cluster that has written it, if that is not the cluster that was asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_cluster: Option<String>,
 }
 
 /// Times that can be restored.
@@ -59,6 +62,7 @@ impl From<ArchiveSummary> for ArchiveView {
             days: summary.table.settings.later.archive.map_or(0, |archive| archive.days),
             spans: summary.spans.into_iter().map(span).collect(),
             problems: summary.problem.into_iter().collect(),
+            other_cluster: None,
         }
     }
 }
@@ -73,9 +77,13 @@ impl View for ArchivesView {
         for archive in &self.0 {
             let spans: Vec<String> =
                 archive.spans.iter().map(|span| format!("{} to {}", span.from, span.until)).collect();
+            let (name, state) = match &archive.other_cluster {
+                Some(cluster) => (format!("{}@{cluster}", archive.table), "of another cluster"),
+                None => (archive.table.clone(), if archive.on { "on" } else { "ended" }),
+            };
             grid.row([
-                Cell::new(&archive.table),
-                alarming(if archive.on { "on" } else { "ended" }, !archive.problems.is_empty()),
+                Cell::new(name),
+                alarming(state, !archive.problems.is_empty()),
                 number(archive.days.to_string()),
                 Cell::new(if spans.is_empty() { "nothing".to_owned() } else { spans.join("\n") }),
             ]);

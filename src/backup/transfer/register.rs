@@ -13,16 +13,26 @@ const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The transfers of all nodes that share a place for backups.
 #[derive(Debug)]
-pub struct Register(Folder);
+pub struct Register {
+    folder: Folder,
+    /// The transfers whose cluster is unknown, because an earlier version has entered them.
+    unowned: Option<Box<Self>>,
+}
 
 impl Register {
-    /// Opens it, or creates it.
+    /// Opens the register that belongs to no cluster, or creates it.
     ///
     /// # Errors
     ///
     /// [`FolderError`] where that is not allowed.
     pub fn open(place: &Folder) -> Result<Self, FolderError> {
-        place.create_within(TRANSFERS).map(Self)
+        Ok(Self { folder: place.create_within(TRANSFERS)?, unowned: None })
+    }
+
+    /// Opens the register of one cluster, which does not show the transfers of other clusters.
+    pub(crate) fn of_cluster(place: &Folder, cluster: &str) -> Result<Self, FolderError> {
+        let unowned = Self::open(place)?;
+        Ok(Self { folder: unowned.folder.create_within(cluster)?, unowned: Some(Box::new(unowned)) })
     }
 
     /// Writes down the beginning or the end of a transfer. Returns false where that was done
@@ -32,9 +42,14 @@ impl Register {
     ///
     /// [`FolderError`] where it cannot be written.
     pub fn enter(&self, transfer: &Transfer) -> Result<bool, FolderError> {
+        if let Some(unowned) = &self.unowned
+            && unowned.find(transfer.id)?.is_some()
+        {
+            return unowned.enter(transfer);
+        }
         let name = format!("{:016x}{}", transfer.id, if transfer.end.is_some() { ENDED } else { BEGUN });
-        let file = serde_json::to_vec_pretty(transfer).map_err(|error| self.0.unwritable(&error))?;
-        match self.0.put(&name, &file) {
+        let file = serde_json::to_vec_pretty(transfer).map_err(|error| self.folder.unwritable(&error))?;
+        match self.folder.put(&name, &file) {
             Err(error) if error.is(ErrorKind::AlreadyExists) => Ok(false),
             entered => entered.map(|()| true),
         }
@@ -47,12 +62,16 @@ impl Register {
     /// [`FolderError`] where it cannot be read.
     pub fn find(&self, id: u64) -> Result<Option<Transfer>, FolderError> {
         for name in [ENDED, BEGUN].map(|suffix| format!("{id:016x}{suffix}")) {
-            match self.0.whole(&name, MAX_BYTES) {
+            match self.folder.whole(&name, MAX_BYTES) {
                 Err(error) if error.is(ErrorKind::NotFound) => {}
-                file => return serde_json::from_slice(&file?).map(Some).map_err(|error| self.0.invalid(&name, &error)),
+                file => {
+                    return serde_json::from_slice(&file?)
+                        .map(Some)
+                        .map_err(|error| self.folder.invalid(&name, &error));
+                }
             }
         }
-        Ok(None)
+        self.unowned.as_ref().map_or(Ok(None), |unowned| unowned.find(id))
     }
 
     /// All transfers, oldest first.
@@ -61,9 +80,10 @@ impl Register {
     ///
     /// [`FolderError`] where one cannot be read.
     pub fn all(&self) -> Result<Vec<Transfer>, FolderError> {
-        let names = self.0.names()?;
+        let names = self.folder.names()?;
         let ids = names.iter().filter_map(|name| u64::from_str_radix(name.strip_suffix(BEGUN)?, 16).ok());
         let mut all: Vec<Transfer> = ids.filter_map(|id| self.find(id).transpose()).collect::<Result<_, _>>()?;
+        all.extend(self.unowned.as_deref().map(Self::all).transpose()?.unwrap_or_default());
         all.sort_by_key(|transfer| (transfer.began_ms, transfer.id));
         Ok(all)
     }

@@ -8,12 +8,13 @@ use slipring::item::{Archiving, TableId, TableSchema};
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::archive::{
-    ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, LoggedChange, ReadChanges,
+    ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, ListForeignArchives, LoggedChange,
+    ReadChanges,
 };
 use slipring::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant, ListBackups,
-    ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
-    StartBackupTask,
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant,
+    ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites,
+    ShareBackupFolder, StartBackupTask,
 };
 
 use super::Records;
@@ -62,6 +63,7 @@ pub fn folder_operations(records: &mut Records) {
     let name = || "nightly".to_owned();
     let unreadable = AdminError::BackupsUnreadable { reason: "the bucket is away".to_owned() };
     records.operation(&ListForeignBackups, &[(name(), "6f".to_owned())].into(), &[unreadable]);
+    records.operation(&ListForeignArchives, &[(0xBEEF, "6f".to_owned())].into(), &[AdminError::Stopping]);
     let share = ShareBackupFolder { path: "/mnt/backups".to_owned(), is_used: true };
     records.operation(&share, &true, &[LinkError::Stopped]);
     let task = BackupTask::CreateFull { name: name(), tables: vec!["orders".to_owned()] };
