@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Node};
 
 /// Fields of answers that are different each time.
-const VOLATILE: [&str; 11] = [
+const VOLATILE: [&str; 13] = [
+    "RestoreDateTime",
+    "RestoreInProgress",
     "StartTime",
     "EarliestRestorableDateTime",
     "LatestRestorableDateTime",
