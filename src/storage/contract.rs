@@ -36,7 +36,8 @@ pub trait Storage: Send + Sync + 'static {
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
 
     /// Keeps all as it is now under this number, for [`scan_held`](Self::scan_held), until it is
-    /// released. It ends with the process, and where the engine has to be opened anew.
+    /// released. It costs the same memory however much is written later. It ends with the process,
+    /// and where the engine has to be opened anew.
     ///
     /// # Errors
     ///

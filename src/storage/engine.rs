@@ -11,12 +11,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use fjall::{AbstractTree, Database, Keyspace, PersistMode, Snapshot};
+use fjall::{AbstractTree, Database, Keyspace, PersistMode};
 
 use super::fjall_errors::{EngineOpenError, open_error};
 use super::fjall_options::keyspace_options;
 use super::journal_tail::{self, Rot};
 use super::reclaimer::Reclaimer;
+use super::snapshot::Snapshot;
 use super::{Batch, EngineOptions, Space, SpaceProbe, Write, frame, half_created, stored_options};
 
 /// The engine while it is open. Dropping it stops its threads; unsynced commits reach the operating
@@ -25,7 +26,7 @@ pub(super) struct Engine {
     /// The first field, so that it is dropped first: its threads work with the others.
     pub(super) reclaimer: Reclaimer,
     /// Before the database, too, which they belong to.
-    held: Mutex<BTreeMap<u64, Snapshot>>,
+    held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
     pub(super) database: Database,
     records: Keyspace,
     hints: Keyspace,
@@ -63,7 +64,7 @@ impl Engine {
     }
 
     /// States of the database that are kept, by their numbers.
-    pub(super) fn held(&self) -> MutexGuard<'_, BTreeMap<u64, Snapshot>> {
+    pub(super) fn held(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Snapshot>>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -15,12 +15,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use fjall::{AbstractTree, Keyspace, PersistMode, Readable as _};
+use fjall::{AbstractTree, Keyspace, PersistMode, Slice};
+use lsm_tree::Guard as _;
 
 use super::contract::{KeyBounds, PageBuilder};
 use super::engine::Engine;
 use super::fjall_errors::{EngineOpenError, commit_error, is_damage, is_out_of_room, read_error};
 use super::journal_tail::{self, journal_bytes};
+use super::snapshot::Snapshot;
 use super::space_gate::{SpaceGate, SpaceRequest};
 use super::write_buffer_size::WriteBufferSize;
 use super::{
@@ -281,13 +283,15 @@ impl Storage for FjallStorage {
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
         let engine = self.engine();
         let keyspace = engine.as_ref().ok_or_else(|| closed(space))?.keyspace(space);
-        scan_entries(space, range, limit, |bounds| keyspace.range(bounds))
+        let entries = |bounds: KeyBounds| Ok(keyspace.range(bounds));
+        scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
     }
 
     fn hold(&self, number: u64) -> Result<(), ReadError> {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or_else(|| closed(Space::Records))?;
-        engine.held().insert(number, engine.database.snapshot());
+        let snapshot = Snapshot::take(&engine.database, |space| engine.keyspace(space));
+        engine.held().insert(number, Arc::new(snapshot));
         Ok(())
     }
 
@@ -295,7 +299,10 @@ impl Storage for FjallStorage {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or_else(|| closed(space))?;
         let held = engine.held().get(&number).cloned().ok_or(ReadError::NotHeld)?;
-        scan_entries(space, range, limit, |bounds| held.range(engine.keyspace(space), bounds))
+        let entries = |bounds: KeyBounds| Ok(held.range(space, bounds, &self.path)?);
+        scan_entries(space, range, limit, entries, |entry: lsm_tree::IterGuardImpl, on_key| {
+            Ok(entry.into_inner_if(on_key)?)
+        })
     }
 
     fn release(&self, number: u64) {
@@ -368,33 +375,37 @@ fn closed(space: Space) -> ReadError {
     ReadError::Io { space, source: Arc::new(io::Error::other("the storage engine is closed")) }
 }
 
-fn scan_entries(
+/// Reads an entry of a scan, and shows its key to a function before it reads the value.
+type ReadEntry<E> = fn(E, &dyn Fn(&Slice) -> bool) -> fjall::Result<(Slice, Option<Slice>)>;
+
+fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
     space: Space,
     range: ScanRange<'_>,
     limit: usize,
-    entries: impl FnOnce(KeyBounds) -> fjall::Iter,
+    entries: impl FnOnce(KeyBounds) -> fjall::Result<I>,
+    read: ReadEntry<E>,
 ) -> Result<ScanPage, ReadError> {
     let mut page = PageBuilder::new(limit);
     let Some(bounds) = range.bounds() else {
         return Ok(page.finish());
     };
-    let mut entries = entries(bounds);
+    let mut entries = entries(bounds).map_err(|error| read_error(space, &[], error))?;
     while let Some(entry) = if range.descends() { entries.next_back() } else { entries.next() } {
         if page.is_full() {
             return Ok(page.finish_full());
         }
-        let (key, value) = open_entry(space, entry).map_err(|error| read_error(space, page.last_key(), error))?;
+        let (key, value) = open_entry(space, entry, read).map_err(|error| read_error(space, page.last_key(), error))?;
         page.record(key, value);
     }
     Ok(page.finish())
 }
 
 /// Key and verified value of a scanned entry; no value when it is damaged.
-fn open_entry(space: Space, entry: fjall::Guard) -> fjall::Result<(Bytes, Option<Bytes>)> {
+fn open_entry<E>(space: Space, entry: E, read: ReadEntry<E>) -> fjall::Result<(Bytes, Option<Bytes>)> {
     // An entry whose separated value is unreadable still has a readable key; this is the only way
     // to it.
     let seen = std::cell::RefCell::new(None);
-    let read = entry.into_inner_if(|key| {
+    let read = read(entry, &|key| {
         *seen.borrow_mut() = Some(Bytes::copy_from_slice(key));
         true
     });

@@ -102,6 +102,30 @@ fn deleted_and_overwritten_space_comes_back_by_itself() {
     assert_eq!(engine.get(Space::Records, &0_u32.to_be_bytes()).unwrap(), None);
 }
 
+#[test]
+fn a_snapshot_keeps_its_own_values_and_none_that_are_written_later() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = EngineOptions { write_buffer_bytes: MIB, cache_bytes: 0, ..EngineOptions::default() };
+    let engine = FjallStorage::open(folder.path(), options).unwrap();
+    let value = |key: u8, round: u64| random_value(round << 8 | u64::from(key), 50_000);
+    let overwrite = |round: u64| {
+        let mut batch = Batch::default();
+        (0..20).for_each(|key| batch.put(Space::Records, vec![key], value(key, round)));
+        engine.commit(&batch, Persist::Buffer).unwrap();
+    };
+    overwrite(0);
+    flush(&engine);
+    engine.hold(1).unwrap();
+    (1..=100).for_each(overwrite);
+    flush(&engine);
+    let records = engine.keyspace(Space::Records);
+    let buffered_bytes = records.tree.get_version_history_lock().memtable_size_sum();
+    assert!(buffered_bytes < 30 * MIB, "{buffered_bytes} bytes of write buffers stay after 100 MB of overwrites");
+    eventually("overwritten values stay on the disk", || stored_bytes(folder.path()) < 30 * MIB);
+    let page = engine.scan_held(1, Space::Records, ScanRange::all(), usize::MAX).unwrap();
+    assert!(page.entries.iter().map(|(_, found)| found.to_vec()).eq((0..20).map(|key| value(key, 0).to_vec())));
+}
+
 /// Fills what is left of the device, as another program does.
 fn fill_up(device: &SmallDevice) -> std::path::PathBuf {
     let filler = device.0.path().join("filler");

@@ -54,6 +54,7 @@ mod merge_down;
 mod permissions;
 mod reclaim;
 mod reclaimer;
+mod snapshot;
 mod space;
 mod space_gate;
 mod stored_options;
