@@ -159,6 +159,17 @@ fn packets_lost_in_one_direction_eject_nobody() {
     }
 }
 
+/// The peer's own pings keep arriving on the connection. They must not keep it open, because a new
+/// connection may work while this one stalls.
+#[test]
+fn a_connection_whose_pings_are_not_answered_is_given_up_within_three_seconds() {
+    play(0, 3, async |cluster| {
+        cluster.cut(0, 1);
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(cluster.sees(0, 1).await.map(|(_, is_reachable)| is_reachable), Some(false));
+    });
+}
+
 #[test]
 fn links_that_flap_eject_nobody() {
     for seed in 0..8 {

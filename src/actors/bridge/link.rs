@@ -7,7 +7,7 @@
 //!    └───────────────── wait (doubling, jittered) ◀────────────────┘
 //! ```
 //!
-//! It knows nothing of what the frames mean. A link on which nothing arrives for
+//! It knows nothing of what the frames mean. A link on which no answer arrives for
 //! [`SILENT_PINGS_MAX`] pings is given up, so that a peer that hangs is noticed as well as one that
 //! dies. It ends when its owner aborts the task.
 
@@ -46,7 +46,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a link asks "are you there?".
 pub(in crate::actors) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A link on which nothing has arrived from one ping to the next, so many times in a row, is
+/// A link on which no answer has arrived from one ping to the next, so many times in a row, is
 /// closed. Pings are counted, and time is not measured, because a process that was stopped has
 /// heard nothing for a reason of its own.
 const SILENT_PINGS_MAX: u32 = 4;
@@ -228,7 +228,7 @@ fn answer_pings(frames: &[Frame], outbox: &Outbox) {
 /// The pings of one connection.
 struct Pings {
     began: Instant,
-    /// Whether anything has arrived since the last ping.
+    /// Whether a reply or a pong has arrived since the last ping.
     heard: Cell<bool>,
     meter: RefCell<LinkMeter>,
     peer: NodeId,
@@ -241,7 +241,11 @@ impl Pings {
     }
 
     fn hear(&self, frames: &[Frame]) {
-        self.heard.set(true);
+        // The peer's own pings do not count, because they also arrive while nothing that this side
+        // sends gets through.
+        if frames.iter().any(|frame| matches!(frame.kind, FrameKind::Reply | FrameKind::Pong)) {
+            self.heard.set(true);
+        }
         for pong in frames.iter().filter(|frame| frame.kind == FrameKind::Pong) {
             let now = self.began.elapsed();
             let round_trip = self.meter.borrow().waited(pong.id, now);
