@@ -1,4 +1,4 @@
-# Eight alerts for Prometheus. `rule_files: [alerts.yml]` takes them; each node is a target, at /metrics of its HTTP port.
+# Alerts for Prometheus. `rule_files: [alerts.yml]` takes them; each node is a target, at /metrics of its HTTP port.
 groups:
   - name: slipring
     rules:
@@ -64,3 +64,23 @@ groups:
         annotations:
           summary: "records on the disk of {{ $labels.instance }} are damaged"
           action: "they are repaired from the other replicas; the disk is failing, replace it"
+      - alert: SlipringBackupsFail
+        expr: slipring_backups_failing == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the last backup of {{ $labels.instance }} has failed, or a scheduled one is overdue"
+          action: "slipring-admin status says why"
+      - alert: SlipringArchiveStuck
+        expr: slipring_archives_failing > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} sees an archive that does not advance"
+          action: "slipring-admin status says why; the nodes keep the changes until backup.log_max_bytes is reached"
+      - alert: SlipringArchiveGap
+        expr: increase(slipring_archive_gaps_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has found times that an archive cannot restore"
+          action: "slipring-admin archive list shows the times that are left (docs/any-second.md)"

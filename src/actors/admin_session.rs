@@ -112,6 +112,7 @@ impl Handler<DescribeStatus> for AdminSession {
             status.warnings.extend(warning_of_metadata(&metadata));
             status.warnings.extend(warnings_of_repair(&repair, &lost_hints));
             status.warnings.extend(warning_of_balance(&imbalance));
+            status.warnings.extend(parts.metrics.backups.warnings());
             status.warnings.extend(parts.metrics.process.warnings());
             Ok(status)
         })

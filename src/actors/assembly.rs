@@ -68,7 +68,7 @@ use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use crate::messages::archive::{ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
+use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::BackupRecipients;
 use crate::messages::backup::{
     DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld,
@@ -668,8 +668,8 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .each::<TransactGet>(clients.transact_get.clone())
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
-        .by_partition::<CoordinateWrite>(all(shards), |request| request.key.partition())
-        .by_partition::<WriteReplica>(all(shards), |request| request.key.partition())
+        .writes::<CoordinateWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
+        .writes::<WriteReplica>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
         .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
         .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
         .by_partition::<ScanReplica>(all(shards), |request| request.partition)
@@ -700,6 +700,7 @@ fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Add
         .together::<ReadChanges>(backups.clone())
         .together::<ForgetChanges>(backups.clone())
         .together::<ReadBase>(backups.clone())
+        .together::<FindArchive>(backups.clone())
         .each::<ListArchives>(backups.clone())
         .each::<StartBackupTask>(backups.clone())
         .each::<DescribeBackupTask>(backups.clone())

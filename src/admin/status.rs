@@ -1,4 +1,5 @@
-//! `status`: what the node that answers says, and what the other members say of their disks.
+//! `status`: what the node that answers says, and what the other members say of their disks and
+//! backups.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::failure::Failure;
 use super::session::Session;
 use super::view::metrics::MetricsView;
 use super::view::status::{DiskRow, StatusView, clocks};
-use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
 /// A member that has not answered within this time is left out.
@@ -18,12 +19,14 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// What the node knows of clocks stands in its metrics, because the reply of an earlier version has
 /// no place for it.
 pub(super) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
-    let status = session.link.ask(&DescribeStatus).await?;
+    let mut status = session.link.ask(&DescribeStatus).await?;
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
     let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
-    let others = join_all(nodes.into_iter().filter(|row| !row.this_node).map(|row| disk_of(session, row))).await;
-    let mut disks: Vec<DiskRow> = others.into_iter().flatten().chain([disk(&status)]).collect();
+    let others = join_all(nodes.into_iter().filter(|row| !row.this_node).map(|row| status_of(session, row))).await;
+    let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
+    let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
+    status.warnings.extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING)));
     disks.sort_by(|a, b| a.node.cmp(&b.node));
     let mut view = StatusView { clocks: clocks(&metrics), disks, ..status.into() };
     view.warnings.extend(refills.into_iter().flatten());
@@ -31,12 +34,12 @@ pub(super) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
 }
 
 /// `None`: the member cannot be asked from here.
-async fn disk_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow) -> Option<DiskRow> {
+async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow) -> Option<Status> {
     if !reachable {
         return None;
     }
     let asked = async { session.link.elsewhere(&address).await.ok()?.request(&DescribeStatus).await.ok() };
-    tokio::time::timeout(PATIENCE, asked).await.ok()?.as_ref().map(disk)
+    tokio::time::timeout(PATIENCE, asked).await.ok()?
 }
 
 /// A warning if the member is being refilled, because stopping another node would stop reads then.

@@ -33,6 +33,9 @@ pub(super) const DAMAGED: &str = "damaged";
 /// Holds what is remembered of exports and imports.
 pub(super) const TRANSFERS: &str = "transfers";
 
+/// Holds a note for each backup that a client was promised.
+pub(super) const PENDING: &str = "pending";
+
 /// Holds a folder for each bucket, where a node has no server for buckets.
 const BUCKETS: &str = "buckets";
 
@@ -206,7 +209,7 @@ impl Folder {
                 contents.unfinished.push(name);
             } else if name == MARKER {
                 contents.is_marked = true;
-            } else if ![ARCHIVES, CHECKPOINTS, DAMAGED, TRANSFERS, BUCKETS].contains(&name.as_str()) {
+            } else if ![ARCHIVES, CHECKPOINTS, DAMAGED, TRANSFERS, PENDING, BUCKETS].contains(&name.as_str()) {
                 contents.strange.push(name);
             }
         }

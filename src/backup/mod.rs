@@ -35,6 +35,8 @@
 //! | `reading` | gives back what was backed up, and checks it |
 //! | `schedule` | backups that the configuration asks for |
 //! | `visible` | what a reader would have been shown of a record |
+//! | `coverage` | which members a backup can do without |
+//! | `pending` | backups that a client was promised |
 //! | `entries` | where the entries of a whole table come from |
 //! | [`archive`] | all that a table has been |
 //! | [`transfer`] | exports and imports in the layout of DynamoDB |
@@ -46,6 +48,7 @@ mod bucket;
 mod catalog;
 mod checkpoint;
 mod compressed;
+pub(crate) mod coverage;
 mod damage;
 mod deleting;
 mod disk;
@@ -58,6 +61,7 @@ mod manifest;
 #[cfg(test)]
 mod mock_bucket;
 mod pack_cache;
+pub(crate) mod pending;
 mod piece;
 mod reading;
 mod s3_client;

@@ -31,6 +31,10 @@ pub enum AdminError {
     },
 }
 
+/// Begins each of a node's warnings about backups and archives. The admin program shows those of
+/// all members, because one node may do that work for the whole cluster.
+pub const BACKUP_WARNING: &str = "backups on ";
+
 /// The answer to [`DescribeStatus`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Status {

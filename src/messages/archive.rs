@@ -4,6 +4,7 @@
 //! ```text
 //!  ReadChanges      node to node: the next entries of your log
 //!  ForgetChanges    node to node: these are in the archive
+//!  FindArchive      node to node: is this archive in your place for backups?
 //!  ConfirmLogging   BackupManager to this node's shards: do you log for this archive?
 //!  ListArchives     an operator: which times can be restored?
 //! ```
@@ -68,6 +69,10 @@ pub struct ChangePage {
     pub last_segment: u64,
     /// The members that the node knows.
     pub members: Vec<NodeId>,
+    /// The node has lost its disk and has not fetched all its partitions again, so its log lacks
+    /// writes that it has acknowledged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfilled: bool,
 }
 
 /// Delete these entries of the log.
@@ -80,6 +85,25 @@ pub struct ForgetChanges {
     pub segment: u64,
     /// Their names.
     pub entries: Vec<Bytes>,
+}
+
+/// Asks whether the node's place for backups has an archive. An error means that it cannot tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<ArchivePresence, ChangeLogError>")]
+pub struct FindArchive {
+    /// The id of the archive.
+    pub archive: u64,
+}
+
+/// The answer to [`FindArchive`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArchivePresence {
+    /// The place has a segment of the archive that can be read.
+    Present,
+    /// The place has none, and could take a new archive.
+    Missing,
+    /// The node has no place for backups.
+    NoLocation,
 }
 
 /// Does the shard log for this archive? It answers once all that it has not logged can be read.

@@ -117,6 +117,10 @@ pub struct HeldSlice {
     pub damaged: Vec<RecordKey>,
     /// The slice covers the keys up to and including this one; `None`: to the end.
     pub covers_up_to: Option<RecordKey>,
+    /// The node has lost its disk and has not fetched this partition again, so records may be
+    /// missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfilled: bool,
 }
 
 /// Why a node has not kept an instant, or does not show it.
@@ -398,7 +402,7 @@ impl HeldSlice {
             taken.push((key, siblings));
         }
         damaged.retain(|key| is_covered(key, &covers_up_to));
-        Self { records: taken, damaged: damaged.into_iter().collect(), covers_up_to }
+        Self { records: taken, damaged: damaged.into_iter().collect(), covers_up_to, is_unfilled: false }
     }
 }
 
@@ -446,7 +450,7 @@ mod tests {
                 let mut rest: Vec<_> = rest.filter(|(key, _)| after.is_none_or(|after| key > after)).collect();
                 let covers_up_to = (rest.len() > page).then(|| rest[page - 1].0.clone());
                 rest.truncate(page);
-                HeldSlice { records: rest, damaged: Vec::new(), covers_up_to }
+                HeldSlice { records: rest, covers_up_to, ..HeldSlice::default() }
             };
             let (mut after, mut found) = (None, Vec::new());
             loop {

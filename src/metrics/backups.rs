@@ -1,6 +1,7 @@
 //! What is counted of backups.
 
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -22,6 +23,11 @@ pub struct BackupMetrics {
     pub gaps: Counter,
     /// Tables whose restore or import is not finished.
     pub restoring: Gauge<u64, AtomicU64>,
+    /// 1 while this node's last backup has failed or its schedule is overdue.
+    pub backups_failing: Gauge<u64, AtomicU64>,
+    /// How many archives do not advance, as far as this node can tell.
+    pub archives_failing: Gauge<u64, AtomicU64>,
+    warnings: Arc<Mutex<Vec<String>>>,
 }
 
 impl BackupMetrics {
@@ -34,14 +40,32 @@ impl BackupMetrics {
         registry.register("backup_last_taken_seconds", last, metrics.last_taken.clone());
         let waiting = "Bytes of changes that this node keeps until they are archived";
         registry.register("archive_log_bytes", waiting, metrics.log_bytes.clone());
-        let lag =
-            "Age of the latest time that can be restored, of the archive in backup.directory that is furthest behind";
+        let lag = "Age of the latest time that can be restored, of the archive that is furthest behind";
         registry.register("archive_lag_seconds", lag, metrics.archive_lag.clone());
         let gaps = "Spans of time that cannot be restored, because changes were missing from an archive";
         registry.register("archive_gaps", gaps, metrics.gaps.clone());
         let restoring = "Tables that are not served, because their restore or import is not finished";
         registry.register("tables_restoring", restoring, metrics.restoring.clone());
+        let failing = "1 while the last backup of this node has failed, or a scheduled one is overdue";
+        registry.register("backups_failing", failing, metrics.backups_failing.clone());
+        let failing = "Archives that cannot be written, that no node writes, or that are far behind";
+        registry.register("archives_failing", failing, metrics.archives_failing.clone());
         metrics
+    }
+
+    /// When the last backup was taken, in seconds since the Unix epoch; 0 if none is known.
+    pub fn last_taken_s(&self) -> u64 {
+        self.last_taken.get()
+    }
+
+    /// What `status` says about backups and archives, one sentence each.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the [`warnings`](Self::warnings).
+    pub fn set_warnings(&self, warnings: Vec<String>) {
+        *self.warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
     }
 
     /// There is a backup of the schedule that was taken then.

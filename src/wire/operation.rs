@@ -234,4 +234,6 @@ operations! {
     ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
     /// The archives of other clusters.
     ListForeignArchives = 92 for Admin, archive::ListForeignArchives => std::collections::BTreeMap<u64, String>, admin::AdminError;
+    /// Say whether an archive is in the node's place for backups.
+    FindArchive = 100 for Peer, archive::FindArchive => archive::ArchivePresence, archive::ChangeLogError;
 }

@@ -97,6 +97,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ShareBackupFolder", 90),
     ("ListForeignBackups", 91),
     ("ListForeignArchives", 92),
+    ("FindArchive", 100),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

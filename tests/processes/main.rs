@@ -8,6 +8,7 @@ mod archives;
 mod backup_folders;
 mod backups;
 mod backups_in_a_bucket;
+mod backups_under_faults;
 mod cluster;
 mod dynamodb;
 mod fault_proxy;

@@ -14,8 +14,8 @@ use super::context::Backups;
 use super::error::{ArchiveError, BackupError};
 use super::own_log::{self, PAGE};
 use crate::actors::coordinator::coordination::ask;
-use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round};
-use crate::backup::decided;
+use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
+use crate::backup::{FolderError, decided};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{Archiving, Conflict, TableSchema};
@@ -54,44 +54,76 @@ pub(super) async fn run_round(
     let table = heading.table.clone();
     let Archiving { id, days } = table.settings.later.archive.ok_or(ArchiveError::NotArchived)?;
     let asking = ArchiveMembers { backups, members: backups.members(), table: &table, archive: id };
-    let (mut round, logs, mut problem) = asking.read_logs(&head).await;
-    let mut has_more = logs.iter().any(|(_, log)| log.more_from_ms.is_some());
-    if let Some(cursor) = heading.timeline.base_due(&round, days).filter(|_| heading.dropped_ms.is_none()) {
+    let Logs { mut round, pages, mut problem, are_all_logging } = asking.read_logs(&head).await;
+    let found_damaged = head.damage.is_some().then_some(heading.timeline.segment);
+    if let Some(segment) = found_damaged.max(backups.archive(id).damaged_segment.get()) {
+        round.has_gap |= heading.timeline.note_damage(segment);
+    }
+    // The table was dropped after the archive had ended, so no change is missing from it.
+    let was_turned_off = pages.iter().any(|(_, page)| page.entries.last() == Some(&log_entry::end_key(id)));
+    heading.dropped_ms = heading.dropped_ms.filter(|_| !was_turned_off);
+    let mut has_more = pages.iter().any(|(_, page)| page.more_from_ms.is_some());
+    if let Some(cursor) =
+        heading.timeline.base_due(&round, days).filter(|_| are_all_logging && heading.dropped_ms.is_none())
+    {
         problem = asking.copy_base(cursor, &mut round).await.err();
         has_more = problem.is_none();
     }
     round.ended_ms = backups.now_ms();
-    let is_news = heading.timeline.is_news(&round)
-        || (&heading.table, heading.dropped_ms) != (&head.heading.table, head.heading.dropped_ms);
-    if !is_news && !is_waiting {
+    let has_entries = pages.iter().any(|(_, page)| !page.entries.is_empty());
+    if !(is_waiting || has_entries || heading.timeline.is_news(&round) || says_more(&heading, &head.heading)) {
         return Ok(RoundOutcome { head: Some(head), has_more, problem });
     }
-    let breaks =
-        heading.timeline.is_broken_by(&round) && heading.timeline.latest_ms().is_some() && heading.dropped_ms.is_none();
+    let breaks = heading.timeline.is_broken_by(&round) && heading.timeline.latest_ms().is_some() && !was_turned_off;
     let chain = Arc::clone(chain);
-    let added = backups.blocking(move || {
-        let changes = heading.timeline.advance(round, days);
-        let first = heading.timeline.first_needed();
-        let added = chain.append(&head, heading, changes);
-        if matches!(added, Ok(Some(_)))
-            && first > head.heading.timeline.first_needed()
-            && let Err(error) = chain.delete_before(first)
-        {
-            warn!(%error, "segments that are not needed any more stay");
-        }
-        added
-    });
-    let head = added.await??;
+    let head = backups.blocking(move || append(&chain, &head, heading, round, days)).await??;
     if let Some(segment) = head.as_ref().map(|head| head.heading.timeline.segment) {
         if breaks {
-            backups.parts.metrics.backups.gaps.inc();
-            warn!(table = %table.name, "changes are missing from an archive: it goes on with a new copy of the table");
+            backups.note_gap(&table.name);
+            warn!(table = %table.name, "changes are missing from an archive: later times need a new copy of the table");
         }
-        let forgotten = join_all(logs.iter().map(|(node, log)| asking.forget(node, log, segment))).await;
+        let forgotten = join_all(pages.iter().map(|(node, page)| asking.forget(node, page, segment))).await;
         // What a member has not forgotten would come again and again.
-        has_more &= forgotten.iter().all(Result::is_ok);
+        has_more = (has_more || breaks) && forgotten.iter().all(Result::is_ok);
     }
     Ok(RoundOutcome { has_more: has_more && head.is_some(), head, problem })
+}
+
+/// Whether the `next` heading is worth a segment without any changes.
+fn says_more(next: &Heading, last: &Heading) -> bool {
+    (&next.table, next.dropped_ms) != (&last.table, last.dropped_ms)
+        || next.timeline.damaged_segment() != last.timeline.damaged_segment()
+}
+
+/// Writes the round's segment, and deletes those that it makes unnecessary.
+fn append(
+    chain: &Chain,
+    head: &Head,
+    mut heading: Heading,
+    round: Round,
+    days: u16,
+) -> Result<Option<Head>, FolderError> {
+    let changes = heading.timeline.advance(round, days);
+    let first = heading.timeline.first_needed();
+    let added = chain.append(head, heading, changes)?;
+    if added.is_some()
+        && first > head.heading.timeline.first_needed()
+        && let Err(error) = chain.delete_before(first)
+    {
+        warn!(%error, "segments that are not needed any more stay");
+    }
+    Ok(added)
+}
+
+/// What the members have shown of their logs.
+struct Logs<'a> {
+    round: Round,
+    /// The entries that each member is to forget.
+    pages: Vec<(&'a NodeId, ChangePage)>,
+    /// Why a member does not count.
+    problem: Option<ArchiveError>,
+    /// A base waits for a member that answers and has not heard of the archive or of a new member.
+    are_all_logging: bool,
 }
 
 /// Asks the members about one archive.
@@ -103,32 +135,44 @@ struct ArchiveMembers<'a> {
 }
 
 impl ArchiveMembers<'_> {
-    /// Also returns what each member is to forget, and why one has not answered.
-    async fn read_logs(&self, head: &Head) -> (Round, Vec<(&NodeId, ChangePage)>, Option<ArchiveError>) {
+    async fn read_logs(&self, head: &Head) -> Logs<'_> {
         let view = self.backups.view();
         let mut w = view.quorum_for(Some(self.table)).w();
         if self.table.conflict == Conflict::Lww {
             w = w.min(view.quorum_for(Some(TableSchema::transactions())).w());
         }
         let began_ms = self.backups.now_ms();
-        let mut round = Round { began_ms, w, has_gap: head.damage.is_some(), ..Round::default() };
-        let (mut logs, mut problem) = (Vec::new(), None);
+        let round = Round { began_ms, w, has_gap: head.damage.is_some(), ..Round::default() };
+        let (mut logs, timeline) =
+            (Logs { round, pages: Vec::new(), problem: None, are_all_logging: true }, &head.heading.timeline);
         for (node, log) in self.members.iter().zip(join_all(self.members.iter().map(|node| self.read_log(node))).await)
         {
             let mut shown_ms = 0;
             match log {
                 Ok(mut log) => {
-                    shown_ms = log.more_from_ms.map_or(began_ms, |more| more.min(began_ms).saturating_sub(1));
+                    if log.is_unfilled {
+                        logs.problem = Some(ArchiveError::Unfilled { node: node.clone() });
+                    } else {
+                        shown_ms = log.more_from_ms.map_or(began_ms, |more| more.min(began_ms).saturating_sub(1));
+                    }
                     // A member that knows a later segment shows that the archive has lost its end.
-                    round.has_gap |= log.has_gap || log.last_segment > head.heading.timeline.segment;
-                    round.changes.append(&mut log.changes);
-                    logs.push((node, log));
+                    logs.round.has_gap |= log.has_gap || log.last_segment > timeline.segment;
+                    logs.round
+                        .changes
+                        .extend(log.changes.drain(..).filter(|change| !timeline.has_superseded(node, change)));
+                    logs.pages.push((node, log));
                 }
-                Err(why) => problem = Some(why),
+                Err(error) => {
+                    logs.are_all_logging &= matches!(
+                        error,
+                        ArchiveError::Member { error: ChangeLogError::Link(_) | ChangeLogError::Storage { .. }, .. }
+                    );
+                    logs.problem = Some(error);
+                }
             }
-            round.shown_ms.insert(node.clone(), shown_ms);
+            logs.round.shown_ms.insert(node.clone(), shown_ms);
         }
-        (round, logs, problem)
+        logs
     }
 
     async fn read_log(&self, node: &NodeId) -> Result<ChangePage, ArchiveError> {
@@ -143,6 +187,7 @@ impl ArchiveMembers<'_> {
             log.changes.append(&mut page.changes);
             log.entries.append(&mut page.entries);
             log.has_gap |= page.has_gap;
+            log.is_unfilled |= page.is_unfilled;
             (log.more_from_ms, log.last_segment) = (page.more_from_ms, page.last_segment);
             if log.more_from_ms.is_none() || bytes >= LOG_BYTES / self.members.len() {
                 return Ok(log);
@@ -167,14 +212,18 @@ impl ArchiveMembers<'_> {
             cursor.step = cursor.step.max(partitions);
         }
         let mut throttle = self.backups.throttle();
+        let sources: Vec<&NodeId> =
+            self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect();
         while bytes < BASE_BYTES && began.elapsed() < BASE_TIME {
             let is_of_items = cursor.step >= partitions;
             let table = if is_of_items { self.table } else { TableSchema::transactions() };
             let (partition, table) = (PartitionId(cursor.step % partitions), table.storage_name().into_owned());
             let asked = ReadBase { archive: self.archive, partition, table, after: cursor.after };
-            let read = |node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base);
-            let slices = join_all(self.members.iter().map(read)).await.into_iter().collect::<Result<_, _>>()?;
-            let slice = HeldSlice::joined(slices, usize::MAX);
+            let slices = join_all(
+                sources.iter().map(|node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base)),
+            )
+            .await;
+            let slice = HeldSlice::joined(slices.into_iter().collect::<Result<_, _>>()?, usize::MAX);
             throttle.pay_for(&slice).await;
             if let Some(key) = slice.damaged.first().filter(|_| is_of_items) {
                 return Err(ArchiveError::DamagedItem { key: key.clone() });

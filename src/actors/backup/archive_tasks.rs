@@ -1,27 +1,24 @@
 //! What an operator does with the archive of a table: turns it on and off, checks it, and restores
 //! a time from it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::archives::{OpenArchive, attend, find, is_on, open, open_place};
+use super::archives::{OpenArchive, attend, begin_archive, configure, find, is_on, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
-use super::mount_guard::open_to_write;
+use super::lost_archives::{is_lost, replace};
 use super::restore_plan::Target;
 use super::restore_tables::{plan_restore, restore_tables};
 use super::tasks::Progress;
 use crate::backup::Entries;
-use crate::backup::archive::{Chain, Heading, Replay, Timeline};
-use crate::item::{
-    Archiving, RestoreOrigin, RestoreSource, SettingChange, TableId, TableName, TableSchema, TableSettings,
-};
+use crate::backup::archive::{Inspection, Replay, is_damage};
+use crate::item::{Archiving, RestoreOrigin, RestoreSource, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::archive::ListArchives;
 use crate::messages::backup::BackupSummary;
 use crate::messages::cluster::View;
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 
 /// The first base is not waited for any longer once it has stood still for this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,29 +31,30 @@ pub(super) async fn set_archive(
 ) -> Result<BackupSummary, BackupError> {
     let view = backups.view();
     let table = view.tables.iter().find(|table| table.name.as_str() == name);
-    let mut table = table.cloned().ok_or_else(|| BackupError::NoSuchTable { table: name.to_owned() })?;
+    let table = table.ok_or_else(|| BackupError::NoSuchTable { table: name.to_owned() })?;
     if table.settings.later.is_restoring {
         return Err(BackupError::TableRestoring { table: name.to_owned() });
     }
-    let present = table.archive_id();
-    if present.is_some() && days.is_none() {
-        // It takes the last changes along, but has to end also where its place is gone.
-        let _ = archives_of(backups, name, Some(backups.now_ms())).await;
-    }
-    let archive = days.map(|days| Archiving { id: present.unwrap_or_else(|| backups.draw()), days: days.max(1) });
-    let new = archive.map(|archive| archive.id).filter(|_| present.is_none());
-    table.settings.later.archive = archive;
-    let table_name = table.name.clone();
-    let change = TableChange::configure_bound(&table, vec![SettingChange::Archive(archive)]);
-    if let Some(id) = new {
-        let place = open_to_write(backups).await?;
-        let (cluster, writer, timeline) = (backups.cluster(), view.local.clone(), Timeline::default());
-        let heading = Heading { cluster, table, writer, dropped_ms: None, timeline };
-        backups.blocking(move || Chain::create(&place, id, heading)).await??;
-    }
-    let changed = backups.tables().send(ChangeTables { change }).await?;
-    changed.map_err(|error| BackupError::TableNotChanged { table: table_name, error })?;
-    if let Some(id) = new {
+    let here = match (table.archive_id(), days.map(|days| days.max(1))) {
+        (None, Some(days)) => Some(begin_archive(backups, table, days).await?),
+        (Some(id), Some(days)) if is_lost(backups, id).await => Some(replace(backups, table, days).await?),
+        (Some(id), Some(days)) => {
+            configure(backups, table, Some(Archiving { id, days })).await?;
+            // An archive that has just replaced a lost one may hold no time yet.
+            let known = backups.archive(id);
+            let is_empty = known.head.borrow().as_ref().is_some_and(|head| head.heading.timeline.spans().is_empty());
+            is_empty.then_some(id)
+        }
+        (present, None) => {
+            if present.is_some() {
+                // It takes the last changes along, but has to end also where its place is gone.
+                let _ = archives_of(backups, name, Some(backups.now_ms())).await;
+            }
+            configure(backups, table, None).await?;
+            None
+        }
+    };
+    if let Some(id) = here {
         first_base(backups, id)
             .await
             .map_err(|cause| ArchiveError::NoBaseYet { table: name.to_owned(), cause: Box::new(cause) })?;
@@ -75,20 +73,33 @@ async fn first_base(backups: &Backups, id: u64) -> Result<(), BackupError> {
         }
         sleep(Duration::from_millis(10) + moved.elapsed() / 2).await;
     }
-    let problem = backups.archive(id).problem.borrow().clone();
+    let problem = backups.archive(id).obstacle();
     Err(ArchiveError::Stalled { problem }.into())
 }
 
 /// Reads all segments of the archives of this name.
 pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<BackupSummary, BackupError> {
     let mut summary = BackupSummary { name: name.to_owned(), ..BackupSummary::default() };
-    for OpenArchive { chain, head, .. } in archives_of(backups, name, None).await? {
-        summary.taken_at_ms = head.heading.timeline.written_ms;
-        let (bytes, problems) = backups.blocking(move || chain.check(&head)).await?;
+    for archive in archives_of(backups, name, None).await? {
+        summary.taken_at_ms = archive.head.heading.timeline.written_ms;
+        let Inspection { bytes, problems, .. } = inspect(backups, archive).await?;
         summary.bytes += bytes;
         summary.problems.extend(problems);
     }
     Ok(summary)
+}
+
+/// Reads all segments. If one is damaged, an archive that goes on is made to begin a new base.
+async fn inspect(backups: &Backups, OpenArchive { id, chain, head }: OpenArchive) -> Result<Inspection, BackupError> {
+    let found = backups.blocking(move || chain.inspect(&head)).await??;
+    if found.last_damaged.is_some() && is_on(backups, id) {
+        backups.archive(id).damaged_segment.set(found.last_damaged);
+        // If this round fails, a later one records the damage.
+        if let Ok((place, _)) = open_place(backups).await {
+            let _ = attend(backups, &place, id, true).await;
+        }
+    }
+    Ok(found)
 }
 
 async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Result<Vec<OpenArchive>, BackupError> {
@@ -151,9 +162,16 @@ pub(super) async fn replay(
     archive: OpenArchive,
     at_ms: u64,
 ) -> Result<Box<dyn Entries>, BackupError> {
-    let scratch = backups.parts.scratch.clone();
-    let replay = backups.blocking(move || Replay::of(&archive.chain, &archive.head, at_ms, &scratch)).await?;
-    Ok(Box::new(replay?))
+    let (scratch, chain, head) = (backups.parts.scratch.clone(), Arc::clone(&archive.chain), archive.head.clone());
+    match backups.blocking(move || Replay::of(&chain, &head, at_ms, &scratch)).await? {
+        Ok(replay) => Ok(Box::new(replay)),
+        Err(cause) if is_damage(&cause) => {
+            let sound = inspect(backups, archive).await.unwrap_or_default().sound_until_ms;
+            Err(ArchiveError::DamagedSegment { cause, sound_until_ms: sound.into_iter().rfind(|until| *until < at_ms) }
+                .into())
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Asks for a new table that holds what an archived one held at a time.

@@ -14,15 +14,18 @@ use tracing::{info, warn};
 use super::archive_name::ArchiveName;
 use super::archive_round::run_round;
 use super::context::{Backups, KnownArchive};
-use super::error::BackupError;
+use super::error::{ArchiveError, BackupError};
+use super::mount_guard::open_to_write;
 use super::own_log;
-use crate::backup::archive::{Chain, Head, Heading};
+use crate::backup::archive::{Chain, Head, Heading, Timeline};
 use crate::backup::{Folder, FolderError};
-use crate::item::{TableId, TableSchema};
+use crate::calendar::utc;
+use crate::item::{Archiving, SettingChange, TableId, TableSchema};
 use crate::messages::archive::{ArchiveSummary, ListArchives};
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::TableChange;
 
-/// The time between two looks for what has ended. The last changes of a dropped table are fetched
-/// within it.
+/// The time between two looks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Another node steps in after so many intervals.
@@ -45,6 +48,7 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
         sleep(backups.parts.archive_interval).await;
         let is_tidying = tidied.elapsed() >= TIDY_INTERVAL;
         let is_used = !backups.archives.borrow().is_empty()
+            || backups.parts.metrics.backups.log_bytes.get() > 0
             || backups.view().tables.iter().any(|table| table.archive_id().is_some());
         if is_tidying {
             tidied = Instant::now();
@@ -52,31 +56,35 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
         if backups.parts.place.is_some()
             && (is_used || is_tidying)
             && let Err(error) = look(&backups).await
-            && is_used
         {
-            warn!(%error, "changes cannot be archived: the members keep them meanwhile");
+            fail_unseen(&backups, &[], &error);
         }
     }
 }
 
-/// Keeps this node's log and the metrics right, also while the place for backups does not answer.
+/// Deletes from this node's log what no archive will fetch, also while the location does not
+/// answer.
 pub(super) async fn keep_log(backups: Rc<Backups>) {
-    let (mut ended, mut due) = (BTreeSet::new(), Instant::now());
+    let is_finished = |id: u64| {
+        let known = backups.archives.borrow().get(&id).cloned();
+        known.is_some_and(|known| known.head.borrow().as_ref().is_some_and(|head| !is_open(&backups, &head.heading)))
+    };
+    let mut orphaned = BTreeSet::new();
     loop {
-        if Instant::now() >= due {
-            due = Instant::now() + TIDY_INTERVAL;
-            match own_log::tidy_up(&backups, &ended).await {
-                Ok(found) => ended = found,
-                Err(error) => warn!(%error, "the log of changes cannot be tidied up"),
-            }
+        match own_log::tidy_up(&backups, &orphaned, is_finished).await {
+            Ok(found) => orphaned = found,
+            Err(error) => warn!(%error, "the log of changes cannot be tidied up"),
         }
-        let lag_ms = |table: &TableSchema| {
-            let latest_ms = backups.archives.borrow().get(&table.archive_id()?)?.latest_ms.get()?;
-            Some(backups.now_ms().saturating_sub(latest_ms))
-        };
-        let lag_ms = backups.view().tables.iter().filter_map(lag_ms).max().unwrap_or(0);
-        backups.parts.metrics.backups.archive_lag.set(lag_ms / 1_000);
-        sleep(backups.parts.archive_interval).await;
+        sleep(TIDY_INTERVAL).await;
+    }
+}
+
+/// Records an error for each open archive that this node has seen before, except those in `seen`.
+fn fail_unseen(backups: &Backups, seen: &[u64], error: &BackupError) {
+    for (_, known) in backups.archives.borrow().iter().filter(|(id, _)| !seen.contains(id)) {
+        if known.head.borrow().as_ref().is_some_and(|head| is_open(backups, &head.heading)) {
+            known.fail(error);
+        }
     }
 }
 
@@ -84,6 +92,7 @@ async fn look(backups: &Backups) -> Result<(), BackupError> {
     loop {
         let (began, mut has_more) = (Instant::now(), false);
         let (place, ids) = open_place(backups).await?;
+        fail_unseen(backups, &ids, &ArchiveError::Vanished.into());
         for id in ids {
             // Why one has failed was said where it did.
             has_more |= attend(backups, &place, id, false).await.unwrap_or(false);
@@ -94,6 +103,31 @@ async fn look(backups: &Backups) -> Result<(), BackupError> {
         // Requests get their share, but the archive has to keep up with them.
         sleep(began.elapsed() / 4).await;
     }
+}
+
+/// Begins a new archive of the table in this node's location, and returns its id.
+pub(super) async fn begin_archive(backups: &Backups, table: &TableSchema, days: u16) -> Result<u64, BackupError> {
+    let (place, id) = (open_to_write(backups).await?, backups.draw());
+    let (archive, mut archived) = (Some(Archiving { id, days }), table.clone());
+    archived.settings.later.archive = archive;
+    let (cluster, writer) = (backups.cluster(), backups.view().local.clone());
+    let heading = Heading { cluster, table: archived, writer, dropped_ms: None, timeline: Timeline::default() };
+    backups.blocking(move || Chain::create(&place, id, heading)).await??;
+    configure(backups, table, archive).await.map(|()| id)
+}
+
+/// Changes the table's archive, unless the table or its archive was replaced meanwhile.
+pub(super) async fn configure(
+    backups: &Backups,
+    table: &TableSchema,
+    archive: Option<Archiving>,
+) -> Result<(), BackupError> {
+    if !backups.view().tables.iter().any(|now| (now.id, now.archive_id()) == (table.id, table.archive_id())) {
+        return Err(ArchiveError::ChangedMeanwhile { table: table.name.clone() }.into());
+    }
+    let change = TableChange::configure_bound(table, vec![SettingChange::Archive(archive)]);
+    let changed = backups.tables().send(ChangeTables { change }).await?;
+    changed.map(|_| ()).map_err(|error| BackupError::TableNotChanged { table: table.name.clone(), error })
 }
 
 /// The place, and the archives in it.
@@ -126,10 +160,9 @@ pub(super) async fn attend(
     let known = backups.archive(id);
     let _turn = known.turn.lock().await;
     let attended = attend_in_turn(backups, place, (id, &known), is_waiting).await;
-    if let Err(error) = &attended
-        && known.problem.replace(Some(error.to_string())) != Some(error.to_string())
-    {
-        warn!(%error, "changes cannot be archived: the members keep them meanwhile");
+    match &attended {
+        Ok(_) => drop(known.failure.take()),
+        Err(error) => known.fail(error),
     }
     attended
 }
@@ -152,14 +185,21 @@ async fn attend_in_turn(
     if !(is_waiting || stands_still || head.heading.writer == heading.writer) {
         return Ok(false);
     }
-    let is_waiting = is_waiting || heading.dropped_ms.is_some();
+    let is_just_dropped = |dropped_ms| Duration::from_millis(backups.now_ms().abs_diff(dropped_ms)) < TIDY_INTERVAL;
+    let is_waiting = is_waiting || heading.dropped_ms.is_some_and(is_just_dropped);
     let outcome = run_round(backups, (&chain, head), heading, is_waiting).await?;
     known.learn(outcome.head);
     known.problem.replace(outcome.problem.map(|problem| problem.to_string()));
     Ok(outcome.has_more)
 }
 
-/// What the next segment says; `None`: the archive has ended.
+/// Whether this cluster still adds to the archive that ends with this heading.
+pub(super) fn is_open(backups: &Backups, last: &Heading) -> bool {
+    last.cluster == backups.parts.cluster && next_heading(backups, last).is_some()
+}
+
+/// What the next segment says; `None` if the archive has ended. The archive of a dropped table goes
+/// on until it has the last changes, for as many days as it is kept.
 fn next_heading(backups: &Backups, last: &Heading) -> Option<Heading> {
     let (view, now_ms) = (backups.view(), backups.now_ms());
     let next = Heading { writer: view.local.clone(), ..last.clone() };
@@ -168,8 +208,12 @@ fn next_heading(backups: &Backups, last: &Heading) -> Option<Heading> {
         return is_on.then(|| Heading { table: table.clone(), dropped_ms: None, ..next });
     }
     let dropped_ms = last.dropped_ms.unwrap_or(now_ms);
-    let is_recent = Duration::from_millis(now_ms.abs_diff(dropped_ms)) < TIDY_INTERVAL;
+    let is_recent = now_ms.abs_diff(dropped_ms) < kept_ms(last);
     (is_recent && last.timeline.latest_ms()? < dropped_ms).then_some(Heading { dropped_ms: Some(dropped_ms), ..next })
+}
+
+fn kept_ms(heading: &Heading) -> u64 {
+    heading.table.settings.later.archive.map_or(0, |archive| u64::from(archive.days) * 86_400_000)
 }
 
 /// An archive that has ended stays for its days. A node that has just started deletes none, because
@@ -180,8 +224,7 @@ async fn delete_if_outlived(
     (id, known): (u64, &KnownArchive),
     last: &Heading,
 ) -> Result<(), BackupError> {
-    let kept_ms = last.table.settings.later.archive.map_or(0, |archive| u64::from(archive.days) * 86_400_000);
-    if backups.now_ms().saturating_sub(last.timeline.written_ms) <= kept_ms
+    if backups.now_ms().saturating_sub(last.timeline.written_ms) <= kept_ms(last)
         || known.moved.get().elapsed() < TIDY_INTERVAL
     {
         return Ok(());
@@ -263,8 +306,7 @@ async fn catch_up(
     let is_near = |at_ms: &u64| Duration::from_millis(at_ms.saturating_sub(backups.now_ms())) < CATCH_UP_MAX;
     while let heading = &archive.head.heading
         && heading.timeline.latest_ms() < up_to_ms.filter(is_near)
-        && heading.cluster == backups.parts.cluster
-        && next_heading(backups, heading).is_some()
+        && is_open(backups, heading)
         && began.elapsed() + pause < CATCH_UP_MAX
     {
         sleep(pause).await;
@@ -300,13 +342,28 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
     });
     let here = found.iter().map(|OpenArchive { id, head, .. }| {
         let present = view.tables.iter().find(|table| table.archive_id() == Some(*id));
-        let problem = backups.archive(*id).problem.borrow().clone().filter(|_| present.is_some());
+        let problem = backups.archive(*id).obstacle().filter(|_| is_open(backups, &head.heading));
         ArchiveSummary {
             table: present.unwrap_or(&head.heading.table).clone(),
             is_on: present.is_some(),
             spans: head.heading.timeline.spans(),
-            problem: head.damage.clone().or(problem),
+            problem: head.damage.clone().or(problem).or_else(|| flaw(&head.heading)),
         }
     });
     Ok(here.chain(elsewhere).collect())
 }
+
+/// What an archive lacks for good.
+fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
+    if let Some(segment) = timeline.damaged_segment() {
+        return Some(format!(
+            "segment {segment} was found damaged, so some times cannot be restored: see `archive verify`"
+        ));
+    }
+    let [_, until_ms] = timeline.spans().pop().filter(|_| dropped_ms.is_some() && timeline.latest_ms().is_none())?;
+    Some(format!("a gap: the changes between {} and the drop of the table were lost", utc(until_ms)))
+}
+
+#[cfg(test)]
+#[path = "archives_tests.rs"]
+mod tests;

@@ -16,21 +16,26 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
+use tokio::time::sleep;
+use tracing::debug;
 
 pub use super::backup_peer::BackupPeer;
 use super::context::Backups;
 pub use super::context::{AttachClients, BackupParts, RestoreClients};
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
+use super::pending_backups::{self, ClientRequest};
 use super::resume_restore::{self, Resumptions};
 use super::run_task::{list, list_foreign, run_task, show, unreadable};
 use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
-use super::{archives, mount_guard, own_log};
+use super::{archives, health, lost_archives, mount_guard, own_log};
 use crate::actors::bridge::links::LinksChanged;
 use crate::messages::admin::AdminError;
-use crate::messages::archive::{ArchiveSummary, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
+use crate::messages::archive::{
+    ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
+};
 use crate::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
     PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
@@ -49,6 +54,10 @@ const OPEN_TASKS_MAX: usize = 50;
 
 /// The time between two looks for instants that are not read any more.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// When a node first looks for backups that a client was promised, and how often after that.
+const PENDING_FIRST_LOOK: Duration = Duration::from_secs(10);
+const PENDING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Looks after backups.
 pub struct BackupManager(Rc<Backups>);
@@ -80,6 +89,51 @@ fn check_room(backups: &Backups, number: u64) -> Result<(), AdminError> {
 }
 
 fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
+    spawn_task(backups, number, task.clone(), async move |backups, progress| {
+        // Only a client of the DynamoDB API gives a backup a title.
+        if let BackupTask::Create { name, tables, title } = &task
+            && let ([table], false) = (&tables[..], title.is_empty())
+        {
+            return pending_backups::take_requested(
+                backups,
+                ClientRequest { task: number, name, title, table },
+                progress,
+            )
+            .await;
+        }
+        run_task(backups, task, progress).await
+    });
+}
+
+/// Goes on with the promised backups whose node has stopped.
+async fn resume_pending(backups: &Rc<Backups>) {
+    let notes = pending_backups::abandoned(backups).await;
+    for note in notes.inspect_err(|error| debug!(%error, "unfinished backups cannot be looked for")).unwrap_or_default()
+    {
+        let unnamed =
+            || BackupTask::Create { name: note.name.to_string(), tables: Vec::new(), title: note.title.clone() };
+        let task = pending_backups::task_of(backups, &note).unwrap_or_else(unnamed);
+        spawn_task(backups, note.task, task, async move |backups, progress| {
+            pending_backups::finish(backups, &note, None, progress).await
+        });
+    }
+}
+
+async fn watch_pending(backups: Rc<Backups>) {
+    sleep(PENDING_FIRST_LOOK).await;
+    loop {
+        resume_pending(&backups).await;
+        sleep(PENDING_INTERVAL).await;
+    }
+}
+
+/// Does the `work` of a task, unless there is one with this number.
+fn spawn_task(
+    backups: &Rc<Backups>,
+    number: u64,
+    task: BackupTask,
+    work: impl AsyncFnOnce(&Backups, &Progress) -> Result<BackupSummary, BackupError> + 'static,
+) {
     let mut tasks = backups.tasks.borrow_mut();
     if tasks.contains_key(&number) {
         return;
@@ -88,9 +142,9 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
         tasks.retain(|_, (_, progress)| !progress.is_over());
     }
     let progress = Rc::new(Progress::of_task(number));
-    tasks.insert(number, (task.clone(), Rc::clone(&progress)));
+    tasks.insert(number, (task, Rc::clone(&progress)));
     let backups = Rc::clone(backups);
-    tasks::spawn(async move { progress.end(run_task(&backups, task, &progress).await) });
+    tasks::spawn(async move { progress.end(work(&backups, &progress).await) });
 }
 
 impl Actor for BackupManager {
@@ -108,6 +162,9 @@ impl Actor for BackupManager {
         ctx.spawn(mount_guard::look_for_marker(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_log(Rc::clone(&self.0)).into_actor(self));
+        ctx.spawn(lost_archives::replace_lost_archives(Rc::clone(&self.0)).into_actor(self));
+        ctx.spawn(health::monitor(Rc::clone(&self.0)).into_actor(self));
+        ctx.spawn(watch_pending(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
             ctx.run_interval(SCHEDULE_LOOK_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
@@ -156,7 +213,8 @@ impl Handler<Together<HoldInstant>> for BackupManager {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<HoldInstant>, _: &mut Self::Context) {
-        let held = requests.iter().map(|asked| self.0.snapshots.hold(asked.number));
+        let members = self.0.view().members.len();
+        let held = requests.iter().map(|asked| self.0.snapshots.hold(asked.number, members));
         held.enumerate().for_each(|(at, held)| answers.give(at, held));
     }
 }
@@ -225,7 +283,11 @@ impl Handler<DescribeBackupTask> for BackupManager {
                 return Ok(own);
             }
             let is_open = peer_tasks(&backups).await.into_iter().any(|(_, known, _)| known == number);
-            Ok(is_open.then(BackupProgress::default))
+            if is_open {
+                return Ok(Some(BackupProgress::default()));
+            }
+            resume_pending(&backups).await;
+            Ok(backups.tasks.borrow().get(&number).map(|(_, progress)| progress.now()))
         })
     }
 }
@@ -286,6 +348,14 @@ impl Handler<Together<ReadBase>> for BackupManager {
 
     fn handle(&mut self, asked: Together<ReadBase>, _: &mut Self::Context) {
         self.answer_each(asked, own_log::read_base);
+    }
+}
+
+impl Handler<Together<FindArchive>> for BackupManager {
+    type Result = ();
+
+    fn handle(&mut self, asked: Together<FindArchive>, _: &mut Self::Context) {
+        self.answer_each(asked, lost_archives::find_archive);
     }
 }
 

@@ -3,7 +3,7 @@
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 
-use crate::messages::archive::{ForgetChanges, ReadChanges};
+use crate::messages::archive::{FindArchive, ForgetChanges, ReadChanges};
 use crate::messages::backup::{
     HoldInstant, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
 };
@@ -21,6 +21,7 @@ pub struct BackupPeer {
     pub(super) forget: Recipient<Together<ForgetChanges>>,
     pub(super) base: Recipient<Together<ReadBase>>,
     pub(super) share_folder: Recipient<Together<ShareBackupFolder>>,
+    pub(super) find_archive: Recipient<Together<FindArchive>>,
     pub(super) work: Recipient<Together<ReadBackupWork>>,
 }
 
@@ -38,6 +39,7 @@ impl BackupPeer {
             + Handler<Together<ForgetChanges>>
             + Handler<Together<ReadBase>>
             + Handler<Together<ShareBackupFolder>>
+            + Handler<Together<FindArchive>>
             + Handler<Together<ReadBackupWork>>,
         A::Context: ToEnvelope<A, Together<PauseWrites>>
             + ToEnvelope<A, Together<HoldInstant>>
@@ -48,6 +50,7 @@ impl BackupPeer {
             + ToEnvelope<A, Together<ForgetChanges>>
             + ToEnvelope<A, Together<ReadBase>>
             + ToEnvelope<A, Together<ShareBackupFolder>>
+            + ToEnvelope<A, Together<FindArchive>>
             + ToEnvelope<A, Together<ReadBackupWork>>,
     {
         Self {
@@ -60,6 +63,7 @@ impl BackupPeer {
             forget: peer.clone().recipient(),
             base: peer.clone().recipient(),
             share_folder: peer.clone().recipient(),
+            find_archive: peer.clone().recipient(),
             work: peer.clone().recipient(),
         }
     }

@@ -12,6 +12,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::backup_peer::BackupPeer;
 use super::blocking::Blocking;
@@ -23,11 +24,13 @@ use super::throttle::{Rates, Throttle};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::WallClock;
+use crate::actors::unfilled::UnfilledPartitions;
 use crate::backup::Schedule;
 use crate::backup::archive::Head;
 use crate::dynamo::node_id::NodeId;
+use crate::item::TableName;
 use crate::messages::archive::ConfirmLogging;
-use crate::messages::backup::{BackupTask, DeleteNothing};
+use crate::messages::backup::{BackupTask, DeleteNothing, FailureKind};
 use crate::messages::client::{Get, Put, Scan};
 use crate::messages::cluster::View;
 use crate::messages::metadata::ChangeTables;
@@ -55,6 +58,8 @@ pub struct BackupParts {
     pub logging: Vec<Recipient<ConfirmLogging>>,
     /// The time between two segments of an archive.
     pub archive_interval: Duration,
+    /// The most bytes of changes that this node keeps for archives.
+    pub log_max_bytes: u64,
     /// `backup.records_per_s` and `backup.bytes_per_s`.
     pub rates: [u64; 2],
     /// Where the buckets of exports and imports are.
@@ -65,6 +70,8 @@ pub struct BackupParts {
     pub commit: Arc<dyn CommitterSource>,
     /// Where writes of clients begin on this node.
     pub gate: Arc<WriteGate>,
+    /// The partitions that this node has lost with its disk.
+    pub unfilled: Arc<UnfilledPartitions>,
     /// What this node stores.
     pub storage: Arc<dyn Storage>,
     /// Where disks are waited for.
@@ -102,11 +109,13 @@ impl BackupParts {
             shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             logging: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             archive_interval: Duration::from_secs(settings.archive_interval_s),
+            log_max_bytes: settings.log_max_bytes,
             rates: [settings.records_per_s, settings.bytes_per_s],
             buckets: BackupLocation::of_buckets(&blueprint.config),
             scratch: blueprint.config.node.data_dir.clone(),
             commit: Arc::clone(&blueprint.commit),
             gate: Arc::clone(&blueprint.gate),
+            unfilled: Arc::clone(&blueprint.unfilled),
             storage: Arc::clone(&blueprint.storage),
             aside: blueprint.aside,
             tables,
@@ -151,8 +160,20 @@ pub(super) struct Backups {
     /// A transfer holds a permit while it has records in memory.
     pub(super) transfer_permits: Semaphore,
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
+    /// When this node's log was last read for each archive.
+    pub(super) log_reads: RefCell<BTreeMap<u64, Instant>>,
+    /// When this node last found a gap in each table's archive, in ms since the Unix epoch.
+    pub(super) gaps: RefCell<BTreeMap<TableName, u64>>,
+    /// The failures that no later backup has made up for, by the tables that were asked for.
+    pub(super) failed_backups: RefCell<BTreeMap<Vec<String>, FailedBackup>>,
+    pub(super) started: Instant,
     writes: Mutex<Writes>,
     has_caught_up: Cell<bool>,
+}
+
+pub(super) struct FailedBackup {
+    pub(super) at_ms: u64,
+    pub(super) reason: String,
 }
 
 /// The way to this node's storage, for one batch at a time.
@@ -169,12 +190,28 @@ pub(super) struct KnownArchive {
     pub(super) moved: Cell<Instant>,
     /// The last time that can be restored, or when it was first seen without one.
     pub(super) latest_ms: Cell<Option<u64>>,
+    /// What held up the last round, which may have added a segment all the same.
     pub(super) problem: RefCell<Option<String>>,
+    /// Why this node's last look at the archive has failed as a whole.
+    pub(super) failure: RefCell<Option<String>>,
+    /// The last segment that this node has found damaged.
+    pub(super) damaged_segment: Cell<Option<u64>>,
     /// One round at a time.
     pub(super) turn: Mutex<()>,
 }
 
 impl KnownArchive {
+    pub(super) fn fail(&self, error: &BackupError) {
+        if self.failure.replace(Some(error.to_string())).is_none() {
+            warn!(%error, "changes cannot be archived: the members keep them meanwhile");
+        }
+    }
+
+    /// The most serious thing that holds the archive up.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        self.failure.borrow().clone().or_else(|| self.problem.borrow().clone())
+    }
+
     pub(super) fn learn(&self, head: Option<Head>) {
         let complete_ms = |head: &Head| head.heading.timeline.complete_ms;
         if head.as_ref().map(complete_ms) != self.head.borrow().as_ref().map(complete_ms) {
@@ -193,13 +230,23 @@ impl KnownArchive {
 impl Backups {
     pub(super) fn new(parts: BackupParts) -> Self {
         let (storage, gate) = (Arc::clone(&parts.storage), Arc::clone(&parts.gate));
-        let snapshots =
-            Rc::new(Snapshots::new(storage, parts.aside, gate, parts.shards.clone(), parts.frame_max_bytes));
+        let snapshots = Rc::new(Snapshots::new(
+            storage,
+            parts.aside,
+            gate,
+            parts.shards.clone(),
+            Arc::clone(&parts.unfilled),
+            parts.frame_max_bytes,
+        ));
         let (told, outcome) = mpsc::unbounded_channel();
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {
             archives: RefCell::default(),
             has_caught_up: Cell::default(),
+            log_reads: RefCell::default(),
+            gaps: RefCell::default(),
+            failed_backups: RefCell::default(),
+            started: Instant::now(),
             writes: Mutex::new(Writes { committer, outcome, ticket: 0 }),
             view: RefCell::new(Arc::clone(&parts.view)),
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
@@ -228,9 +275,31 @@ impl Backups {
             moved: Cell::new(Instant::now()),
             latest_ms: Cell::default(),
             problem: RefCell::default(),
+            failure: RefCell::default(),
+            damaged_segment: Cell::default(),
             turn: Mutex::default(),
         };
         Rc::clone(self.archives.borrow_mut().entry(id).or_insert_with(|| Rc::new(unknown())))
+    }
+
+    pub(super) fn note_gap(&self, table: &TableName) {
+        self.parts.metrics.backups.gaps.inc();
+        self.gaps.borrow_mut().insert(table.clone(), self.now_ms());
+    }
+
+    /// Remembers for `status` how a backup of these tables, or of all, has ended. A request that
+    /// was refused for a mistake in it is not a failure of the node.
+    pub(super) fn note_backup(&self, tables: &[String], error: Option<&BackupError>) {
+        use FailureKind::{BackupInUse, Invalid, TableInUse, TableNotFound};
+        let mut failed = self.failed_backups.borrow_mut();
+        match error {
+            None => failed
+                .retain(|of, _| !tables.is_empty() && (of.is_empty() || of.iter().any(|one| !tables.contains(one)))),
+            Some(error) if matches!(error.kind(), Invalid | TableNotFound | TableInUse | BackupInUse) => {}
+            Some(error) => {
+                drop(failed.insert(tables.to_vec(), FailedBackup { at_ms: self.now_ms(), reason: error.to_string() }))
+            }
+        }
     }
 
     pub(super) fn buckets(&self) -> Result<BackupLocation, BackupError> {

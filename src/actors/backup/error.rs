@@ -3,6 +3,7 @@
 use actix::MailboxError;
 use thiserror::Error;
 
+use crate::backup::coverage::Shortfall;
 use crate::backup::{BackupName, BackupNameError, Finding, FolderError, ManifestError};
 use crate::calendar::utc;
 use crate::dynamo::node_id::NodeId;
@@ -30,6 +31,8 @@ pub(super) enum BackupError {
     NoSuchTable { table: String },
     #[error("the table `{table}` was dropped meanwhile")]
     TableDropped { table: TableName },
+    #[error("the table was dropped before the backup {backup} could be taken")]
+    SourceDropped { backup: String },
     #[error("the table `{table}` is still being restored")]
     TableRestoring { table: String },
     #[error("the table `{table}` cannot be changed: {error}")]
@@ -38,8 +41,11 @@ pub(super) enum BackupError {
         "no replica can read an item of the table {table} ({key:?}): `repair` brings it back where another copy has it; put or delete it where none has"
     )]
     DamagedItem { table: TableName, key: RecordKey },
-    #[error("too few members still show the instant of the backup ({})", each_member(missing))]
-    TooFewSnapshots { missing: Vec<(NodeId, HeldError)> },
+    #[error(
+        "too few members are left for the backup ({}): a write of `{}` is acknowledged by {} node(s), and may be only on those",
+        reasons.join("; "), shortfall.table, shortfall.w
+    )]
+    TooFewSnapshots { reasons: Vec<String>, shortfall: Shortfall },
     #[error("backup.directory of this node has no record of the export or import")]
     NoSuchTransfer,
     #[error("the export or import has ended")]
@@ -69,8 +75,11 @@ pub(super) enum BackupError {
 /// Why the members have not taken a snapshot together. No backup was written.
 #[derive(Debug, Error)]
 pub(super) enum BarrierError {
-    #[error("{0} cannot be reached: a backup begins when all members are there")]
-    Away(NodeId),
+    #[error(
+        "{} cannot be reached: a write of `{}` is acknowledged by {} node(s), and may be only there",
+        each_node(absent), shortfall.table, shortfall.w
+    )]
+    TooFewMembers { absent: Vec<NodeId>, shortfall: Shortfall },
     #[error("{node}: {error}")]
     Member { node: NodeId, error: HeldError },
     #[error("tables were changed meanwhile")]
@@ -94,6 +103,14 @@ pub(super) enum ArchiveError {
     DamagedEnd { damage: String },
     #[error("{node}: {error}")]
     Member { node: NodeId, error: ChangeLogError },
+    #[error("{cause}{}", sound_until_ms.map(|at_ms| format!("; the table can be restored as it was at {}", utc(at_ms))).unwrap_or_default())]
+    DamagedSegment { cause: FolderError, sound_until_ms: Option<u64> },
+    #[error("the table `{table}` or its archive was replaced meanwhile: try again")]
+    ChangedMeanwhile { table: TableName },
+    #[error("the archive is no longer in backup.directory: is its disk mounted?")]
+    Vanished,
+    #[error("{node} has lost its disk and is not filled yet")]
+    Unfilled { node: NodeId },
     #[error("{node} knows other members than this node")]
     MembersDiffer { node: NodeId },
     #[error("no replica can read an item of the table ({key:?}): put or delete it")]
@@ -154,7 +171,9 @@ impl BackupError {
     pub(super) fn kind(&self) -> FailureKind {
         match self {
             Self::NoLocation | Self::BackupName(_) | Self::TableName(_) => FailureKind::Invalid,
-            Self::NoSuchTable { .. } | Self::TableDropped { .. } => FailureKind::TableNotFound,
+            Self::NoSuchTable { .. } | Self::TableDropped { .. } | Self::SourceDropped { .. } => {
+                FailureKind::TableNotFound
+            }
             Self::TableRestoring { .. } => FailureKind::TableInUse,
             Self::TableNotChanged { error, .. } => kind_of_change(error),
             Self::DamagedItem { .. } => FailureKind::Damaged,
@@ -178,8 +197,12 @@ impl ArchiveError {
         match self {
             Self::NotArchived | Self::NotFound { .. } | Self::Empty { .. } => FailureKind::ArchiveNotFound,
             Self::TimeNotHeld { .. } => FailureKind::TimeNotArchived,
-            Self::DamagedEnd { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
-            Self::Member { .. } | Self::MembersDiffer { .. } | Self::Stalled { .. } => FailureKind::ClusterUnavailable,
+            Self::DamagedEnd { .. } | Self::DamagedSegment { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
+            Self::ChangedMeanwhile { .. } => FailureKind::TableInUse,
+            Self::Vanished => FailureKind::LocationUnavailable,
+            Self::Member { .. } | Self::MembersDiffer { .. } | Self::Unfilled { .. } | Self::Stalled { .. } => {
+                FailureKind::ClusterUnavailable
+            }
             Self::NoBaseYet { cause, .. } => cause.kind(),
         }
     }
@@ -230,8 +253,8 @@ fn kind_of_location(error: &FolderError) -> FailureKind {
     }
 }
 
-fn each_member(missing: &[(NodeId, HeldError)]) -> String {
-    missing.iter().map(|(node, error)| format!("{node}: {error}")).collect::<Vec<_>>().join("; ")
+fn each_node(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
 fn each_span(spans: &[[u64; 2]]) -> String {

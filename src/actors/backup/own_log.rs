@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use tokio::time::Instant;
+use tracing::warn;
 
 use super::context::Backups;
 use super::snapshots::read_records;
@@ -23,6 +25,10 @@ const PAGE_BYTES: u64 = 512 * 1024;
 /// Begins the key of the last segment for which entries of an archive were deleted.
 const SEGMENT_PREFIX: &[u8] = b"archived/";
 
+/// The last changes of a dropped table wait this long for its archive, which is the longest time
+/// that the DynamoDB API keeps one.
+const UNARCHIVED_MAX_MS: u64 = 35 * 86_400_000;
+
 fn segment_key(archive: u64) -> Vec<u8> {
     [SEGMENT_PREFIX, &archive.to_be_bytes()].concat()
 }
@@ -33,12 +39,16 @@ fn failed(reason: impl ToString) -> ChangeLogError {
 
 /// The log of a table that was dropped is still shown, because no write is missing from it.
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
+    let is_unfilled = !backups.parts.unfilled.all().is_empty();
     let page = read_page(backups, asked.archive, asked.after).await?;
     let view = backups.view();
     if view.tables.iter().any(|table| table.id == asked.table && table.archive_id() != Some(asked.archive)) {
         return Err(ChangeLogError::NotLogging);
     }
-    Ok(ChangePage { members: backups.members(), ..page })
+    if view.tables.iter().any(|table| table.archive_id() == Some(asked.archive)) {
+        backups.log_reads.borrow_mut().insert(asked.archive, Instant::now());
+    }
+    Ok(ChangePage { members: backups.members(), is_unfilled, ..page })
 }
 
 async fn read_page(backups: &Backups, archive: u64, after: Option<Bytes>) -> Result<ChangePage, ChangeLogError> {
@@ -91,6 +101,10 @@ pub(super) async fn forget_changes(backups: &Backups, asked: ForgetChanges) -> R
 }
 
 pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<HeldSlice, ChangeLogError> {
+    // The node has lost its disk since it showed its log in this round.
+    if backups.parts.unfilled.contains(asked.partition) {
+        return Err(failed("it has lost its disk and is not filled yet"));
+    }
     let confirmed = join_all(backups.parts.logging.iter().map(|shard| shard.send(ConfirmLogging(asked.archive))));
     if !confirmed.await.into_iter().all(|is_logging| is_logging == Ok(true)) {
         return Err(ChangeLogError::NotLogging);
@@ -100,37 +114,70 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
     Ok(backups.snapshots.fit_into_frame(read.await.map_err(failed)?.map_err(failed)?))
 }
 
-/// Counts the log anew, because writes that were refused have been counted too. Deletes the entries
-/// of archives that had `ended` at the last call already, and returns those that have ended now.
-pub(super) async fn tidy_up(backups: &Backups, ended: &BTreeSet<u64>) -> Result<BTreeSet<u64>, ChangeLogError> {
+/// What the log holds for one archive.
+#[derive(Clone, Copy, Default)]
+struct Backlog {
+    bytes: u64,
+    newest_ms: u64,
+    /// The table went on without the archive, so no node will fetch the entries.
+    is_turned_off: bool,
+}
+
+/// Counts the log anew, because writes that were refused have been counted too. Returns the
+/// archives in it that no table has now. The entries of those that were `orphaned` at the last call
+/// already are deleted, unless an archive still waits for the last changes of a dropped table.
+pub(super) async fn tidy_up(
+    backups: &Backups,
+    orphaned: &BTreeSet<u64>,
+    is_finished: impl Fn(u64) -> bool,
+) -> Result<BTreeSet<u64>, ChangeLogError> {
     let storage = Arc::clone(&backups.parts.storage);
-    let mut found = backups.blocking(move || bytes_by_archive(storage.as_ref())).await.map_err(failed)??;
-    backups.parts.metrics.backups.log_bytes.set(found.values().sum::<u64>().cast_signed());
-    for archive in backups.view().tables.iter().filter_map(TableSchema::archive_id) {
-        found.remove(&archive);
-    }
-    for archive in found.keys().copied().filter(|archive| ended.contains(archive)) {
-        let mut after = None;
-        loop {
-            let entries = read_page(backups, archive, after).await?.entries;
-            after = entries.last().cloned();
-            if after.is_none() {
-                break;
-            }
-            // No archive has this segment: a node that asks later learns that changes are missing.
-            forget_changes(backups, ForgetChanges { archive, segment: u64::MAX, entries }).await?;
+    let mut found = backups.blocking(move || backlogs(storage.as_ref())).await.map_err(failed)??;
+    let all_bytes: u64 = found.values().map(|backlog| backlog.bytes).sum();
+    backups.parts.metrics.backups.log_bytes.set(all_bytes.cast_signed());
+    let live: BTreeSet<u64> = backups.view().tables.iter().filter_map(TableSchema::archive_id).collect();
+    found.retain(|archive, _| !live.contains(archive));
+    let needs_room = !live.is_empty() && all_bytes > backups.parts.log_max_bytes / 2;
+    for (&archive, backlog) in found.iter().filter(|(archive, _)| orphaned.contains(archive)) {
+        if backlog.is_turned_off || is_finished(archive) {
+            discard(backups, archive).await?;
+        } else if needs_room || backups.now_ms().saturating_sub(backlog.newest_ms) > UNARCHIVED_MAX_MS {
+            warn!(
+                bytes = backlog.bytes,
+                "the last changes of a dropped table are deleted without having been archived"
+            );
+            discard(backups, archive).await?;
         }
     }
     Ok(found.into_keys().collect())
 }
 
-fn bytes_by_archive(storage: &dyn Storage) -> Result<BTreeMap<u64, u64>, ChangeLogError> {
-    let (mut found, mut after, all) = (BTreeMap::new(), None::<Bytes>, ScanRange::prefix(LOG_PREFIX));
+/// Deletes an archive's entries, except the one which says that it was turned off.
+async fn discard(backups: &Backups, archive: u64) -> Result<(), ChangeLogError> {
+    let mut after = None;
+    loop {
+        let mut entries = read_page(backups, archive, after).await?.entries;
+        entries.retain(|key| *key != log_entry::end_key(archive));
+        after = entries.last().cloned();
+        if after.is_none() {
+            return Ok(());
+        }
+        // No archive has this segment: a node that asks later learns that changes are missing.
+        forget_changes(backups, ForgetChanges { archive, segment: u64::MAX, entries }).await?;
+    }
+}
+
+fn backlogs(storage: &dyn Storage) -> Result<BTreeMap<u64, Backlog>, ChangeLogError> {
+    let (mut found, mut after, all) = (BTreeMap::<u64, Backlog>::new(), None::<Bytes>, ScanRange::prefix(LOG_PREFIX));
     loop {
         let page = storage.scan(Space::Meta, after.as_deref().map_or(all, |after| all.after(after)), PAGE);
         let page = page.map_err(failed)?;
         for key in page.entries.iter().map(|(key, _)| key).chain(&page.corrupt) {
-            *found.entry(log_entry::archive(key)).or_default() += log_entry::bytes(key);
+            let archive = log_entry::archive(key);
+            let backlog = found.entry(archive).or_default();
+            backlog.bytes += log_entry::bytes(key);
+            backlog.newest_ms = backlog.newest_ms.max(log_entry::time_ms(key));
+            backlog.is_turned_off |= *key == log_entry::end_key(archive);
         }
         after = page.resume_after;
         if after.is_none() {

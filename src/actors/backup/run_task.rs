@@ -7,6 +7,7 @@ use tracing::{info, warn};
 use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify_archive};
 use super::context::Backups;
 use super::error::BackupError;
+use super::health;
 use super::restore_backup::{RestoreRequest, restore_backup};
 use super::resume_restore::resume_restore;
 use super::take_backup::{BackupRequest, take_backup};
@@ -29,6 +30,10 @@ pub(super) async fn run_task(
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
     let outcome = work_on(backups, &task, &asked_in, progress).await;
     backups.parts.metrics.backups.count(&task, outcome.is_ok(), backups.now_ms());
+    if let BackupTask::Create { tables, .. } | BackupTask::CreateFull { tables, .. } = &task {
+        backups.note_backup(tables, outcome.as_ref().err());
+    }
+    health::publish(backups);
     match &outcome {
         Ok(summary) => info!(backup = %summary.name, ?task, "a task of a backup is done"),
         Err(error) => warn!(?task, %error, "a task of a backup has failed"),

@@ -1,10 +1,10 @@
-//! What this node keeps for backups that any node takes, and how it stands still for their instant.
+//! This node's snapshots for the backups that any node takes, and the pause in which it takes one.
 //!
 //! ```text
-//!   PauseWrites    no write begins, and nothing is deleted
-//!   HoldInstant    the node keeps its storage as it is now
+//!   PauseWrites    no write begins or arrives, and nothing is deleted
+//!   HoldInstant    the node takes a snapshot of its storage
 //!   ResumeWrites   writes go on
-//!   ReadHeld       reads what is kept, until ReleaseHeld
+//!   ReadHeld       reads from the snapshot, until ReleaseHeld
 //! ```
 
 use std::cell::{Cell, RefCell};
@@ -22,8 +22,10 @@ use tracing::{info, warn};
 use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
+use crate::actors::unfilled::UnfilledPartitions;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
 use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
 use crate::messages::replica::StoredRecord;
@@ -52,8 +54,14 @@ pub(super) struct Snapshots {
     shards: Vec<Recipient<DeleteNothing>>,
     /// The instant that this node stands still for.
     paused_for: Cell<Option<u64>>,
-    /// When each was read last.
-    held: RefCell<BTreeMap<u64, Instant>>,
+    unfilled: Arc<UnfilledPartitions>,
+    held: RefCell<BTreeMap<u64, HeldSnapshot>>,
+}
+
+struct HeldSnapshot {
+    last_read: Instant,
+    /// The partitions that were unfilled when it was taken. It lacks what has arrived since.
+    unfilled: Vec<PartitionId>,
 }
 
 impl Snapshots {
@@ -62,9 +70,19 @@ impl Snapshots {
         blocking: Blocking,
         gate: Arc<WriteGate>,
         shards: Vec<Recipient<DeleteNothing>>,
+        unfilled: Arc<UnfilledPartitions>,
         frame_max_bytes: usize,
     ) -> Self {
-        Self { storage, blocking, frame_max_bytes, gate, shards, paused_for: Cell::default(), held: RefCell::default() }
+        Self {
+            storage,
+            blocking,
+            frame_max_bytes,
+            gate,
+            shards,
+            unfilled,
+            paused_for: Cell::default(),
+            held: RefCell::default(),
+        }
     }
 
     /// Answered once it does.
@@ -88,12 +106,19 @@ impl Snapshots {
         if self.paused_for.get() == Some(number) { Ok(()) } else { Err(HeldError::GoneOn) }
     }
 
-    pub(super) fn hold(&self, number: u64) -> Result<(), HeldError> {
+    /// Takes a snapshot. Each of the `members` takes one backup at a time, so further snapshots
+    /// were abandoned by nodes that have died. The one that was read longest ago makes room.
+    pub(super) fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
         if self.paused_for.get() != Some(number) {
             return Err(HeldError::GoneOn);
         }
+        let oldest = self.held.borrow().iter().min_by_key(|(_, held)| held.last_read).map(|(number, _)| *number);
+        if let Some(oldest) = oldest.filter(|_| self.held.borrow().len() > members) {
+            self.release(oldest);
+        }
+        let unfilled = self.unfilled.all();
         self.storage.hold(number).map_err(unreadable)?;
-        self.held.borrow_mut().insert(number, Instant::now());
+        self.held.borrow_mut().insert(number, HeldSnapshot { last_read: Instant::now(), unfilled });
         Ok(())
     }
 
@@ -109,13 +134,17 @@ impl Snapshots {
     }
 
     pub(super) async fn read(&self, asked: ReadHeld) -> Result<HeldSlice, HeldError> {
-        match self.held.borrow_mut().get_mut(&asked.number) {
-            Some(read) => *read = Instant::now(),
+        let is_unfilled = match self.held.borrow_mut().get_mut(&asked.number) {
+            Some(held) => {
+                held.last_read = Instant::now();
+                held.unfilled.contains(&asked.partition)
+            }
             None => return Err(HeldError::Gone),
-        }
+        };
         let storage = Arc::clone(&self.storage);
         let slice = self.blocking.run(move || read_held(storage.as_ref(), &asked)).await;
-        slice.unwrap_or(Err(LinkError::Stopped.into())).map(|slice| self.fit_into_frame(slice))
+        let slice = slice.unwrap_or(Err(LinkError::Stopped.into()))?;
+        Ok(HeldSlice { is_unfilled, ..self.fit_into_frame(slice) })
     }
 
     /// A slice may exceed its bound by one record, and a record may take half of a frame.
@@ -133,7 +162,7 @@ impl Snapshots {
     pub(super) fn release_unread(&self) {
         let unread: Vec<u64> = {
             let held = self.held.borrow();
-            held.iter().filter(|(_, read)| read.elapsed() >= UNREAD_MAX).map(|(number, _)| *number).collect()
+            held.iter().filter(|(_, held)| held.last_read.elapsed() >= UNREAD_MAX).map(|(number, _)| *number).collect()
         };
         for number in unread {
             info!("releasing a backup snapshot that is no longer read");
@@ -226,7 +255,6 @@ fn unreadable(error: ReadError) -> HeldError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dynamo::ring::PartitionId;
     use crate::dynamo::versions::hlc::HlcTime;
     use crate::dynamo::versions::siblings::Siblings;
     use crate::storage::{Batch, MemoryStorage, Persist};

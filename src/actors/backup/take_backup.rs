@@ -9,15 +9,15 @@ use tracing::warn;
 use super::context::Backups;
 use super::error::BackupError;
 use super::mount_guard::open_to_write;
-use super::snapshot_barrier::{ClusterSnapshot, read_everywhere, release, take_snapshot};
+use super::snapshot_barrier::{ClusterSnapshot, release, take_snapshot};
+use super::snapshot_reader::SnapshotReader;
 use super::tasks::{Progress, summary};
 use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
-use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Intent, TableId, TableSchema};
-use crate::messages::backup::{BackupSummary, HeldError, HeldSlice, ReadHeld};
+use crate::messages::backup::{BackupSummary, HeldSlice};
 use crate::messages::cluster::View;
 
 /// Asks for a new backup.
@@ -61,8 +61,9 @@ pub(super) async fn take_backup(
     let begun = backups.blocking(move || BackupWriter::begin(folder, &name, &cluster, partitions, id));
     let writer = begun.await??.titled(request.title.to_owned());
     let writer = Some(if request.is_full { writer.in_full() } else { writer });
-    let snapshot = take_snapshot(backups).await?;
-    let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, missing: Vec::new() };
+    let snapshot = take_snapshot(backups, request.tables).await?;
+    let reader = SnapshotReader::new(backups, &snapshot);
+    let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, reader };
     let copied = run.copy_tables(&request).await;
     release(backups, snapshot.number);
     run.finish(copied).await
@@ -76,17 +77,14 @@ struct BackupRun<'a> {
     partitions: u32,
     /// It is absent while a blocking thread works with it.
     writer: Option<BackupWriter>,
-    /// The members that no longer answer from the snapshot.
-    missing: Vec<(NodeId, HeldError)>,
+    reader: SnapshotReader<'a>,
 }
 
 impl BackupRun<'_> {
     async fn copy_tables(&mut self, request: &BackupRequest<'_>) -> Result<(), BackupError> {
         request.check_tables(&self.snapshot.tables)?;
-        let only = request.tables;
-        let is_named = |table: &TableSchema| only.is_empty() || only.iter().any(|name| *name == *table.name.as_str());
-        let named = self.snapshot.tables.iter().filter(|table| is_named(table));
-        let (restoring, chosen): (Vec<_>, Vec<_>) = named.partition(|table| table.settings.later.is_restoring);
+        let (restoring, chosen): (Vec<_>, Vec<_>) =
+            self.snapshot.tables.iter().partition(|table| table.settings.later.is_restoring);
         let left_out: Vec<String> = restoring.iter().map(|table| table.name.to_string()).collect();
         if !left_out.is_empty() {
             warn!(tables = left_out.join(", "), "the backup leaves out tables that are being restored");
@@ -96,16 +94,13 @@ impl BackupRun<'_> {
             Arc::new(chosen.into_iter().map(|table| (table.id, table.clone())).collect());
         let (at_ms, listed) = (self.snapshot.at_ms, Arc::clone(&tables));
         self.with_writer(move |writer| writer.at(at_ms, listed.values().cloned())).await?;
-        // Each acknowledged write is on at least W members.
-        let view = self.backups.view();
-        let may_miss = tables.values().map(|table| view.quorum_for(Some(table)).w()).min().unwrap_or(1) - 1;
         let (mut throttle, mut decisions) = (self.backups.throttle(), None);
         for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;
             loop {
-                let slice = self.read(partition, None, after, may_miss).await?;
+                let slice = self.reader.read(partition, None, after).await?;
                 if decisions.is_none() && slice.records.iter().any(|(_, siblings)| holds_intent(siblings)) {
-                    decisions = Some(Arc::new(self.read_decisions(may_miss).await?));
+                    decisions = Some(Arc::new(self.read_decisions().await?));
                 }
                 throttle.pay_for(&slice).await;
                 after = slice.covers_up_to.clone();
@@ -143,24 +138,13 @@ impl BackupRun<'_> {
         Ok(result)
     }
 
-    async fn read(
-        &mut self,
-        partition: PartitionId,
-        table: Option<String>,
-        after: Option<RecordKey>,
-        may_miss: usize,
-    ) -> Result<HeldSlice, BackupError> {
-        let asked = ReadHeld { number: self.snapshot.number, partition, table, after };
-        read_everywhere(self.backups, &self.snapshot.members, &asked, &mut self.missing, may_miss).await
-    }
-
-    async fn read_decisions(&mut self, may_miss: usize) -> Result<Decisions, BackupError> {
+    async fn read_decisions(&mut self) -> Result<Decisions, BackupError> {
         let table = TableSchema::transactions().storage_name().into_owned();
         let mut decisions = Decisions::new();
         for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;
             loop {
-                let slice = self.read(partition, Some(table.clone()), after, may_miss).await?;
+                let slice = self.reader.read(partition, Some(table.clone()), after).await?;
                 let records = slice.records.into_iter().map(|(_, siblings)| siblings);
                 decisions.extend(
                     records.filter_map(|siblings| decided(&siblings)).map(|(record, decision)| (record.id, decision)),

@@ -37,6 +37,11 @@ impl Progress {
             Some(u8::try_from(u64::from(done) * 100 / u64::from(all.max(1))).unwrap_or(100));
     }
 
+    /// The task is about to fail, so it no longer counts as accepted.
+    pub(super) fn withdraw(&self) {
+        self.state.borrow_mut().percent = None;
+    }
+
     pub(super) fn end(&self, outcome: Result<BackupSummary, BackupError>) {
         let mut progress = self.state.borrow_mut();
         progress.failure = outcome.as_ref().err().map(BackupError::kind);

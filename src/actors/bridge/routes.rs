@@ -1,11 +1,13 @@
 //! Which actor receives which operation of a connection. `assembly.rs` has one line for each.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
 use tracing::warn;
 
+use crate::actors::coordinator::write_gate::WriteGate;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::together::{Answers, Together};
@@ -47,7 +49,7 @@ impl Routes {
     /// Requests that came together are one message.
     #[must_use]
     pub fn together<M: BridgeRequest>(self, receiver: impl Into<Recipient<Together<M>>>) -> Self {
-        self.with::<M>(Several { receivers: vec![receiver.into()], partition: |_| PartitionId(0), sender: None })
+        self.with::<M>(Several::to([receiver.into()], |_| PartitionId(0)))
     }
 
     /// The same, for requests that name their sender. A peer may speak for no other member.
@@ -57,8 +59,7 @@ impl Routes {
         receiver: impl Into<Recipient<Together<M>>>,
         sender: fn(&M) -> &NodeId,
     ) -> Self {
-        let receivers = vec![receiver.into()];
-        self.with::<M>(Several { receivers, partition: |_| PartitionId(0), sender: Some(sender) })
+        self.with::<M>(Several { sender: Some(sender), ..Several::to([receiver.into()], |_| PartitionId(0)) })
     }
 
     /// The same, for requests that belong to a partition: the receivers share the partitions among
@@ -69,7 +70,19 @@ impl Routes {
         receivers: impl IntoIterator<Item = Recipient<Together<M>>>,
         partition: fn(&M) -> PartitionId,
     ) -> Self {
-        self.with::<M>(Several { receivers: receivers.into_iter().collect(), partition, sender: None })
+        self.with::<M>(Several::to(receivers, partition))
+    }
+
+    /// Like [`by_partition`](Self::by_partition), for writes. They wait while the `gate` is closed
+    /// for a backup, because their sender may not take part in the backup's pause.
+    #[must_use]
+    pub(in crate::actors) fn writes<M: BridgeRequest>(
+        self,
+        receivers: impl IntoIterator<Item = Recipient<Together<M>>>,
+        gate: &Arc<WriteGate>,
+        partition: fn(&M) -> PartitionId,
+    ) -> Self {
+        self.with::<M>(Several { gate: Some(Arc::clone(gate)), ..Several::to(receivers, partition) })
     }
 
     fn with<M: BridgeRequest>(mut self, route: impl Route + 'static) -> Self {
@@ -133,6 +146,13 @@ struct Several<M: BridgeRequest> {
     partition: fn(&M) -> PartitionId,
     /// The sender that a request names, where it names one.
     sender: Option<fn(&M) -> &NodeId>,
+    gate: Option<Arc<WriteGate>>,
+}
+
+impl<M: BridgeRequest> Several<M> {
+    fn to(receivers: impl IntoIterator<Item = Recipient<Together<M>>>, partition: fn(&M) -> PartitionId) -> Self {
+        Self { receivers: receivers.into_iter().collect(), partition, sender: None, gate: None }
+    }
 }
 
 impl<M: BridgeRequest> Route for Several<M> {
@@ -155,13 +175,25 @@ impl<M: BridgeRequest> Route for Several<M> {
             }
             let replies = outbox.clone();
             let answers = Answers::new(move |at: usize, answer| push_reply(&replies, M::OPERATION, ids[at], &answer));
-            // A receiver that has stopped answers nothing, and the other side must not wait for
-            // ever.
-            if receiver.try_send(Together { requests, answers }).is_err() {
-                outbox.close();
+            let requests = Together { requests, answers };
+            if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
+                let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());
+                tasks::spawn(async move {
+                    gate.pass().await;
+                    deliver(&receiver, requests, &outbox);
+                });
+            } else {
+                deliver(receiver, requests, outbox);
             }
         }
         Ok(())
+    }
+}
+
+/// A receiver that has stopped answers nothing, and the other side must not wait for ever.
+fn deliver<M: BridgeRequest>(receiver: &Recipient<Together<M>>, requests: Together<M>, outbox: &Outbox) {
+    if receiver.try_send(requests).is_err() {
+        outbox.close();
     }
 }
 
@@ -181,5 +213,47 @@ fn push_reply(outbox: &Outbox, operation: Operation, id: u64, answer: &dyn Paylo
     warn!(%error, "a reply could not be sent, so its request fails");
     if outbox.push(FrameKind::Reply, UNSENT_REPLY, id, &error.to_string()).is_err() {
         outbox.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix::{Actor, Context, Handler};
+
+    use super::*;
+    use crate::message_pack;
+    use crate::messages::backup::ReleaseHeld;
+
+    /// Answers at once. Any small request can stand for a write here.
+    struct Shard;
+
+    impl Actor for Shard {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<Together<ReleaseHeld>> for Shard {
+        type Result = ();
+
+        fn handle(&mut self, asked: Together<ReleaseHeld>, _: &mut Self::Context) {
+            asked.answers.give(0, Ok(()));
+        }
+    }
+
+    #[actix::test]
+    async fn the_write_of_a_peer_waits_while_the_gate_is_closed() {
+        tokio::time::pause();
+        let (gate, outbox, operation) = (Arc::new(WriteGate::default()), Outbox::new(1_024), ReleaseHeld::OPERATION);
+        let routes = Routes::default().writes::<ReleaseHeld>([Shard.start().recipient()], &gate, |_| PartitionId(0));
+        let payload = message_pack::encode(&ReleaseHeld { number: 1 }).unwrap().into();
+        let frame = Frame { kind: FrameKind::Request, operation: operation.number(), id: 1, payload };
+        let is_answered = async || {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            outbox.queued_bytes() > 0
+        };
+        gate.close();
+        routes.pass_on(&Requests([(operation, vec![&frame])].into()), &Role::Client, &outbox).unwrap();
+        assert!(!is_answered().await);
+        gate.open();
+        assert!(is_answered().await);
     }
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
-/// All coordinators of a node pass it with each write. It stands open nearly always.
+/// Each write passes it, whether this node coordinates it or a peer sends it. It is nearly always
+/// open.
 #[derive(Debug, Default)]
 pub struct WriteGate {
     is_closed: AtomicBool,
@@ -22,12 +23,16 @@ impl WriteGate {
         self.opened.notify_waiters();
     }
 
+    pub(in crate::actors) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
     /// Returns once it is open.
     pub(in crate::actors) async fn pass(&self) {
-        while self.is_closed.load(Ordering::SeqCst) {
+        while self.is_closed() {
             let opened = self.opened.notified();
             // It may have been opened before this write listened.
-            if self.is_closed.load(Ordering::SeqCst) {
+            if self.is_closed() {
                 opened.await;
             }
         }

@@ -55,11 +55,10 @@ impl Node {
         let archived = |table: &TableSchema| table.archive_id().map(|id| (table.storage_name().into_owned(), id));
         let tables: Vec<_> = metadata.tables().iter().filter_map(archived).collect();
         if metadata.revision() >= self.log.logged.revision && tables != self.log.logged.tables {
-            // Where a table goes on without its archive, that must not be taken for its end later.
+            // If the table is dropped later, its old archive must not pass for complete.
             for (name, archive) in self.log.logged.tables.iter().filter(|logged| !tables.contains(logged)) {
                 if metadata.tables().iter().any(|table| table.storage_name() == **name) {
-                    let [key, nothing] = log_entry::of_gap(*archive, (self.wall)());
-                    self.gathered.put(Space::Meta, key, nothing);
+                    self.gathered.put(Space::Meta, log_entry::end_key(*archive), Bytes::new());
                 }
             }
             self.log.logged = Logged { revision: metadata.revision(), tables };

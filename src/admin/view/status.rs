@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::metrics::MetricsView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::{Paint, View};
-use crate::messages::admin::Status;
+use crate::messages::admin::{BACKUP_WARNING, Status};
 use crate::messages::hints::HintsPending;
 
 /// One screen about a node and its cluster.
@@ -111,6 +111,9 @@ impl StatusView {
             troubles.push(format!("the disk of {} is full", full.join(", ")));
         } else if self.read_only {
             troubles.push("writes are refused, the disk is full".to_owned());
+        }
+        if self.warnings.iter().any(|warning| warning.starts_with(BACKUP_WARNING)) {
+            troubles.push("backups need attention".to_owned());
         }
         match self.members {
             _ if !troubles.is_empty() => paint.red(&troubles.join("; ")),

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
-use crate::backup::folder::{ARCHIVES, Folder, FolderError};
+use crate::backup::folder::{ARCHIVES, Finding, Folder, FolderError};
 use crate::messages::archive::LoggedChange;
 
 /// The files of an archive.
@@ -23,8 +23,25 @@ pub struct Head {
     hash: Hash,
 }
 
+/// What reading all segments has shown.
+#[derive(Debug, Default)]
+pub(crate) struct Inspection {
+    pub(crate) bytes: u64,
+    /// Describes the first segments that are missing or damaged.
+    pub(crate) problems: Vec<String>,
+    /// The last segment that is missing or damaged.
+    pub(crate) last_damaged: Option<u64>,
+    /// For each stretch of damage, the latest time before it that can be restored.
+    pub(crate) sound_until_ms: Vec<u64>,
+}
+
 fn file_name(number: u64) -> String {
     format!("{number:012}.changes")
+}
+
+/// Whether the error shows that a segment is missing, or is not what was written.
+pub(crate) fn is_damage(error: &FolderError) -> bool {
+    error.finding() != Finding::Unknown
 }
 
 impl Chain {
@@ -142,15 +159,37 @@ impl Chain {
     /// Reads every segment that a restore may need. Returns their bytes, and what is wrong.
     #[must_use]
     pub fn check(&self, head: &Head) -> (u64, Vec<String>) {
+        match self.inspect(head) {
+            Ok(found) => (found.bytes, found.problems),
+            Err(error) => (0, vec![error.to_string()]),
+        }
+    }
+
+    /// Like [`check`](Self::check). It fails if a segment cannot be fetched, which proves no
+    /// damage.
+    pub(crate) fn inspect(&self, head: &Head) -> Result<Inspection, FolderError> {
         /// Enough to see what has happened, however many files are missing.
         const PROBLEMS_MAX: usize = 20;
-        let (mut before, mut bytes, timeline) = (None, 0, &head.heading.timeline);
-        let problems = (timeline.first_needed()..=timeline.segment).filter_map(|number| {
-            let size = self.read_next(number, &mut before).and_then(|_| self.folder.file_bytes(&file_name(number)));
-            size.map(|size| bytes += size).err().map(|error| error.to_string())
-        });
-        let problems = problems.take(PROBLEMS_MAX).collect();
-        (bytes, problems)
+        let (mut found, mut before, mut sound_until_ms) = (Inspection::default(), None, None);
+        for number in head.heading.timeline.first_needed()..=head.heading.timeline.segment {
+            match self.read_next(number, &mut before) {
+                Ok(Segment { heading: Heading { timeline, .. }, .. }) => {
+                    found.bytes += self.folder.file_bytes(&file_name(number))?;
+                    let is_sound = |at_ms: &u64| {
+                        timeline.base_for(*at_ms).is_some_and(|(first, _)| Some(first) > found.last_damaged)
+                            && head.heading.timeline.base_for(*at_ms).is_some()
+                    };
+                    sound_until_ms = timeline.latest_ms().filter(is_sound).or(sound_until_ms);
+                }
+                Err(error) if is_damage(&error) => {
+                    found.problems.extend((found.problems.len() < PROBLEMS_MAX).then(|| error.to_string()));
+                    found.last_damaged = Some(number);
+                    found.sound_until_ms.extend(sound_until_ms.take());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(found)
     }
 
     /// Reads a segment that has to follow the one with the hash `before`, and leaves its own there.

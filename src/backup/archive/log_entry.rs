@@ -3,6 +3,7 @@
 //! ```text
 //!   changes/ archive time life shard count bytes   ──▶ the record's key and versions
 //!   changes/ archive second                        ──▶ nothing: changes were not logged
+//!   changes/ archive MAX                           ──▶ nothing: the table went on without it
 //! ```
 
 use bytes::Bytes;
@@ -50,6 +51,12 @@ pub fn of_change(
 #[must_use]
 pub fn of_gap(archive: u64, at_ms: u64) -> [Bytes; 2] {
     [key_of(&[archive, at_ms - at_ms % 1_000]), Bytes::new()]
+}
+
+/// The key of the last entry of an archive that was turned off or replaced. Its value is empty, so
+/// it also reads as a gap.
+pub(crate) fn end_key(archive: u64) -> Bytes {
+    key_of(&[archive, u64::MAX])
 }
 
 /// What an entry says; `None`: changes are missing.

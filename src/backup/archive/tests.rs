@@ -165,6 +165,22 @@ fn a_time_is_held_once_enough_members_have_shown_it() {
 }
 
 #[test]
+fn a_base_does_without_one_member_whose_older_changes_are_then_ignored() {
+    let without = |away: &[&str]| {
+        let mut round = round(10, Vec::new());
+        round.shown_ms.extend(away.iter().map(|name| (node(name), 0)));
+        round
+    };
+    let mut timeline = Timeline::default();
+    assert_eq!(timeline.base_due(&without(&["b", "c"]), 1), None);
+    advance(&mut timeline, without(&["c"]));
+    advance(&mut timeline, round(20, Vec::new()));
+    assert_eq!(timeline.spans(), [[11, 20]]);
+    let is_ignored = |member, at_ms| timeline.has_superseded(&node(member), &change("kv", b"a", 1, at_ms, value(1)));
+    assert_eq!([is_ignored("c", 9), is_ignored("c", 10), is_ignored("b", 9)], [true, false, false]);
+}
+
+#[test]
 fn a_clock_that_goes_back_during_a_round_saves_no_round() {
     let mut timeline = begun();
     advance(&mut timeline, Round { ended_ms: 5, ..round(30, vec![change("kv", b"a", 1, 25, None)]) });

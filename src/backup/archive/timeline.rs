@@ -53,6 +53,24 @@ pub struct Timeline {
     bases: Vec<Base>,
     /// A base that is being copied: where it begins, and where it goes on.
     copying: Option<(Position, BaseCursor)>,
+    #[serde(default, skip_serializing_if = "Incidents::is_empty")]
+    incidents: Incidents,
+}
+
+/// What has gone wrong with an archive. It is one field, because fields are stored by position and
+/// only the last one may be left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Incidents {
+    /// The members whose logs were not read when the newest base began, with that time.
+    missed_base: BTreeMap<NodeId, u64>,
+    /// The newest segment that was found damaged.
+    damaged_segment: Option<u64>,
+}
+
+impl Incidents {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// A place in the archive.
@@ -115,6 +133,11 @@ impl Round {
     fn has_seen_all(&self) -> bool {
         self.shown_ms.values().all(|shown| *shown >= self.began_ms)
     }
+
+    /// The members that do not count in this round.
+    pub(crate) fn absent(&self) -> impl Iterator<Item = &NodeId> {
+        self.shown_ms.iter().filter(|(_, shown)| **shown == 0).map(|(member, _)| member)
+    }
 }
 
 impl Base {
@@ -156,11 +179,13 @@ impl Timeline {
         begin.map_or(self.segment, |begin| begin.segment)
     }
 
-    /// Where this round copies a base from, if it does. That waits for a round in which all logs
-    /// were read to their ends, because an old entry could bring back an item that the base lacks.
+    /// Where this round copies a base from, if it does. A base can do without W - 1 members. It
+    /// waits for a round in which the logs of the others were read to their ends, because an old
+    /// entry could bring back an item that the base lacks.
     #[must_use]
     pub fn base_due(&self, round: &Round, days: u16) -> Option<BaseCursor> {
-        if self.is_broken_by(round) || !round.has_seen_all() {
+        let has_backlog = round.shown_ms.values().any(|shown| (1..round.began_ms).contains(shown));
+        if self.is_broken_by(round) || has_backlog || self.departed(round) + round.absent().count() >= round.w.max(1) {
             return None;
         }
         if let Some((_, cursor)) = &self.copying {
@@ -173,6 +198,28 @@ impl Timeline {
                 && self.age_ms - end.age_ms < u64::from(days) * DAY_MS
         };
         (!self.bases.last().is_some_and(serves)).then(BaseCursor::default)
+    }
+
+    /// Whether a member logged this change before a base that was copied without it. The base has
+    /// the outcome, and the change could bring back an item that was deleted since.
+    pub(crate) fn has_superseded(&self, member: &NodeId, change: &LoggedChange) -> bool {
+        self.incidents.missed_base.get(member).is_some_and(|began_ms| change.at_ms < *began_ms)
+    }
+
+    /// Records that a segment cannot be read. Returns whether later times would depend on it, so
+    /// that the archive needs a new base.
+    pub(crate) fn note_damage(&mut self, segment: u64) -> bool {
+        if segment < self.first_needed() || self.incidents.damaged_segment >= Some(segment) {
+            return false;
+        }
+        self.incidents.damaged_segment = Some(segment);
+        let open = self.bases.last().filter(|base| base.closed_at.is_none()).map(|base| base.begin);
+        open.or(self.copying.as_ref().map(|(begin, _)| *begin)).is_some_and(|begin| begin.segment <= segment)
+    }
+
+    /// The newest segment that was found damaged, as long as some time needs it.
+    pub(crate) fn damaged_segment(&self) -> Option<u64> {
+        self.incidents.damaged_segment.filter(|segment| *segment >= self.first_needed())
     }
 
     /// Whether the round is worth a segment.
@@ -202,6 +249,9 @@ impl Timeline {
         // A round ends after it has begun, whatever the clock did: the causes need the next one.
         let ended_ms = round.ended_ms.max(round.began_ms + 1).max(earliest);
         let complete_ms = self.complete_after(&round);
+        if round.base.is_some() && self.copying.is_none() {
+            self.incidents.missed_base = round.absent().map(|member| (member.clone(), round.began_ms)).collect();
+        }
         if round.has_seen_all() {
             self.members.clear();
         }
@@ -253,6 +303,7 @@ impl Timeline {
     fn close(&mut self, round: &Round) {
         if self.is_set_back(round) {
             (self.complete_ms, self.changed_ms) = (0, 0);
+            self.incidents.missed_base.clear();
         }
         self.bases.retain(Base::is_usable);
         for base in &mut self.bases {

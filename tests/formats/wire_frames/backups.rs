@@ -8,8 +8,8 @@ use slipring::item::{Archiving, TableId, TableSchema};
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::archive::{
-    ArchiveSummary, ChangeLogError, ChangePage, ForgetChanges, ListArchives, ListForeignArchives, LoggedChange,
-    ReadChanges,
+    ArchivePresence, ArchiveSummary, ChangeLogError, ChangePage, FindArchive, ForgetChanges, ListArchives,
+    ListForeignArchives, LoggedChange, ReadChanges,
 };
 use slipring::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant,
@@ -30,6 +30,7 @@ pub fn backup_operations(records: &mut Records) {
         records: vec![(key.clone(), Siblings::default())],
         damaged: vec![key.clone()],
         covers_up_to: Some(key),
+        is_unfilled: false,
     };
     let unreadable = HeldError::Unreadable { reason: "the disk is gone".to_owned() };
     records.operation(&read, &slice, &[HeldError::Gone, unreadable]);
@@ -80,6 +81,7 @@ pub fn archive_operations(records: &mut Records) {
         more_from_ms: Some(at_ms),
         last_segment: 5,
         members: vec![NodeId::new("a").expect("a name")],
+        is_unfilled: false,
     };
     let read = ReadChanges { archive, table: TableId(3), after: entries.first().cloned() };
     records.operation(&read, &page, &[ChangeLogError::NotLogging]);
@@ -87,6 +89,7 @@ pub fn archive_operations(records: &mut Records) {
     records.operation(&ForgetChanges { archive, segment: 6, entries }, &(), &[failed]);
     let read = ReadBase { archive, partition: PartitionId(7), table: "orders#3".to_owned(), after: Some(key) };
     records.operation(&read, &HeldSlice::default(), &[LinkError::Stopped.into()]);
+    records.operation(&FindArchive { archive }, &ArchivePresence::Missing, &[LinkError::Stopped.into()]);
     let mut table = TableSchema::kv();
     table.settings.later.archive = Some(Archiving { id: archive, days: 35 });
     let summary = ArchiveSummary { table, is_on: true, spans: vec![[1, at_ms]], problem: Some("b is away".to_owned()) };

@@ -153,6 +153,9 @@ impl Store {
         let (tables, title) = (vec![table.name.to_string()], create.backup_name);
         let task = BackupTask::Create { name: name.clone(), tables, title: title.clone() };
         let ended = self.run_task(task_of(&name), task).await?;
+        if ended.is_none() {
+            self.confirm_accepted(task_of(&name)).await?;
+        }
         let begun = BackupSummary { name, title, taken_at_ms: now_ms, ..BackupSummary::default() };
         let summary = ended.unwrap_or(begun);
         Ok(Reply::object(|out| {
@@ -334,8 +337,12 @@ impl Store {
             return Ok(whole);
         }
         let known = self.backups.describe.send(DescribeBackupTask { number: task_of(named.backup) }).await?;
-        if known.ok().flatten().is_some_and(|progress| progress.ended.is_none()) {
-            return Ok(Found::Begun);
+        match known.ok().flatten().map(|progress| (progress.ended, progress.failure)) {
+            Some((None, _)) => return Ok(Found::Begun),
+            Some((Some(Err(why)), Some(FailureKind::TableNotFound))) => {
+                return Err(ApiError::BackupNotFound { message: format!("Backup not found: {why}").into() });
+            }
+            _ => {}
         }
         // It may have become whole between the two questions.
         Ok(self.shown(named).await?.unwrap_or(Found::Nothing))
@@ -356,6 +363,15 @@ impl Store {
     async fn begin(&self, number: u64, task: BackupTask) -> Result<(), ApiError> {
         let begun = self.backups.start.send(StartBackupTask { number, task }).await?;
         begun.map_err(of_manager)
+    }
+
+    /// Fails unless the node has noted the backup, and will try until it has taken it.
+    async fn confirm_accepted(&self, number: u64) -> Result<(), ApiError> {
+        let known = self.backups.describe.send(DescribeBackupTask { number }).await?;
+        if known.ok().flatten().is_some_and(|progress| progress.percent.is_some()) {
+            return Ok(());
+        }
+        Err(ApiError::ServiceUnavailable { message: "The place for backups has not taken the request in time".into() })
     }
 
     /// What came of a task, if it is over.

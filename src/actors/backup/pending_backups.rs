@@ -1,0 +1,117 @@
+//! Finishes the backups that clients of the DynamoDB API have asked for.
+//!
+//! `CreateBackup` answers before the backup is finished, and the API has no state for one that has
+//! failed. So a request is either refused at once, or noted in the location and tried until it
+//! succeeds. If its node stops, any node that shares the location takes the backup.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::context::Backups;
+use super::error::BackupError;
+use super::mount_guard::open_to_write;
+use super::peer_tasks::peer_tasks;
+use super::run_task::run_task;
+use super::snapshot_barrier::check_reachable;
+use super::tasks::Progress;
+use crate::backup::pending::PendingBackup;
+use crate::messages::backup::{BackupSummary, BackupTask, FailureKind};
+
+/// A failure within this time is final. It is shorter than the time for which `CreateBackup` waits,
+/// so the client gets the error.
+const REFUSAL_WINDOW: Duration = Duration::from_secs(5);
+
+/// The pause between two tries begins at the first of these and doubles up to the second.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+
+/// A client's request for a backup of one table.
+pub(super) struct ClientRequest<'a> {
+    pub(super) task: u64,
+    pub(super) name: &'a str,
+    pub(super) title: &'a str,
+    pub(super) table: &'a str,
+}
+
+/// Takes a new backup. Its `progress` has a percentage as long as the request is accepted.
+pub(super) async fn take_requested(
+    backups: &Backups,
+    ClientRequest { task, name, title, table }: ClientRequest<'_>,
+    progress: &Progress,
+) -> Result<BackupSummary, BackupError> {
+    let (began, view) = (Instant::now(), backups.view());
+    let id = view.table(table).ok_or_else(|| BackupError::NoSuchTable { table: table.to_owned() })?.id;
+    let note =
+        PendingBackup { name: name.parse()?, title: title.to_owned(), cluster: backups.cluster(), table: id, task };
+    let noted = async {
+        check_reachable(&view, &[table.to_owned()])?;
+        let (place, note) = (open_to_write(backups).await?, note.clone());
+        Ok::<_, BackupError>(backups.blocking(move || note.write(&place)).await??)
+    };
+    noted.await.inspect_err(|error| backups.note_backup(&[table.to_owned()], Some(error)))?;
+    finish(backups, &note, Some(began + REFUSAL_WINDOW), progress).await
+}
+
+/// Tries until the backup exists or its table is gone. A failure before `refuse_until` is final.
+pub(super) async fn finish(
+    backups: &Backups,
+    note: &PendingBackup,
+    refuse_until: Option<Instant>,
+    progress: &Progress,
+) -> Result<BackupSummary, BackupError> {
+    progress.reach(0, 1);
+    let mut pause = PAUSE_MIN;
+    let outcome = loop {
+        let outcome = try_once(backups, note, progress).await;
+        let is_final = outcome.as_ref().err().is_none_or(|error| {
+            // The name is taken if another node has finished the backup.
+            matches!(error.kind(), FailureKind::TableNotFound | FailureKind::BackupInUse)
+                || refuse_until.is_some_and(|until| Instant::now() < until)
+        });
+        if is_final {
+            break outcome;
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    };
+    if outcome.is_err() {
+        progress.withdraw();
+    }
+    let (location, note) = (backups.location()?, note.clone());
+    if let Err(error) = backups.blocking(move || note.delete(&location.open()?)).await? {
+        warn!(%error, "the note of a backup that has ended cannot be deleted");
+    }
+    outcome
+}
+
+async fn try_once(backups: &Backups, note: &PendingBackup, progress: &Progress) -> Result<BackupSummary, BackupError> {
+    // A node that has just started may not have heard of the table yet.
+    if task_of(backups, note).is_none() && !backups.catch_up_with_metadata().await {
+        return Err(BackupError::Starting);
+    }
+    let Some(task) = task_of(backups, note) else {
+        warn!(backup = %note.name, "a backup is given up, because its table was dropped first");
+        return Err(BackupError::SourceDropped { backup: note.name.to_string() });
+    };
+    run_task(backups, task, progress).await
+}
+
+/// The task that takes the backup; `None` if its table is gone.
+pub(super) fn task_of(backups: &Backups, note: &PendingBackup) -> Option<BackupTask> {
+    let table = backups.view().tables.iter().find(|table| table.id == note.table)?.name.to_string();
+    Some(BackupTask::Create { name: note.name.to_string(), tables: vec![table], title: note.title.clone() })
+}
+
+/// The notes in this node's location on which no member that answers is working.
+pub(super) async fn abandoned(backups: &Backups) -> Result<Vec<PendingBackup>, BackupError> {
+    let Ok(location) = backups.location() else { return Ok(Vec::new()) };
+    let cluster = backups.cluster();
+    let mut notes = backups.blocking(move || PendingBackup::all(&location.open_briefly()?, &cluster)).await??;
+    if !notes.is_empty() {
+        let running = peer_tasks(backups).await;
+        notes.retain(|note| running.iter().all(|(_, number, _)| *number != note.task));
+    }
+    Ok(notes)
+}

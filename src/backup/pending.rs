@@ -1,0 +1,61 @@
+//! Notes of the backups that a client was promised and that are not finished: one file for each.
+
+use std::io::ErrorKind;
+
+use serde::{Deserialize, Serialize};
+
+use super::backup_name::BackupName;
+use super::folder::{Folder, FolderError, PENDING};
+use crate::item::TableId;
+
+const SUFFIX: &str = ".pending";
+
+/// A larger file is not a note.
+const MAX_BYTES: u64 = 64 * 1024;
+
+/// All that a node needs to take the backup in place of the node that was asked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PendingBackup {
+    pub(crate) name: BackupName,
+    pub(crate) title: String,
+    pub(crate) cluster: String,
+    pub(crate) table: TableId,
+    /// The number of the task, by which clients ask for it.
+    pub(crate) task: u64,
+}
+
+impl PendingBackup {
+    pub(crate) fn write(&self, place: &Folder) -> Result<(), FolderError> {
+        let folder = place.create_within(PENDING)?;
+        folder.put(&self.file_name(), &serde_json::to_vec_pretty(self).map_err(|error| folder.unwritable(&error))?)
+    }
+
+    pub(crate) fn delete(&self, place: &Folder) -> Result<(), FolderError> {
+        match place.within(PENDING).and_then(|folder| folder.delete(&self.file_name())) {
+            Err(error) if error.is(ErrorKind::NotFound) => Ok(()),
+            deleted => deleted,
+        }
+    }
+
+    /// The notes of one cluster. A file that is not a note is passed over.
+    pub(crate) fn all(place: &Folder, cluster: &str) -> Result<Vec<Self>, FolderError> {
+        let folder = match place.within(PENDING) {
+            Err(error) if error.is(ErrorKind::NotFound) => return Ok(Vec::new()),
+            folder => folder?,
+        };
+        let mut notes = Vec::new();
+        for name in folder.names()?.iter().filter(|name| name.ends_with(SUFFIX)) {
+            match folder.whole(name, MAX_BYTES) {
+                Err(error) if error.is(ErrorKind::NotFound) => {}
+                file => {
+                    notes.extend(serde_json::from_slice::<Self>(&file?).ok().filter(|note| note.cluster == cluster))
+                }
+            }
+        }
+        Ok(notes)
+    }
+
+    fn file_name(&self) -> String {
+        format!("{}{SUFFIX}", self.name)
+    }
+}
