@@ -1,13 +1,15 @@
 //! An acknowledged write of the DynamoDB API takes effect once and is never undone: not by a
 //! conditional write beside it, not by stand-ins, and not by a replica that has lost its disk.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, ask};
+use crate::cluster::{Cluster, Node, ask, http_get};
 use crate::dynamodb::{Answer, Connection, create_table, item};
+use crate::fault_proxy::FaultProxy;
 
 const TABLE: &str = "items";
 
@@ -75,32 +77,23 @@ fn an_update_does_not_undo_a_plain_put() {
     assert_eq!(undone, None);
 }
 
-/// Terraform takes its lock with a conditional put, and releases it with a plain delete.
+/// Terraform releases its lock with a plain delete. If that took effect a second time, it would
+/// release the lock of the next holder.
 #[test]
-fn a_lock_that_is_released_by_a_plain_delete_has_one_holder() {
-    let cluster = started(3);
-    let (taken, stolen) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let contend = |me: usize| {
-        let node = &cluster.nodes[me % 3];
-        let mut acquire = put("lock", me);
-        acquire["ConditionExpression"] = "attribute_not_exists(id)".into();
-        while taken.load(Ordering::Relaxed) < 150 {
-            let acquired = call(node, "PutItem", &acquire);
-            if !acquired.is_done() && acquired.error() == "ConditionalCheckFailedException" {
-                continue;
-            }
-            let is_mine = acquired.is_done() && item(&node.http, TABLE, "lock")["n"]["N"] == json!(me.to_string());
-            stolen.fetch_add(usize::from(acquired.is_done() && !is_mine), Ordering::Relaxed);
-            taken.fetch_add(1, Ordering::Relaxed);
-            // A write with an unknown outcome may rightly take effect later, so the test ends there.
-            if !acquired.is_done() || !call(node, "DeleteItem", &of_item("lock")).is_done() {
-                taken.store(usize::MAX / 2, Ordering::Relaxed);
-            }
-        }
-    };
-    thread::scope(|scope| (0..9).for_each(|me| drop(scope.spawn(move || contend(me)))));
-    assert_eq!(stolen.into_inner(), 0);
-    assert_eq!(cluster.metric_sum("slipring_outranked_puts_total"), 0.0, "no write was applied a second time");
+fn a_delete_through_a_slow_node_takes_effect_once() {
+    let (proxy, cluster) = FaultProxy::start_cluster(3, &[("limits.request_timeout_ms", "20000")]);
+    let [slow, fast, third] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];
+    create_table(&fast.http, TABLE);
+    insist(fast, "PutItem", &put("lock", 1));
+    let own_copy = || http_get(&slow.http, &format!("/kv/{TABLE}/lock?r=1")).map(|(status, _)| status);
+    slow.wait_until("holds the lock", || own_copy() == Some(200));
+    [fast, third].iter().for_each(|other| proxy.delay(&slow.name, &other.name, Duration::from_millis(300)));
+    thread::scope(|scope| {
+        scope.spawn(|| assert!(call(slow, "DeleteItem", &of_item("lock")).is_done()));
+        slow.wait_until("shows the delete", || own_copy() == Some(404));
+        insist(fast, "PutItem", &put("lock", 2));
+    });
+    assert_eq!(item(&fast.http, TABLE, "lock")["n"]["N"], "2");
 }
 
 #[test]
@@ -183,6 +176,8 @@ fn an_index_is_not_read_from_a_replica_that_has_lost_its_disk() {
     cluster.kill(&[2]);
     cluster.nodes[2].lose_disk();
     cluster.start_all();
-    assert_eq!(insist(&cluster.nodes[2], "Query", &query)["Count"], 40);
-    assert!(cluster.nodes[2].metric_sum("slipring_aae_partitions_unfilled") > 0.0);
+    let empty = &cluster.nodes[2];
+    empty.wait_until("has built its index", || ask(empty, &["index", "list"])[0]["state"] == "active");
+    assert_eq!(insist(empty, "Query", &query)["Count"], 40);
+    assert!(empty.metric_sum("slipring_aae_partitions_unfilled") > 0.0);
 }
