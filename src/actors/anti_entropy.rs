@@ -17,16 +17,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient};
+use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, WrapFuture as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::node::WallClock;
-use super::unfilled::UnfilledPartitions;
+use super::unfilled::Unfilled;
 use crate::actors::anti_entropy::exchange_range::compare_due;
-use crate::actors::anti_entropy::repair_marks::{MarksWritten, RepairMarks, Written, filled_partitions, was_paused};
+use crate::actors::anti_entropy::repair_marks::{
+    MarksWritten, RepairMarks, Written, filled_partitions, unfilled_records, was_paused,
+};
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::links::LinksChanged;
 use crate::dynamo::anti_entropy::exchange::Schedule;
@@ -120,8 +122,8 @@ pub(super) struct ComparisonState {
     /// One audit at a time: a shard checks one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
     pub(super) repairing: RefCell<BTreeMap<NodeId, PartitionId>>,
-    /// Set where this node has lost its disk.
-    unfilled: OnceCell<Arc<UnfilledPartitions>>,
+    /// What this node has lost and not fetched yet.
+    unfilled: OnceCell<Arc<Unfilled>>,
     audit_interval: Duration,
     enabled: bool,
     interval_s: u64,
@@ -179,11 +181,19 @@ impl AntiEntropy {
         Ok(Self(Rc::new(state)))
     }
 
-    /// Tells it that this node has lost its disk. All partitions count as unfilled from now on,
-    /// except those that an earlier life has fetched.
-    pub(crate) fn refill(&self, unfilled: Arc<UnfilledPartitions>, storage: &dyn Storage) -> Result<(), ReadError> {
-        let filled = filled_partitions(storage)?;
-        unfilled.extend(self.0.view.borrow().ring().partition_ids().filter(|partition| !filled.contains(partition)));
+    /// Has it fetch what this node loses. Where the disk replaces a lost one, all partitions count
+    /// as unfilled from now on, except those that an earlier life has fetched.
+    pub(crate) fn refill(
+        &self,
+        unfilled: Arc<Unfilled>,
+        storage: &dyn Storage,
+        replaces_lost_disk: bool,
+    ) -> Result<(), ReadError> {
+        if replaces_lost_disk {
+            let (filled, view) = (filled_partitions(storage)?, self.0.view.borrow());
+            unfilled.add_partitions(view.ring().partition_ids().filter(|partition| !filled.contains(partition)));
+        }
+        unfilled_records(storage)?.into_iter().for_each(|key| unfilled.add_record(key));
         self.0.unfilled.get_or_init(|| unfilled);
         Ok(())
     }
@@ -386,6 +396,7 @@ impl Actor for AntiEntropy {
         // A replica needs its vote back also where `anti_entropy.enabled` is false.
         if let Some(unfilled) = self.0.unfilled.get() {
             tasks::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
+            ctx.spawn(refill::refill_records(Rc::clone(&self.0), Arc::clone(unfilled)).into_actor(self));
         }
         if !self.0.enabled {
             return;

@@ -455,9 +455,7 @@ fn start_anti_entropy(
         seed,
         metrics: blueprint.metrics.clone(),
     })?;
-    if blueprint.founded.replaces_lost_disk {
-        repair.refill(Arc::clone(&blueprint.unfilled), blueprint.storage.as_ref())?;
-    }
+    repair.refill(Arc::clone(&blueprint.unfilled), blueprint.storage.as_ref(), blueprint.founded.replaces_lost_disk)?;
     Ok(context.run(repair))
 }
 

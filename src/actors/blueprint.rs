@@ -15,7 +15,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::load::load_monitor::CpuClock;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::actors::metadata_log::log_on_disk::stored_metadata;
-use crate::actors::unfilled::UnfilledPartitions;
+use crate::actors::unfilled::Unfilled;
 use crate::config::Config;
 use crate::dynamo::failure_detection::swim::DetectionSpeed;
 use crate::dynamo::hints::hint::HintBounds;
@@ -61,7 +61,7 @@ pub struct Blueprint {
     /// How far the shards are with indexes.
     pub indexes: Arc<IndexRegister>,
     /// The partitions that this node lost with its disk, and has not fetched yet.
-    pub unfilled: Arc<UnfilledPartitions>,
+    pub unfilled: Arc<Unfilled>,
     /// The metrics of this process.
     pub metrics: Metrics,
     /// Told when the storage has failed.

@@ -20,6 +20,7 @@ mod ring;
 mod sequencer_ceiling;
 mod standstill;
 mod sweep;
+mod votes;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::node::hint_ledger::{DirtyRanges, HintLedger};
 use crate::actors::node::node_parts::{Acknowledgement, CeilingWrite, Pending, RecordCache, StorageKey, hint_parts};
 use crate::actors::node::node_trees::NodeTrees;
-use crate::actors::unfilled::UnfilledPartitions;
+use crate::actors::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::load::LoadCount;
 use crate::dynamo::node_id::NodeId;
@@ -116,8 +117,8 @@ pub struct Node {
     ceiling_write: CeilingWrite,
     /// Writes that this node has put in order, until their time stamps are safe from a restart.
     sequenced: SequencedWrites,
-    /// The partitions that this node lost with its disk, and has not fetched yet.
-    unfilled: Arc<UnfilledPartitions>,
+    /// What this node has lost and not fetched yet. `None`: no actor would fetch it.
+    unfilled: Option<Arc<Unfilled>>,
     wall: WallClock,
     storage: Arc<dyn Storage>,
     committer: Box<dyn Committer>,
@@ -199,7 +200,7 @@ impl Node {
             minter,
             ceiling_write: CeilingWrite::default(),
             sequenced: SequencedWrites::default(),
-            unfilled: Arc::default(),
+            unfilled: None,
             wall: parts.wall,
             storage: parts.storage,
             committer: parts.committer,
@@ -221,11 +222,6 @@ impl Node {
             metrics: parts.metrics,
             storage_failed: parts.storage_failed,
         })
-    }
-
-    /// The same shard on a node that may have lost its disk.
-    pub(crate) fn with_unfilled(self, unfilled: Arc<UnfilledPartitions>) -> Self {
-        Self { unfilled, ..self }
     }
 
     fn owns(&self, partition: PartitionId) -> bool {
@@ -345,7 +341,7 @@ impl Node {
             return Err(stale.into());
         }
         let at = StorageKey::of(&write.key, &write.slot);
-        let base = self.write_base(&at)?.record;
+        let WriteBase { record: base, is_damaged } = self.write_base(&at)?;
         let mut siblings = base.siblings.clone();
         if write.conflict == Conflict::Lww
             && let Some(epoch) = later_tenure(&siblings, write.change.tenure)
@@ -378,6 +374,10 @@ impl Node {
         self.check_hint_room(&write.key, &write.slot, siblings.payload_bytes())
             .map_err(|target| CoordinateWriteError::HintsFull { target, max_bytes })?;
         let record = StoredRecord { born: base.born, siblings: siblings.clone() };
+        // A sequenced write follows from a quorum's read, so it supersedes the damaged copy.
+        if is_damaged && !is_sequenced {
+            self.withhold_vote(&write.key, &write.slot);
+        }
         self.store(at, &write.slot, &base.siblings, Rc::new(record));
         if self.is_of_dropped_table(&write.key) {
             // Who sent it has not heard of that yet.
@@ -464,6 +464,9 @@ impl Node {
             self.lose_hint(write.key.partition(), &target, HintLoss::Full);
             return Err(WriteReplicaError::HintsFull { target, max_bytes: self.limits.hints.max_bytes });
         }
+        if is_damaged {
+            self.withhold_vote(&write.key, &write.slot);
+        }
         let record = Rc::new(StoredRecord { born: base.born, siblings });
         Ok(Some(self.store(at, &write.slot, &base.siblings, record)))
     }
@@ -483,20 +486,6 @@ impl Node {
             }
             other => StorageRefusal::Failed { reason: other.to_string() },
         }
-    }
-
-    /// A replica that has lost its disk gives clients no answer, because "I hold nothing" would
-    /// outvote an acknowledged write.
-    fn check_filled(&self, partition: PartitionId) -> Result<(), ReadReplicaError> {
-        if self.unfilled.contains(partition) { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
-    }
-
-    /// A copy that counts toward the quorum of a read.
-    fn vote(&mut self, key: &RecordKey, slot: &Slot, epoch: u64) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        if *slot == Slot::Own {
-            self.check_filled(key.partition())?;
-        }
-        self.read(key, slot, epoch)
     }
 
     /// A copy, for requests that know the ring well enough.

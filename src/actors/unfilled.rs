@@ -1,4 +1,5 @@
-//! The partitions that this node lost with its disk and has not fetched yet.
+//! What this node has lost and not fetched yet: partitions that went with its disk, and single
+//! records that were damaged.
 //!
 //! `AntiEntropy` fetches them. Until then the shards answer no reads of them, and backups do not
 //! count this node among their replicas.
@@ -7,41 +8,82 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
+use tokio::sync::Notify;
+
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
-/// What all threads of a node share. It is empty on a node that has never lost its disk.
-#[derive(Debug, Default)]
-pub struct UnfilledPartitions {
-    /// Whether the set has members. Every read looks here, and so takes no lock on an ordinary day.
-    has_any: AtomicBool,
-    partitions: Mutex<BTreeSet<PartitionId>>,
+/// Where the unfilled records are marked on the disk.
+pub(super) const RECORD_MARK_PREFIX: &[u8] = b"repair/damaged/";
+
+pub(super) fn record_mark(key: &RecordKey) -> Bytes {
+    [RECORD_MARK_PREFIX, key.as_bytes()].concat().into()
 }
 
-impl UnfilledPartitions {
+/// What all threads of a node share. It is empty on a node that has lost nothing.
+#[derive(Debug, Default)]
+pub struct Unfilled {
+    /// Whether anything is lost. Every read looks here, and so takes no lock on an ordinary day.
+    has_any: AtomicBool,
+    lost: Mutex<Lost>,
+    record_added: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Lost {
+    partitions: BTreeSet<PartitionId>,
+    /// Their damaged copies were overwritten, perhaps by older versions.
+    records: BTreeSet<RecordKey>,
+}
+
+impl Unfilled {
     /// Whether this node may lack acknowledged writes of the partition that it once held.
     pub(crate) fn contains(&self, partition: PartitionId) -> bool {
-        self.has_any.load(Ordering::Acquire) && self.lock().contains(&partition)
+        self.has_any.load(Ordering::Acquire) && self.lock().partitions.contains(&partition)
     }
 
-    pub(crate) fn all(&self) -> Vec<PartitionId> {
-        self.lock().iter().copied().collect()
+    /// Whether this node may lack an acknowledged write of the record that it once held.
+    pub(crate) fn contains_record(&self, key: &RecordKey) -> bool {
+        self.contains(key.partition()) || (self.has_any.load(Ordering::Acquire) && self.lock().records.contains(key))
     }
 
-    pub(crate) fn extend(&self, more: impl Iterator<Item = PartitionId>) {
-        self.change(|partitions| partitions.extend(more));
+    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
+        self.lock().partitions.iter().copied().collect()
     }
 
-    pub(crate) fn remove(&self, partition: PartitionId) {
-        self.change(|partitions| partitions.retain(|unfilled| *unfilled != partition));
+    pub(crate) fn add_partitions(&self, more: impl Iterator<Item = PartitionId>) {
+        self.change(|lost| lost.partitions.extend(more));
     }
 
-    fn change(&self, change: impl FnOnce(&mut BTreeSet<PartitionId>)) {
-        let mut partitions = self.lock();
-        change(&mut partitions);
-        self.has_any.store(!partitions.is_empty(), Ordering::Release);
+    pub(crate) fn remove_partition(&self, partition: PartitionId) {
+        self.change(|lost| lost.partitions.remove(&partition));
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<PartitionId>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Waits until there are unfilled records, and returns them.
+    pub(crate) async fn records(&self) -> Vec<RecordKey> {
+        while self.lock().records.is_empty() {
+            self.record_added.notified().await;
+        }
+        self.lock().records.iter().cloned().collect()
+    }
+
+    pub(crate) fn add_record(&self, key: RecordKey) {
+        self.change(|lost| lost.records.insert(key));
+        self.record_added.notify_one();
+    }
+
+    pub(crate) fn remove_record(&self, key: &RecordKey) {
+        self.change(|lost| lost.records.remove(key));
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Lost) -> T) {
+        let mut lost = self.lock();
+        change(&mut lost);
+        self.has_any.store(!lost.partitions.is_empty() || !lost.records.is_empty(), Ordering::Release);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Lost> {
+        self.lost.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -240,8 +240,8 @@ pub enum ReadReplicaError {
     /// The asker's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
-    /// The replica has lost its disk, and has not fetched the partition from the others yet.
-    #[error("the replica has lost its disk and is being refilled")]
+    /// The replica has lost its disk or this record, and has not fetched it from the others yet.
+    #[error("the replica has lost its copy and is being refilled")]
     Unfilled,
 }
 

@@ -180,6 +180,11 @@ impl Scene {
         self.cluster.wipe(node);
     }
 
+    /// All records and hints on the disk of a node that does not run are damaged.
+    pub fn damage_disk(&mut self, node: usize) {
+        self.cluster.rot_all(node);
+    }
+
     /// Makes a copy of a node's disk.
     pub fn copy_disk(&mut self, node: usize) {
         self.cluster.copy_disk(node);

@@ -264,9 +264,18 @@ fn a_sequencer_with_a_full_disk_goes_on() {
     holds(&ending.expect("a run"));
 }
 
-/// The first node has every increment and never fails.
 #[test]
 fn no_increment_is_lost_where_one_replica_is_behind_and_the_sequencer_loses_its_disk() {
+    no_increment_is_lost_after(Scene::lose_disk);
+}
+
+#[test]
+fn no_increment_is_lost_where_one_replica_is_behind_and_the_copy_of_another_is_damaged() {
+    no_increment_is_lost_after(Scene::damage_disk);
+}
+
+/// The third replica has every increment, and is only cut off for a while.
+fn no_increment_is_lost_after(lose: fn(&mut Scene, usize)) {
     let ending = play(&Plan { compared_every_s: None, ..plan(3, 0) }, async |scene: &mut Scene| {
         create_table(scene).await;
         let (first, others) = first_and_others(scene, "c").await;
@@ -274,13 +283,17 @@ fn no_increment_is_lost_where_one_replica_is_behind_and_the_sequencer_loses_its_
         scene.crash(behind).await;
         let before = count_up(scene.client("early", first), "c").await;
         scene.crash(first).await;
-        scene.lose_disk(first);
+        lose(scene, first);
         scene.part(&[whole], &[first, behind]);
         scene.start(behind);
         scene.start(first);
         scene.settle().await;
-        let refused = scene.client("cut off", behind).ask(&increment("c")).await.expect("it is sent");
-        refused.expect_err("neither of the two knows the item");
+        // The first attempt repairs a damaged copy with what the replica that is behind holds.
+        for _attempt in 0..2 {
+            let refused = scene.client("cut off", behind).ask(&increment("c")).await.expect("it is sent");
+            refused.expect_err("neither of the two knows the item");
+            scene.wait(Duration::from_secs(1)).await;
+        }
         scene.heal();
         scene.settle().await;
         scene.crash(whole).await;

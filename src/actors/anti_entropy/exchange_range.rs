@@ -171,6 +171,21 @@ pub(super) async fn fetch_partition(
     read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
 }
 
+/// Merges the peer's copy of one record into this node's. A peer whose copy is damaged too has
+/// nothing to add.
+pub(super) async fn fetch_record(
+    state: &ComparisonState,
+    peer: &NodeId,
+    recipients: &RepairRecipients,
+    key: &RecordKey,
+) -> Result<(), BrokenOff> {
+    let range = Range { state, peer, recipients, partition: key.partition(), peer_speed: Cell::new(1.0) };
+    match range.pull(vec![key.clone()]).await {
+        Ok(_) | Err(BrokenOff::Read(ReadReplicaError::Corrupt)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
 /// The partitions for which some node keeps hints for either side. Hints go first, because they
 /// bring most of what differs.
 async fn hinted_partitions(state: &ComparisonState, peer: &NodeId) -> BTreeSet<PartitionId> {

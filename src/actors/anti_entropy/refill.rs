@@ -1,4 +1,5 @@
 //! Fetches what this node lost with its disk, and gives it its vote back partition by partition.
+//! A record that was damaged is fetched in the same way.
 //!
 //! `dynamo::anti_entropy::refill` says from which replicas. The work shares the rates of
 //! anti-entropy, and stops while that is paused.
@@ -13,8 +14,8 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::ComparisonState;
-use super::exchange_range::fetch_partition;
-use crate::actors::unfilled::UnfilledPartitions;
+use super::exchange_range::{fetch_partition, fetch_record};
+use crate::actors::unfilled::Unfilled;
 use crate::dynamo::anti_entropy::refill::{Fetched, sources};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -30,8 +31,9 @@ const PARTITIONS_AT_ONCE: usize = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Ends when no partition is unfilled, or when the actor stops.
-pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<UnfilledPartitions>) {
-    let mut progress: BTreeMap<_, _> = unfilled.all().into_iter().map(|left| (left, Fetched::default())).collect();
+pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) {
+    let mut progress: BTreeMap<_, _> =
+        unfilled.partitions().into_iter().map(|left| (left, Fetched::default())).collect();
     if progress.is_empty() {
         return;
     }
@@ -44,7 +46,7 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<UnfilledPar
         if held.is_empty() {
             // The other partitions come by a move, if they ever do. They were kept until now
             // because only the answers of the peers have shown that this node's ring is recent.
-            unfilled.all().into_iter().for_each(|partition| refill.finish(partition));
+            unfilled.partitions().into_iter().for_each(|partition| refill.finish(partition));
             return info!("this node has been refilled");
         }
         refill.set_gauge();
@@ -55,8 +57,43 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<UnfilledPar
     }
 }
 
+/// Fetches the records whose damaged copies were overwritten. It never ends.
+pub(super) async fn refill_records(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) {
+    loop {
+        let mut are_all_fetched = true;
+        for key in unfilled.records().await {
+            if fetch_from_all(&state, &key).await {
+                unfilled.remove_record(&key);
+                state.marks.borrow_mut().record_filled(&key);
+            } else {
+                are_all_fetched = false;
+            }
+        }
+        if !are_all_fetched {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Whether every other replica of the record has given its copy.
+async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
+    let view = Arc::clone(&state.view.borrow());
+    let sources = sources(&view.topology, &view.local, key.partition(), view.widest());
+    if !sources.iter().all(|source| view.reachable.contains(*source)) {
+        return false;
+    }
+    for source in sources {
+        let Some(recipients) = state.peers.borrow().get(source).cloned() else { return false };
+        if let Err(error) = fetch_record(state, source, &recipients, key).await {
+            debug!(%source, ?key, %error, "a record could not be fetched");
+            return false;
+        }
+    }
+    true
+}
+
 /// How far the refill is. `None`: it is over.
-pub(super) fn status(view: &View, unfilled: &UnfilledPartitions) -> Option<RefillStatus> {
+pub(super) fn status(view: &View, unfilled: &Unfilled) -> Option<RefillStatus> {
     let held = held(view, unfilled);
     let sources = held.iter().flat_map(|partition| sources(&view.topology, &view.local, *partition, view.widest()));
     let away: BTreeSet<&NodeId> = sources.filter(|node| !view.reachable.contains(*node)).collect();
@@ -65,9 +102,9 @@ pub(super) fn status(view: &View, unfilled: &UnfilledPartitions) -> Option<Refil
 }
 
 /// The unfilled partitions of which this node is a replica.
-fn held(view: &View, unfilled: &UnfilledPartitions) -> BTreeSet<PartitionId> {
+fn held(view: &View, unfilled: &Unfilled) -> BTreeSet<PartitionId> {
     let widest = view.widest();
-    unfilled.all().into_iter().filter(|partition| view.topology.holds(&view.local, *partition, widest)).collect()
+    unfilled.partitions().into_iter().filter(|partition| view.topology.holds(&view.local, *partition, widest)).collect()
 }
 
 /// Whether this node keeps a record. A node that is a replica only for a table with a greater N
@@ -82,7 +119,7 @@ fn keeps(view: &View, key: &RecordKey) -> bool {
 
 struct Refill<'a> {
     state: &'a ComparisonState,
-    unfilled: &'a UnfilledPartitions,
+    unfilled: &'a Unfilled,
 }
 
 impl Refill<'_> {
@@ -109,7 +146,7 @@ impl Refill<'_> {
 
     fn finish(&self, partition: PartitionId) {
         self.state.marks.borrow_mut().filled(partition);
-        self.unfilled.remove(partition);
+        self.unfilled.remove_partition(partition);
         self.set_gauge();
     }
 

@@ -6,6 +6,7 @@
 //!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written
 //!                                   now and then
 //!  repair/filled/PARTITION          fetched from the other replicas after the loss of a disk
+//!  repair/damaged/RECORD            a shard has overwritten a damaged copy; gone once it is fetched
 //!  repair/paused                    there while an operator has paused it
 //! ```
 
@@ -15,8 +16,10 @@ use actix::Message;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::actors::unfilled::{RECORD_MARK_PREFIX, record_mark};
 use crate::dynamo::anti_entropy::exchange::Schedule;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
@@ -98,6 +101,13 @@ impl RepairMarks {
         self.submit(batch);
     }
 
+    /// The record has been refilled.
+    pub(super) fn record_filled(&mut self, key: &RecordKey) {
+        let mut batch = Batch::default();
+        batch.delete(Space::Meta, record_mark(key));
+        self.submit(batch);
+    }
+
     /// The range has been verified since.
     pub(in crate::actors) fn clean(&mut self, peer: &NodeId, partition: PartitionId) {
         let mut batch = Batch::default();
@@ -170,6 +180,12 @@ pub(in crate::actors) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadE
 pub(super) fn filled_partitions(storage: &dyn Storage) -> Result<BTreeSet<PartitionId>, ReadError> {
     let partition = |(key, _): &(Bytes, Bytes)| key.last_chunk().map(|number| PartitionId(u32::from_be_bytes(*number)));
     Ok(read_all(storage, FILLED_PREFIX)?.iter().filter_map(partition).collect())
+}
+
+/// The damaged records that earlier lives have overwritten and not refilled.
+pub(super) fn unfilled_records(storage: &dyn Storage) -> Result<Vec<RecordKey>, ReadError> {
+    let record = |(mark, _): (Bytes, Bytes)| RecordKey::try_from(mark.slice(RECORD_MARK_PREFIX.len()..)).ok();
+    Ok(read_all(storage, RECORD_MARK_PREFIX)?.into_iter().filter_map(record).collect())
 }
 
 fn read_all(storage: &dyn Storage, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, ReadError> {

@@ -40,11 +40,11 @@ async fn run_rounds(backups: &Backups, now_ms: &AtomicU64) -> ArchiveSummary {
 async fn an_unfilled_replica_does_not_count_for_a_base() {
     let (folder, now_ms) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(DAY_MS)));
     let backups = node(folder.path(), &now_ms, 1);
-    backups.parts.unfilled.extend([PartitionId(1)].into_iter());
+    backups.parts.unfilled.add_partitions([PartitionId(1)].into_iter());
     archive_table(&backups).await;
     let archive = run_rounds(&backups, &now_ms).await;
     assert!(archive.spans.is_empty() && archive.problem.unwrap().contains("not filled"));
-    backups.parts.unfilled.remove(PartitionId(1));
+    backups.parts.unfilled.remove_partition(PartitionId(1));
     assert_eq!(run_rounds(&backups, &now_ms).await.spans.len(), 1);
 }
 

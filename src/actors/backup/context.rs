@@ -24,7 +24,7 @@ use super::throttle::{Rates, Throttle};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::WallClock;
-use crate::actors::unfilled::UnfilledPartitions;
+use crate::actors::unfilled::Unfilled;
 use crate::backup::Schedule;
 use crate::backup::archive::Head;
 use crate::dynamo::node_id::NodeId;
@@ -71,7 +71,7 @@ pub struct BackupParts {
     /// Where writes of clients begin on this node.
     pub gate: Arc<WriteGate>,
     /// The partitions that this node has lost with its disk.
-    pub unfilled: Arc<UnfilledPartitions>,
+    pub unfilled: Arc<Unfilled>,
     /// What this node stores.
     pub storage: Arc<dyn Storage>,
     /// Where disks are waited for.

@@ -39,7 +39,7 @@ fn failed(reason: impl ToString) -> ChangeLogError {
 
 /// The log of a table that was dropped is still shown, because no write is missing from it.
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
-    let is_unfilled = !backups.parts.unfilled.all().is_empty();
+    let is_unfilled = !backups.parts.unfilled.partitions().is_empty();
     let page = read_page(backups, asked.archive, asked.after).await?;
     let view = backups.view();
     if view.tables.iter().any(|table| table.id == asked.table && table.archive_id() != Some(asked.archive)) {

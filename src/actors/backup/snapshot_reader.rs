@@ -63,7 +63,7 @@ impl<'a> SnapshotReader<'a> {
         for (node, answer) in members.into_iter().zip(answers) {
             match answer {
                 Ok(slice) => {
-                    unfilled.extend(slice.is_unfilled.then_some(node));
+                    unfilled.add_partitions(slice.is_unfilled.then_some(node));
                     slices.push(slice);
                 }
                 Err(error) => drop(self.failed.insert(node.clone(), error)),
@@ -113,9 +113,9 @@ mod tests {
     async fn a_snapshot_of_an_unfilled_replica_does_not_count_once_the_replica_is_filled() {
         let folder = tempfile::tempdir().unwrap();
         let backups = node(folder.path(), &Arc::new(AtomicU64::new(1)), 1);
-        backups.parts.unfilled.extend([PartitionId(1)].into_iter());
+        backups.parts.unfilled.add_partitions([PartitionId(1)].into_iter());
         let snapshot = take_snapshot(&backups, &[]).await.unwrap();
-        backups.parts.unfilled.remove(PartitionId(1));
+        backups.parts.unfilled.remove_partition(PartitionId(1));
         let mut reader = SnapshotReader::new(&backups, &snapshot);
         reader.read(PartitionId(0), None, None).await.unwrap();
         let refused = reader.read(PartitionId(1), None, None).await.unwrap_err();

@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
-use crate::actors::unfilled::UnfilledPartitions;
+use crate::actors::unfilled::Unfilled;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -54,7 +54,7 @@ pub(super) struct Snapshots {
     shards: Vec<Recipient<DeleteNothing>>,
     /// The instant that this node stands still for.
     paused_for: Cell<Option<u64>>,
-    unfilled: Arc<UnfilledPartitions>,
+    unfilled: Arc<Unfilled>,
     held: RefCell<BTreeMap<u64, HeldSnapshot>>,
 }
 
@@ -70,7 +70,7 @@ impl Snapshots {
         blocking: Blocking,
         gate: Arc<WriteGate>,
         shards: Vec<Recipient<DeleteNothing>>,
-        unfilled: Arc<UnfilledPartitions>,
+        unfilled: Arc<Unfilled>,
         frame_max_bytes: usize,
     ) -> Self {
         Self {
@@ -116,7 +116,7 @@ impl Snapshots {
         if let Some(oldest) = oldest.filter(|_| self.held.borrow().len() > members) {
             self.release(oldest);
         }
-        let unfilled = self.unfilled.all();
+        let unfilled = self.unfilled.partitions();
         self.storage.hold(number).map_err(unreadable)?;
         self.held.borrow_mut().insert(number, HeldSnapshot { last_read: Instant::now(), unfilled });
         Ok(())

@@ -31,7 +31,7 @@ use super::write_gate::WriteGate;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::actors::node::WallClock;
-use crate::actors::unfilled::UnfilledPartitions;
+use crate::actors::unfilled::Unfilled;
 use crate::actors::views::Views;
 use crate::config::ReadOrder;
 use crate::dynamo::load::ranking::Ranking;
@@ -124,7 +124,7 @@ pub struct ReplicationCoordinator {
     rings: Recipient<HeardOfRing>,
     /// Each scan and query starts with a copy of this.
     page_budget: PageBudget,
-    unfilled: Arc<UnfilledPartitions>,
+    unfilled: Arc<Unfilled>,
     started: Instant,
     metrics: Metrics,
 }
@@ -160,7 +160,7 @@ impl ReplicationCoordinator {
     }
 
     /// The same coordinator on a node that may have lost its disk.
-    pub(crate) fn with_unfilled(self, unfilled: Arc<UnfilledPartitions>) -> Self {
+    pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
         Self { unfilled, ..self }
     }
 

@@ -87,7 +87,7 @@ impl Handler<Together<ReadRoot>> for Node {
         let epoch = self.ring.lasting_epoch();
         for (at, read) in requests.into_iter().enumerate() {
             // A comparison with this replica would prove nothing, least of all to a new owner.
-            if self.unfilled.contains(read.partition) {
+            if self.check_filled(read.partition).is_err() {
                 answers.give(at, Err(RepairError::Unfilled));
                 continue;
             }

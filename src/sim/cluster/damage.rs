@@ -97,6 +97,20 @@ impl Cluster {
         }
     }
 
+    /// Damages every record and every hint that a node stores.
+    pub fn rot_all(&mut self, at: usize) {
+        self.trace.tell(None, format!("all that n{at} stores lies damaged on its disk"));
+        let node = &mut self.nodes[at];
+        node.forgettings += 1;
+        for space in [Space::Records, Space::Hints] {
+            let page = node.disk.storage.scan(space, ScanRange::all(), usize::MAX);
+            for (key, _) in page.map(|page| page.entries).unwrap_or_default() {
+                node.disk.storage.corrupt(space, &key);
+                node.damaged.extend(partition_of(space, &key));
+            }
+        }
+    }
+
     /// A node's copy of a key is gone from its disk.
     pub fn forget(&mut self, at: usize, key: &str) {
         let Some(record) = self.record_key(key) else { return };
