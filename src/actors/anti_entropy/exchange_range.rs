@@ -422,15 +422,17 @@ async fn read(
     epoch: u64,
     keys: &[RecordKey],
 ) -> Result<Vec<(RecordKey, Siblings)>, BrokenOff> {
-    let read = |key: &RecordKey| ReadReplica {
-        trace: TraceId::default(),
-        epoch,
-        key: key.clone(),
-        slot: Slot::Own,
-        binds: false,
-        is_for_repair: true,
+    let ask_for_all = |is_for_repair: bool| {
+        let (trace, binds) = (TraceId::default(), false);
+        let read =
+            |key: &RecordKey| ReadReplica { trace, epoch, key: key.clone(), slot: Slot::Own, binds, is_for_repair };
+        ask_all(Some(from), keys.iter().map(read).collect())
     };
-    let copies = ask_all(Some(from), keys.iter().map(read).collect()).await;
+    // Released nodes cannot decode `is_for_repair`, so it is sent only where it is needed.
+    let mut copies = ask_for_all(false).await;
+    if copies.contains(&Err(ReadReplicaError::Unfilled)) {
+        copies = ask_for_all(true).await;
+    }
     let mut records = Vec::with_capacity(keys.len());
     for (key, copy) in keys.iter().zip(copies) {
         let siblings = copy?;
