@@ -33,7 +33,7 @@ pub(crate) struct JsonText {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Complete,
-    EndOfFile,
+    Truncated,
     /// The text has outgrown [`RECORD_MAX_BYTES`], and its rest is still unread.
     TooLong,
 }
@@ -141,7 +141,7 @@ impl<R: BufRead> JsonScanner<R> {
             let source: &mut dyn BufRead = if self.unread.is_empty() { &mut self.input } else { &mut self.unread };
             let available = source.fill_buf()?;
             if available.is_empty() {
-                break End::EndOfFile;
+                break End::Truncated;
             }
             if bytes.len() == RECORD_MAX_BYTES {
                 break End::TooLong;

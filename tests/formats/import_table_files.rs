@@ -142,7 +142,8 @@ fn an_export_is_read_by_its_manifest_wherever_it_was_moved() {
 fn an_export_that_differs_from_its_manifests_is_refused() {
     let other = tempfile::tempdir().unwrap();
     let other_file = export_items(&other, 1, 2).join("data/000000.json.gz");
-    let damages: [(&dyn Fn(&Path), &str); 7] = [
+    type Damage<'a> = &'a dyn Fn(&Path);
+    let damages: [(Damage<'_>, &str); 7] = [
         (&|export| fs::remove_file(export.join("data/000000.json.gz")).unwrap(), "000000.json.gz: the export's"),
         (&|export| drop(fs::copy(&other_file, export.join("data/000000.json.gz"))), "MD5"),
         (&|export| fs::remove_file(export.join("manifest-summary.json")).unwrap(), "not complete"),

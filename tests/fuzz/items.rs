@@ -56,7 +56,7 @@ fn numbers() {
         assert_eq!(number.to_string().parse().as_ref(), Ok(&number));
         let mut key_bytes = Vec::new();
         number.to_key_bytes(&mut key_bytes);
-        assert_eq!(Number::from_key_bytes(&key_bytes), Ok((number.clone(), &[][..])));
+        assert_eq!(Number::from_key_bytes(&key_bytes), Ok((number, &[][..])));
         if let Ok(sum) = number.checked_add(&Number::from(1_u64)) {
             assert!(sum > number);
         }

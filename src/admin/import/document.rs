@@ -87,7 +87,7 @@ impl<R: BufRead> Document<R> {
             true => tail.bytes == b"}",
             false => is_json(&[br#"{"array": []"#, tail.bytes.as_slice()].concat()),
         };
-        let is_cut = !wrapper.is_sole_member && tail.end == End::EndOfFile;
+        let is_cut = !wrapper.is_sole_member && tail.end == End::Truncated;
         if is_valid { Ok(()) } else { Err(unexpected(&tail, "the end of the object", is_cut)) }
     }
 
