@@ -302,6 +302,8 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
         table.index_key_rules().check(&item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     }
     let terms = cx.terms(table, None, put.w)?;
+    // Once a restore has ended, consistent reads must find its items without waiting for hints.
+    let terms = if table.settings.later.is_restoring { terms.strictly() } else { terms };
     let context = seen(table, put.context.as_ref(), &key)?;
     let now_ms = (cx.wall)();
     let own = put.ttl_ms.map(|ttl| now_ms.saturating_add(ttl));
