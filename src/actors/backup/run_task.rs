@@ -35,8 +35,8 @@ pub(super) async fn run_task(
     }
     health::publish(backups);
     match &outcome {
-        Ok(summary) => info!(backup = %summary.name, ?task, "a task of a backup is done"),
-        Err(error) => warn!(?task, %error, "a task of a backup has failed"),
+        Ok(summary) => info!(backup = %summary.name, task = describe(&task), "backup task finished"),
+        Err(error) => warn!(task = describe(&task), %error, "backup task failed"),
     }
     outcome
 }
@@ -153,4 +153,19 @@ async fn catalog(backups: &Backups) -> Result<Catalog, AdminError> {
 
 pub(super) fn unreadable(error: impl ToString) -> AdminError {
     AdminError::BackupsUnreadable { reason: error.to_string() }
+}
+
+/// The task as a log line names it.
+fn describe(task: &BackupTask) -> String {
+    match task {
+        BackupTask::Create { name, .. } => format!("create backup {name}"),
+        BackupTask::Verify { name, .. } => format!("verify backup {name}"),
+        BackupTask::Restore { name, .. } => format!("restore backup {name}"),
+        BackupTask::Delete { name, .. } => format!("delete backup {name}"),
+        BackupTask::Archive { table, .. } => format!("configure the archive of {table}"),
+        BackupTask::VerifyArchive { table, .. } => format!("verify the archive of {table}"),
+        BackupTask::RestoreTime { table, target, .. } => format!("restore the archive of {table} to {target}"),
+        BackupTask::Transfer { id, .. } => format!("export or import {id:016x}"),
+        BackupTask::Resume { restore, .. } => format!("resume restore {restore:016x}"),
+    }
 }
