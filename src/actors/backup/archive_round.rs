@@ -110,7 +110,7 @@ fn append(
         && first > head.heading.timeline.first_needed()
         && let Err(error) = chain.delete_before(first)
     {
-        warn!(%error, "segments that are not needed any more stay");
+        warn!(%error, "obsolete archive segments could not be deleted");
     }
     Ok(added)
 }

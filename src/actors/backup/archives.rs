@@ -73,7 +73,7 @@ pub(super) async fn keep_log(backups: Rc<Backups>) {
     loop {
         match own_log::tidy_up(&backups, &orphaned, is_finished).await {
             Ok(found) => orphaned = found,
-            Err(error) => warn!(%error, "the log of changes cannot be tidied up"),
+            Err(error) => warn!(%error, "archived entries could not be deleted from the change log"),
         }
         sleep(TIDY_INTERVAL).await;
     }
@@ -232,7 +232,7 @@ async fn delete_if_outlived(
     let place = Arc::clone(place);
     backups.blocking(move || Chain::open(&place, id)?.delete(&place)).await??;
     backups.archives.borrow_mut().remove(&id);
-    info!(table = %last.table.name, "an archive that has ended is deleted, because its days are over");
+    info!(table = %last.table.name, "deleting a closed archive because its retention period has ended");
     Ok(())
 }
 

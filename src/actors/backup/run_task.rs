@@ -106,9 +106,9 @@ async fn clear_up(backups: &Backups) {
     let cluster = backups.cluster();
     match backups.blocking(move || delete_own_left_over(&place.open_briefly()?, &cluster)).await {
         Ok(Ok(0)) => {}
-        Ok(Ok(packs)) => info!(packs, "what an unfinished backup has left is deleted"),
-        Ok(Err(error)) => warn!(%error, "what unfinished backups may have left stays"),
-        Err(error) => warn!(%error, "what unfinished backups may have left stays"),
+        Ok(Ok(packs)) => info!(packs, "deleted the leftover packs of an unfinished backup"),
+        Ok(Err(error)) => warn!(%error, "leftover packs of unfinished backups could not be deleted"),
+        Err(error) => warn!(%error, "leftover packs of unfinished backups could not be deleted"),
     }
 }
 
@@ -158,7 +158,7 @@ pub(super) fn unreadable(error: impl ToString) -> AdminError {
 /// The task as a log line names it.
 fn describe(task: &BackupTask) -> String {
     match task {
-        BackupTask::Create { name, .. } => format!("create backup {name}"),
+        BackupTask::Create { name, .. } | BackupTask::CreateFull { name, .. } => format!("create backup {name}"),
         BackupTask::Verify { name, .. } => format!("verify backup {name}"),
         BackupTask::Restore { name, .. } => format!("restore backup {name}"),
         BackupTask::Delete { name, .. } => format!("delete backup {name}"),
