@@ -63,7 +63,7 @@ impl<'a> SnapshotReader<'a> {
         for (node, answer) in members.into_iter().zip(answers) {
             match answer {
                 Ok(slice) => {
-                    unfilled.add_partitions(slice.is_unfilled.then_some(node));
+                    unfilled.extend(slice.is_unfilled.then_some(node));
                     slices.push(slice);
                 }
                 Err(error) => drop(self.failed.insert(node.clone(), error)),
