@@ -13,6 +13,7 @@ use damage::DiskCopy;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::api_port::ApiPorts;
 use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
@@ -117,6 +118,7 @@ pub struct Cluster {
     /// As the cluster was founded. Which partition a key lies in never changes.
     ring: Ring,
     roster: Roster,
+    api_ports: ApiPorts,
     nodes: Vec<SimNode>,
     /// Copies of nodes that run beside them.
     beside: Vec<Beside>,
@@ -182,7 +184,8 @@ impl Cluster {
         let names = nodes.iter().map(|node| node.member.member.id.clone()).collect();
         let (network, trace, plan) = (network.clone(), trace.clone(), plan.clone());
         let (config, roster) = (config(&plan), Roster::new(names, founding, trace.clone()));
-        Ok(Self { config, network, trace, rng, plan, ring, roster, nodes, beside: Vec::new(), broken: Vec::new() })
+        let (api_ports, beside, broken) = (ApiPorts::new(plan.defect), Vec::new(), Vec::new());
+        Ok(Self { config, network, trace, rng, plan, ring, roster, api_ports, nodes, beside, broken })
     }
 
     /// Changes the configuration of the nodes that are started from now on.
@@ -200,6 +203,11 @@ impl Cluster {
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.member.address.clone()).collect()
+    }
+
+    /// Where clients reach the DynamoDB API of the nodes.
+    pub(super) fn api_ports(&self) -> ApiPorts {
+        self.api_ports.clone()
     }
 
     /// Whether the process of this node has ended by itself.
@@ -236,6 +244,7 @@ impl Cluster {
             cluster_file: Rc::clone(&node.cluster_file),
             network: self.network.clone(),
             roster: Some(self.roster.clone()),
+            api_ports: Some(self.api_ports.clone()),
             seed: self.rng.random(),
         };
         let process = Process::start(birth, blueprint, &storage, writer);
@@ -271,12 +280,14 @@ impl Cluster {
         let (own, metrics) = (node.clock.wall(), node.metrics.clone());
         let tolerance_ms = self.config.limits.max_clock_skew_ms;
         let time = ClusterTime::new(local.member.member.id.clone(), own, tolerance_ms, metrics.clone());
+        // A defect: the CLUSTER file does not say that the disk replaces a lost one.
+        let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
             config,
             workers,
             local,
             replica,
-            founded,
+            founded: FoundedCluster { replaces_lost_disk: founded.replaces_lost_disk && notes_lost_disk, ..founded },
             secret: None,
             storage,
             commit,

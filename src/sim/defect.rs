@@ -53,11 +53,16 @@ pub enum Defect {
     /// The logs of changes lack those of every other partition, so that these stay at an earlier
     /// instant in an archive.
     PartitionsNotArchived,
+    /// A `PutItem` without a condition goes straight to the replicas, so the sequencer can
+    /// overwrite it with a change that it decided before.
+    PlainPutBypassesSequencer,
+    /// A node that has lost its disk counts in read quorums before it is filled again.
+    EmptyReplicaVotes,
 }
 
 impl Defect {
     /// All of them.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -74,6 +79,8 @@ impl Defect {
         Self::IndexOutsideTheBatch,
         Self::InstantOfEachNode,
         Self::PartitionsNotArchived,
+        Self::PlainPutBypassesSequencer,
+        Self::EmptyReplicaVotes,
     ];
 
     /// As it is called on the command line.
@@ -96,6 +103,8 @@ impl Defect {
             Self::IndexOutsideTheBatch => "index-outside-the-batch",
             Self::InstantOfEachNode => "instant-of-each-node",
             Self::PartitionsNotArchived => "partitions-not-archived",
+            Self::PlainPutBypassesSequencer => "plain-put-bypasses-sequencer",
+            Self::EmptyReplicaVotes => "empty-replica-votes",
         }
     }
 
@@ -103,6 +112,12 @@ impl Defect {
     /// not compared.
     pub(super) const fn is_made_up_for_by_comparing(self) -> bool {
         !matches!(self, Self::TreeOutsideTheBatch | Self::ReadsFromIncompleteOwner | Self::OldOwnerAcknowledges)
+            && !self.concerns_linearizability()
+    }
+
+    /// Whether it shows in the histories of the DynamoDB API.
+    pub(super) const fn concerns_linearizability(self) -> bool {
+        matches!(self, Self::PlainPutBypassesSequencer | Self::EmptyReplicaVotes)
     }
 
     /// Whether it shows in what is restored.

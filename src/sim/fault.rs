@@ -58,11 +58,14 @@ pub enum Fault {
     /// A node comes back late and with a full disk, and the others die while what it has missed of
     /// the metadata waits for room there.
     LateReturn,
+    /// One node misses writes, because it is down or cut off. Then another node loses its disk, and
+    /// the two hear each other before the first has caught up.
+    LostDiskWhileBehind,
 }
 
 impl Fault {
     /// All kinds.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::Crash,
         Self::SilentCrash,
         Self::PowerFailure,
@@ -90,13 +93,19 @@ impl Fault {
         Self::StaleDisk,
         Self::LostDisk,
         Self::LateReturn,
+        Self::LostDiskWhileBehind,
     ];
 
     /// Whether a node forgets by it what it has acknowledged. Only one node of a run is struck by
     /// these, and only where W promises a second copy.
     #[must_use]
     pub const fn makes_forget(self) -> bool {
-        matches!(self, Self::BitRot | Self::Misdirected | Self::StaleDisk | Self::LostDisk)
+        matches!(self, Self::BitRot | Self::Misdirected | Self::StaleDisk) || self.empties_a_disk()
+    }
+
+    /// Whether a node comes back with an empty disk. Such a node can tell that it has forgotten.
+    pub(super) const fn empties_a_disk(self) -> bool {
+        matches!(self, Self::LostDisk | Self::LostDiskWhileBehind)
     }
 
     /// Whether clocks are then further apart than the configuration allows.

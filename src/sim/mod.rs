@@ -5,6 +5,7 @@
 //!   seed ─▶ Plan ─▶ run ──┬─▶ Cluster: per node a Process (all its actors), a Disk, a NodeClock
 //!                         ├─▶ Network: every message is encoded, sent late, decoded
 //!                         ├─▶ Sessions: clients that write and read ─▶ History ─▶ violations
+//!                         ├─▶ ApiClients: the DynamoDB API ─▶ linearizability ─▶ violations
 //!                         ├─▶ Operator, Movers: tables, members and weights change
 //!                         └─▶ Nemesis: strikes, and heals in the end
 //! ```
@@ -15,6 +16,9 @@
 //! The functions that bring the most code with them are `inline` in a release build. So only a
 //! program that calls them compiles them, and the build of a node does not wait for them.
 
+mod api_clients;
+mod api_port;
+mod api_request;
 mod archivists;
 mod backup_tasks;
 mod bits;
@@ -34,6 +38,7 @@ mod historians;
 mod history;
 mod indexes;
 mod librarian;
+mod linearizability;
 mod movers;
 mod nemesis;
 mod network;

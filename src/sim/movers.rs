@@ -19,7 +19,6 @@ use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use tokio::time::{Instant, sleep};
 
 use super::defect::Defect;
-use super::fault::Fault;
 use super::roster::described;
 use super::stage::Stage;
 use super::swarm::Plan;
@@ -93,13 +92,11 @@ impl Movers {
             stage,
             rng,
             // Of two deciding nodes neither can be spared, nor its disk.
-            fewest: usize::from(plan.n).max(if plan.faults.contains(&Fault::LostDisk) { 3 } else { 2 }),
+            fewest: usize::from(plan.n).max(if plan.loses_disks() { 3 } else { 2 }),
             every_max_ms: plan.moves_every_max_ms,
             // Of three deciding nodes one may be gone for good, or lose its disk.
-            may_kill: plan.w > 1
-                && (plan.sloppy || plan.r.max(plan.w) < plan.n)
-                && !plan.faults.contains(&Fault::LostDisk),
-            asked: if plan.faults.contains(&Fault::LostDisk) { plan.nodes } else { 0 },
+            may_kill: plan.w > 1 && (plan.sloppy || plan.r.max(plan.w) < plan.n) && !plan.loses_disks(),
+            asked: if plan.loses_disks() { plan.nodes } else { 0 },
             may_forget: plan.faults.iter().any(|fault| fault.makes_forget()),
             reuses_names: plan.reuses_names,
             hastens: plan.defect == Some(Defect::ReadsFromIncompleteOwner),

@@ -35,6 +35,10 @@ const UNTIL_OTHERS_DIE_MS: std::ops::RangeInclusive<u64> = 500..=3_000;
 /// How long its disk stays full, in ms: longer than an election takes.
 const FULL_MS: u64 = 10_000;
 
+/// How long a node misses writes before another one loses its disk, in ms: long enough for a new
+/// sequencer to take over and acknowledge some.
+const BEHIND_MS: std::ops::RangeInclusive<u64> = 6_000..=15_000;
+
 /// How often the disks are looked at.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -51,6 +55,8 @@ enum Later {
     ClockIsRight(usize),
     ReturnFull(usize),
     OthersDie(usize),
+    /// This node is behind, and the forgetful one loses its disk.
+    LoseDiskBeside(usize),
 }
 
 /// Strikes.
@@ -143,6 +149,7 @@ impl<'a> Nemesis<'a> {
                     let others: Vec<usize> = (0..self.cluster.count()).filter(|other| *other != node).collect();
                     self.crash(&others, false).await;
                 }
+                Later::LoseDiskBeside(behind) => self.lose_disk_beside(behind).await,
             }
         }
     }
@@ -179,6 +186,7 @@ impl<'a> Nemesis<'a> {
                 self.later.push((due, Later::ReturnFull(node)));
             }
             Fault::LostDisk | Fault::StaleDisk => self.lose_disk(fault == Fault::StaleDisk).await,
+            Fault::LostDiskWhileBehind => self.leave_behind().await,
             Fault::BitRot | Fault::Misdirected => self.cluster.rot(self.forgetful, fault == Fault::Misdirected),
             Fault::Partition | Fault::OneSidedPartition | Fault::Isolation => self.part(fault, node),
             Fault::OneWay | Fault::Flapping | Fault::Reset | Fault::Garbled | Fault::SlowLink => {
@@ -236,6 +244,48 @@ impl<'a> Nemesis<'a> {
         }
         self.failing.remove(&node);
         self.later(Later::Restart(node));
+    }
+
+    /// Makes a node miss writes. One such fault is under way at a time, because the others could
+    /// not acknowledge anything without two nodes.
+    async fn leave_behind(&mut self) {
+        if self.later.iter().any(|(_, what)| matches!(what, Later::LoseDiskBeside(_))) {
+            return;
+        }
+        let count = self.cluster.count();
+        let behind = (self.forgetful + self.rng.random_range(1..count)) % count;
+        self.tell(format!("n{behind} is cut off, and falls behind"));
+        for (from, to) in self.links_of(behind) {
+            self.network.cut(&self.addresses[from], &self.addresses[to]);
+        }
+        if self.rng.random_bool(0.5) {
+            self.cluster.crash(&[behind], false).await;
+        }
+        let due = Instant::now() + Duration::from_millis(self.rng.random_range(BEHIND_MS));
+        self.later.push((due, Later::LoseDiskBeside(behind)));
+    }
+
+    /// The node that is behind hears the empty one at once, and the others only later.
+    async fn lose_disk_beside(&mut self, behind: usize) {
+        let empty = self.forgetful;
+        self.cluster.crash(&[empty], false).await;
+        self.cluster.wipe(empty);
+        self.failing.remove(&empty);
+        for (from, to) in self.links_of(behind) {
+            if from == empty || to == empty {
+                self.mend(from, to);
+            } else {
+                self.later(Later::Heal(from, to));
+            }
+        }
+        self.cluster.start(empty);
+        self.cluster.start(behind);
+    }
+
+    /// The links between a node and all others, in both directions.
+    fn links_of(&self, node: usize) -> Vec<(usize, usize)> {
+        let others = (0..self.cluster.count()).filter(|other| *other != node);
+        others.flat_map(|other| [(node, other), (other, node)]).collect()
     }
 
     fn part(&mut self, fault: Fault, alone: usize) {

@@ -17,6 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::{JoinHandle, LocalSet};
 
+use super::api_port::{ApiPorts, store};
 use super::disk::DiskWriter;
 use super::network::Network;
 use super::roster::Roster;
@@ -72,6 +73,8 @@ pub(super) struct Birth {
     pub(super) network: Network,
     /// Told what the node hears of the cluster; nothing is told of a copy.
     pub(super) roster: Option<Roster>,
+    /// Where clients reach its DynamoDB API. They do not reach a copy.
+    pub(super) api_ports: Option<ApiPorts>,
     pub(super) seed: u64,
 }
 
@@ -219,7 +222,10 @@ fn start_actors(blueprint: &Blueprint, birth: &Birth, acceptor: &VirtualAcceptor
     let foundation = Foundation { blueprint: blueprint.clone(), view, shards, sequencers, control };
     for worker in 0..blueprint.workers {
         let mut rng = StdRng::from_seed(rng.random());
-        start_worker(&foundation, worker, Box::new(acceptor.clone()), &connector, &mut rng);
+        let doors = start_worker(&foundation, worker, Box::new(acceptor.clone()), &connector, &mut rng);
+        if let Some(ports) = &birth.api_ports {
+            ports.open(birth.at, worker, store(doors, blueprint, rng.random()));
+        }
     }
     Ok(())
 }

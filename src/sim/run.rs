@@ -11,6 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::api_clients::ApiClients;
 use super::archivists::Archivists;
 use super::chronicle::Chronicle;
 use super::cluster::{Cluster, SimError, part_of};
@@ -148,6 +149,8 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let archivists = tasks::spawn(archivists.work());
     let movers = Movers::new(stage.clone(), plan, part_of(&mut rng));
     let movers = tasks::spawn(movers.work());
+    let api_clients = ApiClients::new(stage.clone(), cluster.api_ports(), plan, StdRng::seed_from_u64(seed ^ 1 << 62));
+    let api_clients = plan.checks_linearizability().then(|| tasks::spawn(api_clients.work()));
     let mut watch = Watch::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut watch, network, trace, part_of(&mut rng)).strike_until(end).await;
@@ -181,6 +184,9 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     attend(&mut cluster, &mut watch, concluding).await;
     let concluding = concluded(tellers, &stage, "the tellers", Tellers::conclude);
     attend(&mut cluster, &mut watch, concluding).await;
+    if let Some(clients) = api_clients {
+        attend(&mut cluster, &mut watch, concluded(clients, &stage, "an API client", ApiClients::conclude)).await;
+    }
     let concluding = concluded(archivists, &stage, "the archivists", Archivists::conclude);
     attend(&mut cluster, &mut watch, concluding).await;
     if let Some(historians) = historians {
@@ -227,7 +233,7 @@ async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
     if stage.roster.lacks_a_member() && plan.r.max(plan.w) == plan.n {
         return;
     }
-    let most = RECOVERY_MAX + if plan.faults.contains(&Fault::LostDisk) { RENAMING } else { Duration::ZERO };
+    let most = RECOVERY_MAX + if plan.loses_disks() { RENAMING } else { Duration::ZERO };
     let (nodes, keys) = (stage.roster.serving(), stage.history.borrow().keys());
     let healed = Instant::now();
     for at in &nodes {

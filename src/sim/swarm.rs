@@ -164,6 +164,10 @@ impl Plan {
         if rng.random_bool(0.2) {
             plan.faults.push(Fault::LateReturn);
         }
+        // Like every fault that makes a node forget, it needs a second copy of each write.
+        if rng.random_bool(0.15) && w > 1 {
+            plan.faults.push(Fault::LostDiskWhileBehind);
+        }
         plan
     }
 
@@ -192,6 +196,21 @@ impl Plan {
         self.faults.iter().any(|fault| fault.makes_forget())
     }
 
+    /// Whether a node may come back with an empty disk.
+    pub(super) fn loses_disks(&self) -> bool {
+        self.faults.iter().any(|fault| fault.empties_a_disk())
+    }
+
+    /// Whether clients use the DynamoDB API, and hold each item to linearizability.
+    ///
+    /// A lost disk is no excuse: it is always the same node's, so another disk holds every
+    /// acknowledged write. A disk that is damaged or set back is one, because its node still votes.
+    pub(super) fn checks_linearizability(&self) -> bool {
+        let forgets_unawares = self.faults.iter().any(|fault| fault.makes_forget() && !fault.empties_a_disk());
+        // The clients would slow down the search for mistakes that do not concern them.
+        !forgets_unawares && self.defect.is_none_or(Defect::concerns_linearizability)
+    }
+
     /// What clients may rely on.
     #[must_use]
     pub fn promises(&self) -> Promises {
@@ -216,7 +235,8 @@ impl Plan {
 /// A few kinds, some more often than others.
 fn faults(rng: &mut StdRng, w: u8) -> Vec<Fault> {
     let chance = rng.random_range(0.05..0.4);
-    let possible = Fault::ALL.into_iter().filter(|fault| *fault != Fault::LateReturn);
+    let possible =
+        Fault::ALL.into_iter().filter(|fault| !matches!(fault, Fault::LateReturn | Fault::LostDiskWhileBehind));
     let possible = possible.filter(|fault| w > 1 || !fault.makes_forget());
     let drawn: Vec<Fault> = possible.filter(|_| rng.random_bool(chance)).collect();
     drawn.into_iter().flat_map(|fault| vec![fault; rng.random_range(1..=4)]).collect()
@@ -294,6 +314,12 @@ impl Defect {
             Self::FutureIsRefused => plan.faults.extend([Fault::ClocksTogether].repeat(4)),
             // Others stand in for one such disk, and a restart heals it.
             Self::FullForGood => plan.faults = vec![Fault::FullDisk],
+            Self::PlainPutBypassesSequencer => plan.faults.retain(|fault| !fault.makes_forget()),
+            // Of three nodes, the empty one and the one that is behind are a quorum for every item.
+            Self::EmptyReplicaVotes => {
+                (plan.nodes, plan.n, plan.r, plan.w) = (3, 3, 2, 2);
+                plan.faults = vec![Fault::LostDiskWhileBehind];
+            }
             _ => {}
         }
         if self.is_made_up_for_by_comparing() {

@@ -7,7 +7,7 @@ use std::ops::{ControlFlow, Range};
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use slipring::sim::{Plan, play, run, run_plan, sweep};
+use slipring::sim::{Plan, Report, play, run, run_plan, sweep};
 
 /// The same in every build.
 const FIXED: Range<u64> = 0..32;
@@ -77,6 +77,13 @@ fn a_run_without_faults_acknowledges_everything() {
     let report = run_plan(1, &plan).expect("a run");
     assert_eq!(report.violations, [], "{}", report.explain());
     assert_eq!(report.writes, report.acknowledged);
+    assert!(linearizable_operations(&report) > 500, "the clients of the DynamoDB API have hardly been served");
+}
+
+/// How many operations of the DynamoDB API were checked.
+fn linearizable_operations(report: &Report) -> usize {
+    let counts = report.lines.iter().filter_map(|line| line.what.strip_prefix("linearizable operations: "));
+    counts.map(|count| count.parse::<usize>().expect("a number")).sum()
 }
 
 #[test]

@@ -127,6 +127,16 @@ fn a_disk_that_was_full_once_and_refuses_writes_for_good() {
 }
 
 #[test]
+fn a_plain_put_that_bypasses_the_sequencer() {
+    is_found_by(Defect::PlainPutBypassesSequencer, "not linearizable");
+}
+
+#[test]
+fn an_empty_replica_that_votes() {
+    is_found_by(Defect::EmptyReplicaVotes, "not linearizable");
+}
+
+#[test]
 fn a_sweep_builds_the_mistake_in_and_ends_when_it_is_told_to() {
     let (defect, mut seen) = (Some(Defect::EpochNotDurable), Vec::new());
     let swept = sweep(0..3, 2, defect, |seed, report| {

@@ -39,6 +39,7 @@ impl Cluster {
             cluster_file: Rc::new(RefCell::new(node.cluster_file.borrow().clone())),
             network: self.network.clone(),
             roster: None,
+            api_ports: None,
             seed: self.rng.random(),
         };
         self.beside.push(Beside { process: Process::start(birth, blueprint, &storage, writer), disk });
