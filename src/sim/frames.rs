@@ -8,8 +8,9 @@
 //!
 //! A byte stream cannot do that to its bytes. But requests are lost with a connection, are answered
 //! after their sender has given up, and answers come in any order: whatever may happen to a request
-//! must be harmless for each kind of it. The one exception is the request to mint a dot, which
-//! nothing in the product ever sends twice: it is not doubled here either.
+//! must be harmless for each kind of it. The exceptions are the request to mint a dot and the
+//! request to a sequencer. The product repeats them only when it is certain that they had no
+//! effect, so they are not doubled here.
 
 use std::time::Duration;
 
@@ -163,7 +164,8 @@ fn operation(frame: &[u8]) -> (u8, u16) {
 }
 
 fn may_be_doubled(frame: &[u8]) -> bool {
-    operation(frame) != (FrameKind::Request as u8, Operation::CoordinateWrite.number())
+    let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify];
+    !sent_once.iter().any(|once| operation(frame) == (FrameKind::Request as u8, once.number()))
 }
 
 /// A defect: what repairs a replica after a read is the newest value, as if nothing beside it had
@@ -268,7 +270,7 @@ mod tests {
             assert_eq!(arriving(&reads, FrameFaults { doubled: 1000, ..always }, cut), [0, 0, 1, 1, 2, 2, 3, 3]);
             assert_eq!(arriving(&reads, FrameFaults { late: 1000, ..always }, cut), [0_u64; 0], "time stands still");
         }
-        let mint = [Operation::CoordinateWrite];
-        assert_eq!(arriving(&mint, FrameFaults { doubled: 1000, ..always }, 5), [0]);
+        let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify];
+        assert_eq!(arriving(&sent_once, FrameFaults { doubled: 1000, ..always }, 5), [0, 1]);
     }
 }
