@@ -14,12 +14,13 @@ use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::api_port::{ApiPort, ApiPorts};
-use super::api_request::{Answer, ItemRequest, TABLE, table_definition};
+use super::api_request::{Answer, ItemRequest, TABLE, table_schema};
 use super::cluster::part_of;
 use super::linearizability::{self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State};
 use super::stage::Stage;
 use super::swarm::Plan;
-use crate::http::dynamodb;
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::TableChange;
 
 const CLIENTS: usize = 3;
 
@@ -106,15 +107,16 @@ impl ApiClients {
     /// Creates the table, and runs the clients until it is time to leave.
     pub(super) async fn work(mut self) -> Self {
         let mut rng = part_of(&mut self.rng);
+        // `CreateTable` would give the table a random UUID, and the run would not repeat.
+        let Some(schema) = table_schema() else { return self };
+        let create = ChangeTables { change: TableChange::Create(schema) };
         while !self.has_table() {
             if self.stage.over.get() {
                 return self;
             }
-            if let Some((_, port)) = self.connect(&mut rng) {
-                // The metadata tell whether it was done.
-                let body = table_definition().to_string();
-                let _ = timeout(PATIENCE, port.call(dynamodb::Operation::CreateTable, body)).await;
-            }
+            // The metadata tell whether it was done.
+            let node = rng.random_range(0..self.stage.addresses.len());
+            self.stage.ask("api-client", node, rng.random(), &create).await;
             sleep(RETRY_PAUSE).await;
         }
         self.items.replace((0..SLOTS).map(new_item).collect());

@@ -9,18 +9,15 @@ use serde_json::{Value as Json, json};
 
 use super::linearizability::{Effect, Precondition, State, Value};
 use crate::http::dynamodb::{ApiError, Operation, Reply};
+use crate::item::{Conflict, KeyAttribute, KeyKind, TableName, TableSchema};
 
 /// The table of the items.
 pub(super) const TABLE: &str = "registers";
 
-/// The body of the `CreateTable` request for [`TABLE`].
-pub(super) fn table_definition() -> Json {
-    json!({
-        "TableName": TABLE,
-        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
-        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
-        "BillingMode": "PAY_PER_REQUEST",
-    })
+/// The schema of [`TABLE`]: the last write wins, and the key is the string `id`.
+pub(super) fn table_schema() -> Option<TableSchema> {
+    let (name, partition_key) = (TableName::new(TABLE).ok()?, KeyAttribute { name: "id".to_owned(), kind: KeyKind::S });
+    Some(TableSchema { name, partition_key, conflict: Conflict::Lww, ..TableSchema::kv() })
 }
 
 /// A request on one item.
