@@ -115,6 +115,7 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     network.forge(plan.defect.and_then(Defect::forger));
     let mut cluster = Cluster::found(plan, &network, &trace, part_of(&mut rng))?;
     let backups = tempfile::tempdir()?;
+    trace.ignore(backups.path());
     cluster.configure(|config| {
         config.backup.directory = Some(backups.path().to_owned());
         config.backup.archive_interval_s = 8;

@@ -1,6 +1,7 @@
 //! What happened, in order: a hash of all of it, and lines that help to understand a failure.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
@@ -32,14 +33,21 @@ struct Record {
     hasher: Xxh3,
     events: u64,
     lines: Vec<Line>,
+    /// Text that differs from run to run, and is left out of the hash.
+    ignored: Option<String>,
 }
 
 impl Trace {
     /// An empty record whose time starts now.
     #[must_use]
     pub fn begin() -> Self {
-        let record = Record { began: Instant::now(), hasher: Xxh3::new(), events: 0, lines: Vec::new() };
+        let record = Record { began: Instant::now(), hasher: Xxh3::new(), events: 0, lines: Vec::new(), ignored: None };
         Self(Arc::new(Mutex::new(record)))
+    }
+
+    /// Leaves the path of the run's temporary folder out of the hash. Nodes tell it to each other.
+    pub(super) fn ignore(&self, folder: &Path) {
+        self.lock().ignored = Some(folder.display().to_string());
     }
 
     /// Bytes have arrived.
@@ -48,7 +56,12 @@ impl Trace {
         record.stamp();
         record.hasher.update(from.as_bytes());
         record.hasher.update(to.as_bytes());
-        record.hasher.update(bytes);
+        let ignored = record.ignored.as_deref().map(str::as_bytes);
+        let has_ignored =
+            ignored.is_some_and(|text| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text));
+        if !has_ignored {
+            record.hasher.update(bytes);
+        }
     }
 
     /// Something has happened that a reader of the timeline wants to know.
