@@ -152,6 +152,11 @@ fn check(hostile: &Hostile, answer: Option<Answer>) -> io::Result<Option<Answer>
     if checksum.is_some_and(|sum| sum != crc32fast::hash(&found.body)) {
         return wrong("the checksum is another one's");
     }
+    // Like the service, `TagResource` and `UntagResource` succeed without a body.
+    let changes_tags = || String::from_utf8_lossy(&hostile.pieces.concat()).contains("agResource");
+    if found.status == 200 && found.body.is_empty() && changes_tags() {
+        return Ok(answer);
+    }
     if is_json && !found.json().is_object() {
         return wrong("no JSON");
     }
