@@ -1,8 +1,8 @@
 //! The check of index keys that every write into a table of the DynamoDB API must pass.
 //!
-//! The coordinator checks plain puts, the sequencer checks the writes that it decides, and an import
-//! checks its records. Items that are older than an index may break its rules. They stay in the
-//! table, and a restore brings them back unchecked.
+//! The coordinator checks plain puts, the sequencer checks the writes that it decides, and an
+//! import checks its records. Items that are older than an index may break its rules. They stay in
+//! the table, and a restore brings them back unchecked.
 
 use super::key::KeyKind;
 use super::key_attribute::KeyAttribute;

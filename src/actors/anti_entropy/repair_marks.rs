@@ -6,7 +6,7 @@
 //!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written
 //!                                   now and then
 //!  repair/filled/PARTITION          fetched from the other replicas after the loss of a disk
-//!  repair/damaged/RECORD            a shard has overwritten a damaged copy; gone once it is fetched
+//!  repair/damaged/RECORD            a damaged copy was overwritten; gone once it is fetched
 //!  repair/paused                    there while an operator has paused it
 //! ```
 
