@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 use slipring::client::{CallError, Client, ConnectOptions};
 use slipring::dynamo::ring::preference_list::Role as Part;
@@ -297,6 +297,8 @@ impl Node {
     /// Stops the process in its tracks, with its connections open: `SIGSTOP`.
     pub fn hang(&self) {
         self.signal(Signal::STOP);
+        // The signal takes a moment to reach all threads, and they would still answer meanwhile.
+        waitid(WaitId::Pid(self.pid()), WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT).expect("the process stops");
     }
 
     /// Lets it go on.
@@ -305,8 +307,12 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
+        kill_process(self.pid(), signal).expect("the process can be signalled");
+    }
+
+    fn pid(&self) -> Pid {
         let id = i32::try_from(self.process_id().expect("a running process")).expect("a process id");
-        kill_process(Pid::from_raw(id).expect("a process id"), signal).expect("the process can be signalled");
+        Pid::from_raw(id).expect("a process id")
     }
 
     /// A new disk: everything that the node has stored is gone.
