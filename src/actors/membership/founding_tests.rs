@@ -66,7 +66,7 @@ fn only_the_least_address_founds_and_only_when_all_have_met() {
 fn a_founder_that_lost_its_disk_joins_its_old_cluster() {
     let old = founded(&["a", "b", "c"], 1);
     let one_remembers = [welcome("b", Some(old.clone())), absent("c")];
-    assert_eq!(after("a", &one_remembers), Ok(Decision::Join(old)));
+    assert_eq!(after("a", &one_remembers), Ok(Decision::Join(FoundedCluster { replaces_lost_disk: true, ..old })));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_node_with_seeds_waits_to_be_joined_and_never_founds() {
     let ours = founded(&["a", "b", "c"], 1);
     let quorum = crate::dynamo::quorum::Quorum::new(3, 2, 2).unwrap();
     let mut metadata = ours.metadata(quorum).unwrap();
-    let newcomer = crate::metadata::Enrolled { known: member("d"), log_id: 4 };
+    let newcomer = crate::metadata::Enrolled { known: member("d"), log_id: waiting.directory };
     let stage = crate::metadata::RingChange::Stage(crate::metadata::StagedChange::Join(newcomer));
     metadata.apply(1, &crate::metadata::Command::ChangeRing(stage)).unwrap();
     let (_, commit) = metadata.plan().unwrap();
