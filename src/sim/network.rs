@@ -288,6 +288,7 @@ impl Network {
     }
 
     pub(super) fn write(&self, id: u64, side: usize, bytes: &[u8]) -> io::Result<()> {
+        self.trace.sent(bytes);
         let mut state = self.lock();
         let framed = state.framed(id, side, bytes);
         let bytes = framed.as_deref().unwrap_or(bytes);

@@ -56,10 +56,14 @@ impl Trace {
         record.stamp();
         record.hasher.update(from.as_bytes());
         record.hasher.update(to.as_bytes());
-        let ignored = record.ignored.as_deref().map(str::as_bytes);
-        let has_ignored =
-            ignored.is_some_and(|text| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text));
-        if !has_ignored {
+        record.hasher.update(&bytes.len().to_le_bytes());
+    }
+
+    /// Bytes are sent. Their content is hashed here, because they may arrive in pieces.
+    pub(super) fn sent(&self, bytes: &[u8]) {
+        let mut record = self.lock();
+        let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
+        if !record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes) {
             record.hasher.update(bytes);
         }
     }
