@@ -50,7 +50,7 @@ pub struct SessionRecipients {
     pub shards: Vec<ReplicaRecipients>,
     /// Hears rumours.
     pub gossip: Recipient<Together<Gossip>>,
-    /// Who reaches whom.
+    /// Reports the state of the links between nodes.
     pub links: Recipient<DescribeLinks>,
     /// The same shards, for their anti-entropy.
     pub repairs: Vec<RepairRecipients>,
