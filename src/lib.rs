@@ -28,14 +28,20 @@
 pub mod actors;
 pub mod admin;
 pub mod backup;
+pub mod calendar;
 pub mod chart;
 pub mod client;
+pub mod config;
+pub mod consensus;
+pub mod dynamo;
+pub mod http;
+pub mod item;
+pub mod message_pack;
+pub mod messages;
+pub mod metadata;
+pub mod metrics;
 mod record_reader;
 pub mod sim;
 pub mod storage;
+pub mod system;
 pub mod wire;
-
-#[doc(inline)]
-pub use slipring_base::{
-    calendar, config, consensus, dynamo, http, item, message_pack, messages, metadata, metrics, system,
-};

@@ -41,8 +41,6 @@ use super::{Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
 
-const LOG_TARGET: &str = "slipring::http::server";
-
 /// A connection on which nothing is asked for this long is closed. Client libraries keep theirs for
 /// a while; the sooner a server closes them, the more often a request meets one that is just being
 /// closed.
@@ -232,7 +230,7 @@ impl Acceptor {
     async fn accept_from(mut self, listener: TcpListener) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
-            Err(error) => return error!(target: LOG_TARGET, %error, "the HTTP listener could not be started"),
+            Err(error) => return error!(%error, "the HTTP listener could not be started"),
         };
         let traffic = Arc::clone(&self.traffic);
         let mut closing = pin!(traffic.reaches(Phase::Closing));
@@ -252,7 +250,7 @@ impl Acceptor {
                 Err(error) => {
                     // It fails again and again until there is a file free, and is worth one line.
                     if !std::mem::replace(&mut is_failing, true) {
-                        warn!(target: LOG_TARGET, %error, "an HTTP connection could not be accepted");
+                        warn!(%error, "an HTTP connection could not be accepted");
                     }
                     sleep(ACCEPT_RETRY).await;
                 }
@@ -260,7 +258,7 @@ impl Acceptor {
         }
         if let Ok(listener) = listener.into_std() {
             if let Err(error) = ignore_attempts(&listener) {
-                warn!(target: LOG_TARGET, %error, "HTTP connections that arrive during shutdown may be reset");
+                warn!(%error, "HTTP connections that arrive during shutdown may be reset");
             }
             sleep(HANDSHAKE_MAX).await;
             // The system has accepted these, and their clients may have asked already.
@@ -295,7 +293,7 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     let served = dispatcher(&site, door, KeepAlive::Timeout(IDLE_MAX), &traffic).await;
     let refused = dispatcher(&site, Door::full(limit), KeepAlive::Disabled, &traffic).await;
     let (Ok(served), Ok(refused)) = (served, refused) else {
-        return error!(target: LOG_TARGET, "an HTTP worker did not start");
+        return error!("an HTTP worker did not start");
     };
     let (served, refused, client_timeout) = (Rc::new(served), Rc::new(refused), site.client_timeout);
     while let Some(Arrival { stream, place }) = arriving.recv().await {

@@ -132,7 +132,6 @@ impl Shared {
             let missing = self.settle(line.len(), written.is_ok());
             if missing > 0 {
                 warn!(
-                    target: "slipring::system::log_queue",
                     lines = missing,
                     "log lines are missing before this one: the log was not read, or could not be written"
                 );

@@ -181,33 +181,8 @@ fn the_table_in_lib_rs_is_the_one_that_is_checked() {
         assert_eq!(layer_of(module).map(|layer| layer.to_string()).as_deref(), Some(layer), "src/lib.rs: {module}");
         in_table += 1;
     }
-    let base = std::fs::read_to_string(root.join("src/base.rs")).expect("src/base.rs");
-    let modules = text.lines().chain(base.lines()).filter(|line| line.starts_with("pub mod ")).count();
+    let modules = text.lines().filter(|line| line.starts_with("pub mod ")).count();
     assert_eq!(in_table, modules, "src/lib.rs: every module has a row in the table of layers");
-}
-
-/// Filters and collectors know a log line by its module in `slipring`, whichever crate has it.
-#[test]
-fn log_lines_of_the_base_crate_name_their_target() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let base = std::fs::read_to_string(root.join("src/base.rs")).expect("src/base.rs");
-    let mut lines = 0;
-    for source in read_all(root, "src").iter().filter(|source| base.contains(&format!("pub mod {};", source.top()))) {
-        let target = format!("\"slipring::{}\"", source.module_path().join("::"));
-        for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
-            for at in source.places(level) {
-                let is_named = source.code[at + level.len()..].trim_start().starts_with("target:");
-                assert!(
-                    is_named && source.text.contains(&target),
-                    "{}:{}: needs {target}",
-                    source.path,
-                    source.line(at)
-                );
-                lines += 1;
-            }
-        }
-    }
-    assert!(lines > 0, "no log line was found");
 }
 
 fn violations(sources: &[Source]) -> Vec<Violation> {
@@ -470,7 +445,7 @@ fn listed_files(sources: &[Source]) -> BTreeSet<String> {
     let manifest = include_str!("../../Cargo.toml");
     let programs = manifest.lines().filter_map(|line| line.strip_prefix("path = \"")?.strip_suffix('"'));
     let modules = sources.iter().flat_map(listed_modules).flat_map(|listed| listed.candidates);
-    programs.chain(["src/lib.rs", "src/base.rs"]).map(str::to_owned).chain(modules).collect()
+    programs.chain(["src/lib.rs"]).map(str::to_owned).chain(modules).collect()
 }
 
 fn every_file_is_listed(source: &Source, listed: &BTreeSet<String>, report: &mut Report<'_>) {

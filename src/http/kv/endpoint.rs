@@ -186,7 +186,6 @@ impl Surface for KvEndpoint {
         if answer.status >= 500 {
             let trace = trace.unwrap_or_default();
             tracing::debug!(
-                target: "slipring::http::kv::endpoint",
                 %trace,
                 status = answer.status,
                 "a request of the KV API was not carried out"

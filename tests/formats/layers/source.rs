@@ -27,7 +27,7 @@ impl Source {
     pub fn module_path(&self) -> Vec<&str> {
         let inside = self.path.strip_prefix("src/").unwrap_or(&self.path).trim_end_matches(".rs");
         let mut parts: Vec<&str> = inside.split('/').collect();
-        if matches!(parts[..], [.., "mod"] | ["lib" | "base"]) {
+        if matches!(parts[..], [.., "mod"] | ["lib"]) {
             parts.pop();
         }
         parts
@@ -182,7 +182,6 @@ pub fn listed_modules(source: &Source) -> Vec<Listed> {
             if let Some(name) = declared.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';')) {
                 let below = match stem {
                     "mod" | "lib" | "main" => folder.to_owned(),
-                    "base" if folder == "src" => folder.to_owned(),
                     stem => format!("{folder}/{stem}"),
                 };
                 let candidates = match path_attribute.take() {
