@@ -37,7 +37,6 @@ use crate::consensus::{
     Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, next_change,
 };
 use crate::dynamo::node_id::NodeId;
-use crate::message_pack;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{FoundedCluster, View, ViewChanged};
@@ -262,7 +261,7 @@ impl MetadataLog {
 
     /// Entries that are replayed at the start are not logged, because they would look like news.
     fn apply(&mut self, bytes: &[u8], is_replay: bool) {
-        let Ok(Proposal { number, command }) = message_pack::decode(bytes) else {
+        let Ok(Proposal { number, command }) = rmp_serde::from_slice(bytes) else {
             error!("skipping an entry of the metadata log that this version cannot read");
             return;
         };
@@ -357,8 +356,7 @@ impl MetadataLog {
     }
 
     fn propose(&mut self, number: u64, command: Command) -> Result<(), ProposeRefusal> {
-        // A plain value: serialising it into memory cannot fail.
-        let bytes = message_pack::encode(&Proposal { number, command }).unwrap_or_default();
+        let bytes = rmp_serde::to_vec(&Proposal { number, command }).expect("a proposal is plain data");
         self.group.propose(bytes)
     }
 

@@ -12,7 +12,6 @@ use super::entry::ContentDigest;
 use super::layers::{Layer, is_worn_out};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
 use crate::item::TableSchema;
-use crate::message_pack;
 
 /// What this version writes, and the latest that it reads.
 const FORMAT: u32 = 1;
@@ -186,7 +185,7 @@ impl TableBackup {
         parts: &[Vec<Layer>],
         packs: &mut PackWriter,
     ) -> Result<Self, rmp_serde::encode::Error> {
-        let parts = Compressed::add(&message_pack::encode(parts)?, packs);
+        let parts = Compressed::add(&rmp_serde::to_vec(parts)?, packs);
         Ok(Self { schema, keys, digest, parts })
     }
 
@@ -204,7 +203,7 @@ impl TableBackup {
     /// [`PieceError`] where that is not what was written.
     pub fn read_parts(&self, found: &[u8]) -> Result<Vec<Vec<Layer>>, PieceError> {
         let parts = self.parts.unpack(found)?;
-        message_pack::decode(&parts).map_err(|error| self.parts.piece.unreadable(&error))
+        rmp_serde::from_slice(&parts).map_err(|error| self.parts.piece.unreadable(&error))
     }
 
     /// Whether a further backup writes this partition anew. `layers` are those that it has.

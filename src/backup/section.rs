@@ -1,13 +1,12 @@
 //! Some entries of one partition as two pieces: a listing with the digests of all keys, and the
 //! entries themselves. A further backup reads the listings only.
 
-use bytes::BytesMut;
+use bytes::{BufMut as _, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::compressed::Compressed;
 use super::entry::{Entry, KeyDigest, StateDigest};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
-use crate::message_pack::{self, Decoder};
 
 /// A section is closed once its entries have as many bytes, so that a reader needs little memory.
 const SECTION_BYTES: usize = 4 * 1024 * 1024;
@@ -42,7 +41,7 @@ impl SectionWriter {
     ///
     /// [`rmp_serde::encode::Error`] never comes: memory takes all.
     pub fn add(&mut self, entry: &Entry, packs: &mut PackWriter) -> Result<(), rmp_serde::encode::Error> {
-        message_pack::append(&mut self.entries, entry)?;
+        rmp_serde::encode::write(&mut (&mut self.entries).writer(), entry)?;
         self.list(entry.key_digest(), Some(entry.state_digest()));
         if self.entries.len() >= SECTION_BYTES {
             self.close(packs);
@@ -111,9 +110,9 @@ impl Section {
     pub fn read_entries(&self, found: &[u8]) -> Result<Vec<Entry>, PieceError> {
         let Some(compressed) = &self.entries else { return Ok(Vec::new()) };
         let unpacked = compressed.unpack(found)?;
-        let (mut rest, mut entries) = (Decoder::new(&unpacked), Vec::new());
-        while !rest.is_done() {
-            entries.push(rest.read().map_err(|error| compressed.piece.unreadable(&error))?);
+        let (mut rest, mut entries) = (&unpacked[..], Vec::new());
+        while !rest.is_empty() {
+            entries.push(rmp_serde::from_read(&mut rest).map_err(|error| compressed.piece.unreadable(&error))?);
         }
         Ok(entries)
     }

@@ -5,8 +5,6 @@ use bytes::Bytes;
 use raft::eraftpb;
 use serde::{Deserialize, Serialize};
 
-use crate::message_pack;
-
 /// What a message says. Kinds that a member only says to itself do not exist here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
@@ -86,8 +84,7 @@ impl MemberChange {
 
     /// What travels in an entry of the log.
     pub(super) fn to_bytes(self) -> Vec<u8> {
-        // A plain value: serialising it into memory cannot fail.
-        message_pack::encode(&self).unwrap_or_default()
+        rmp_serde::to_vec(&self).expect("a change of members is plain data")
     }
 }
 
@@ -171,7 +168,7 @@ impl Entry {
         let content = match entry.get_entry_type() {
             eraftpb::EntryType::EntryNormal if entry.data.is_empty() => Content::Nothing,
             eraftpb::EntryType::EntryNormal => Content::Command(entry.data.clone()),
-            _ => message_pack::decode(&entry.context).map_or(Content::Nothing, Content::Membership),
+            _ => rmp_serde::from_slice(&entry.context).map_or(Content::Nothing, Content::Membership),
         };
         Self { index: entry.index, term: entry.term, content }
     }

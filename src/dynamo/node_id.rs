@@ -111,7 +111,7 @@ mod tests {
             prop_assert_eq!(&json, &format!("\"{name}\""));
             prop_assert_eq!(serde_json::from_str::<NodeId>(&json).unwrap(), id.clone());
             let packed = rmp_serde::to_vec(&id).unwrap();
-            prop_assert_eq!(crate::message_pack::decode::<NodeId>(&packed).unwrap(), id);
+            prop_assert_eq!(rmp_serde::from_slice::<NodeId>(&packed).unwrap(), id);
         }
 
         #[test]

@@ -1,7 +1,6 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::message_pack;
 
 fn member(name: &str, zone: Option<&str>) -> Member {
     Member { id: NodeId::new(name).unwrap(), zone: zone.map(str::to_owned), weight: 1 }
@@ -78,7 +77,7 @@ proptest! {
     #[test]
     fn a_ring_survives_being_sent(ring in any_ring()) {
         let packed = rmp_serde::to_vec(&ring).unwrap();
-        prop_assert_eq!(&message_pack::decode::<Ring>(&packed).unwrap(), &ring);
+        prop_assert_eq!(&rmp_serde::from_slice::<Ring>(&packed).unwrap(), &ring);
         let json = serde_json::to_string(&ring).unwrap();
         prop_assert_eq!(serde_json::from_str::<Ring>(&json).unwrap(), ring);
     }

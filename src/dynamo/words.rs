@@ -71,13 +71,13 @@ mod tests {
             let replica = ReplicaId { directory, epoch };
             let (since, until) = (HlcTime::from_u64(since), HlcTime::from_u64(until));
             let (dot, span) = (Dot { replica, time: until }, Span { replica, since, until });
-            prop_assert_eq!(crate::message_pack::decode::<Dot>(&rmp_serde::to_vec(&dot).unwrap()).unwrap(), dot);
-            prop_assert_eq!(crate::message_pack::decode::<Span>(&rmp_serde::to_vec(&span).unwrap()).unwrap(), span);
+            prop_assert_eq!(rmp_serde::from_slice::<Dot>(&rmp_serde::to_vec(&dot).unwrap()).unwrap(), dot);
+            prop_assert_eq!(rmp_serde::from_slice::<Span>(&rmp_serde::to_vec(&span).unwrap()).unwrap(), span);
         }
 
         #[test]
         fn any_other_length_is_refused(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
-            let read = crate::message_pack::decode::<Span>(&rmp_serde::to_vec(&bytes::Bytes::from(bytes.clone())).unwrap());
+            let read = rmp_serde::from_slice::<Span>(&rmp_serde::to_vec(&bytes::Bytes::from(bytes.clone())).unwrap());
             prop_assert_eq!(read.is_ok(), bytes.len() == 32);
         }
     }

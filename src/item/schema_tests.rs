@@ -6,7 +6,6 @@ use super::{Conflict, KeyAttribute, KeyKind, SchemaError, TableId, TableSchema};
 use crate::item::{
     AttributeValue, Item, Key, KeyError, KeyPart, KeyValue, NumberError, TableName, TableSettings, arbitrary,
 };
-use crate::message_pack;
 
 fn attribute(name: &str, kind: KeyKind) -> KeyAttribute {
     KeyAttribute { name: name.to_owned(), kind }
@@ -121,7 +120,7 @@ fn survives_json_toml_and_messagepack() {
         let toml = toml::to_string(&schema).unwrap();
         assert_eq!(toml::from_str::<TableSchema>(&toml).unwrap(), schema, "{toml}");
         let packed = rmp_serde::to_vec(&schema).unwrap();
-        assert_eq!(message_pack::decode::<TableSchema>(&packed).unwrap(), schema);
+        assert_eq!(rmp_serde::from_slice::<TableSchema>(&packed).unwrap(), schema);
     }
     let typed = "name = \"t\"\nconflict = \"lww\"\npartition_key = { name = \"id\", kind = \"N\" }";
     assert_eq!(toml::from_str::<TableSchema>(typed).unwrap().sort_key, None);

@@ -12,7 +12,7 @@
 //! A replica message travels unchanged to the local `Node` or through a `Peer`.
 
 use actix::Message;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -26,7 +26,6 @@ use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::{Change, Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::Conflict;
-use crate::message_pack;
 
 /// The partition has moved on: the asker must learn of the newer ring and ask again. Nothing was
 /// applied or read.
@@ -310,15 +309,13 @@ impl StoredRecord {
     /// The bytes that are stored.
     pub fn to_bytes(&self) -> Bytes {
         // One allocation of about the right size, instead of a buffer that grows its way there.
-        let mut bytes = BytesMut::with_capacity(self.siblings.payload_bytes() + STORED_OVERHEAD_BYTES);
-        // Serialising plain values into memory cannot fail: there is no map with odd keys and no
-        // writer that refuses.
-        let _ = message_pack::append(&mut bytes, self);
-        bytes.freeze()
+        let mut bytes = Vec::with_capacity(self.siblings.payload_bytes() + STORED_OVERHEAD_BYTES);
+        rmp_serde::encode::write(&mut bytes, self).expect("a record is plain data");
+        bytes.into()
     }
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not a record.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        message_pack::decode(bytes).ok()
+        rmp_serde::from_slice(bytes).ok()
     }
 }

@@ -15,7 +15,6 @@ use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring};
 use crate::item::{SettingChange, TableBinding, TableId, TableName, TableSchema};
-use crate::message_pack;
 
 /// So many proposals are remembered: more than there are in the time in which a proposer repeats
 /// its question.
@@ -562,14 +561,13 @@ impl Metadata {
     /// What a snapshot holds.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        // A plain value: serialising it into memory cannot fail.
-        Bytes::from(message_pack::encode(self).unwrap_or_default())
+        Bytes::from(rmp_serde::to_vec(self).expect("metadata is plain data"))
     }
 
     /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not metadata.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        message_pack::decode(bytes).ok()
+        rmp_serde::from_slice(bytes).ok()
     }
 }
 

@@ -9,12 +9,11 @@
 //!
 //! The length is checked before anything is allocated for it.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut as _, Bytes, BytesMut};
+use rmp_serde::decode::{Deserializer, ReadRefReader};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
-
-use crate::message_pack::{self, Decoder};
 
 const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
@@ -25,15 +24,14 @@ pub(crate) const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
 /// A payload whose arrays and maps are nested this deep is refused.
 const DEPTH_MAX: usize = 64;
 
-/// What a frame carries. As a trait object it lets the code around it be compiled once for all
-/// messages.
+/// What a frame carries: any message or reply.
 pub(crate) trait Payload {
     fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error>;
 }
 
 impl<T: Serialize> Payload for T {
     fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
-        message_pack::append(buffer, self)
+        rmp_serde::encode::write(&mut buffer.writer(), self)
     }
 }
 
@@ -177,7 +175,7 @@ impl Frame {
 
 /// A payload as a value of `operation`.
 pub fn decode<T: DeserializeOwned>(operation: u16, payload: &[u8]) -> Result<T, PayloadError> {
-    Decoder::with_depth(payload, DEPTH_MAX).read().map_err(|error| not_understood(operation, error))
+    T::deserialize(&mut deserializer(payload)).map_err(|error| not_understood(operation, error))
 }
 
 /// The same, and a second value behind it; `None`: there is none, or it is one that this version
@@ -186,9 +184,15 @@ pub fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     operation: u16,
     payload: &[u8],
 ) -> Result<(T, Option<U>), PayloadError> {
-    let mut decoder = Decoder::with_depth(payload, DEPTH_MAX);
-    let first = decoder.read().map_err(|error| not_understood(operation, error))?;
-    Ok((first, decoder.read().ok()))
+    let mut values = deserializer(payload);
+    let first = T::deserialize(&mut values).map_err(|error| not_understood(operation, error))?;
+    Ok((first, U::deserialize(&mut values).ok()))
+}
+
+fn deserializer(payload: &[u8]) -> Deserializer<ReadRefReader<'_, [u8]>> {
+    let mut deserializer = Deserializer::from_read_ref(payload);
+    deserializer.set_max_depth(DEPTH_MAX);
+    deserializer
 }
 
 #[cold]

@@ -30,7 +30,6 @@ use uuid::Uuid;
 use super::transport::ByteStream;
 use crate::dynamo::failure_detection::lives::Claim;
 use crate::dynamo::node_id::NodeId;
-use crate::message_pack;
 use crate::messages::cluster::{FoundedCluster, MemberAddress};
 
 const MAGIC: [u8; 4] = *b"SLIP";
@@ -350,11 +349,9 @@ fn append<T: Serialize>(bytes: &mut Vec<u8>, message: &T) {
 fn append_with<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Claim>) {
     let start = bytes.len();
     bytes.extend([0; 4]);
-    // Writing plain values into memory cannot fail; were it to, the other side refuses the empty
-    // message.
-    bytes.extend(message_pack::encode(message).unwrap_or_default());
+    bytes.extend(rmp_serde::to_vec(message).expect("a handshake is plain data"));
     if let Some(claim) = claim {
-        let _ = rmp_serde::encode::write_named(bytes, claim);
+        rmp_serde::encode::write_named(bytes, claim).expect("a claim is plain data");
     }
     let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
     bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());

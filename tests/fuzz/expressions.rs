@@ -39,7 +39,7 @@ fn placeholders() -> Placeholders {
 
 /// An expression that one node has accepted must be readable for the node that evaluates it.
 fn assert_survives_the_wire<T: serde::Serialize + serde::de::DeserializeOwned + PartialEq>(expression: &T) {
-    let encoded = slipring::message_pack::encode(expression).expect("it can be encoded");
+    let encoded = rmp_serde::to_vec(expression).expect("it can be encoded");
     assert!(decode::<T>(0, &encoded).expect("it can be decoded") == *expression);
 }
 

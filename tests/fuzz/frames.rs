@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::BytesMut;
-use slipring::message_pack;
 use slipring::messages::{
     admin, archive, backup, balancing, client, detection, garbage, hints, index, lives, load, metadata, modify, repair,
     replica, ring, transaction,
@@ -98,7 +97,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {
     let operation = M::OPERATION.number();
     match kind {
-        FrameKind::Request => drop(message_pack::encode(&decode::<M>(operation, payload)?).expect("it can be encoded")),
+        FrameKind::Request => drop(rmp_serde::to_vec(&decode::<M>(operation, payload)?).expect("it can be encoded")),
         _ => drop(decode::<M::Result>(operation, payload)?),
     }
     Ok(())

@@ -221,7 +221,6 @@ mod tests {
     use actix::{Actor, Context, Handler};
 
     use super::*;
-    use crate::message_pack;
     use crate::messages::backup::ReleaseHeld;
 
     /// Answers at once. Any small request can stand for a write here.
@@ -244,7 +243,7 @@ mod tests {
         tokio::time::pause();
         let (gate, outbox, operation) = (Arc::new(WriteGate::default()), Outbox::new(1_024), ReleaseHeld::OPERATION);
         let routes = Routes::default().writes::<ReleaseHeld>([Shard.start().recipient()], &gate, |_| PartitionId(0));
-        let payload = message_pack::encode(&ReleaseHeld { number: 1 }).unwrap().into();
+        let payload = rmp_serde::to_vec(&ReleaseHeld { number: 1 }).unwrap().into();
         let frame = Frame { kind: FrameKind::Request, operation: operation.number(), id: 1, payload };
         let is_answered = async || {
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;

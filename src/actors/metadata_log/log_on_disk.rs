@@ -18,7 +18,6 @@ use serde::de::DeserializeOwned;
 
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
 use crate::dynamo::node_id::NodeId;
-use crate::message_pack;
 use crate::messages::cluster::FoundedCluster;
 use crate::metadata::{Enrolled, Metadata};
 use crate::storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
@@ -247,7 +246,7 @@ fn read_log(storage: &dyn Storage) -> Result<(FoundLog, bool), ReadError> {
     let keys = page.entries.iter().map(|(key, _)| key).chain(&page.corrupt);
     let indexes: Vec<u64> = keys.filter_map(|key| entry_index(key)).collect();
     let extent = indexes.iter().min().zip(indexes.iter().max()).map_or((0, 0), |(first, last)| (*first, last + 1));
-    let decoded = page.entries.iter().map(|(_, value)| message_pack::decode::<Entry>(value));
+    let decoded = page.entries.iter().map(|(_, value)| rmp_serde::from_slice::<Entry>(value));
     let entries: Vec<Entry> = decoded.map_while(Result::ok).collect();
     let after = snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
     let has_gap = (after + 1..).zip(&entries).any(|(index, entry)| index != entry.index);
@@ -274,14 +273,13 @@ fn read_or_note<T: DeserializeOwned>(
         }
         other => other?,
     };
-    let value = bytes.as_deref().map(message_pack::decode).transpose();
+    let value = bytes.as_deref().map(rmp_serde::from_slice).transpose();
     *is_damaged |= value.is_err();
     Ok(value.unwrap_or_default())
 }
 
 fn bytes_of<T: Serialize>(value: &T) -> Bytes {
-    // Plain values: serialising them into memory cannot fail.
-    Bytes::from(message_pack::encode(value).unwrap_or_default())
+    Bytes::from(rmp_serde::to_vec(value).expect("the log holds plain data"))
 }
 
 fn entry_key(index: u64) -> Bytes {

@@ -14,7 +14,6 @@ use crate::backup::decided;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
-use crate::message_pack;
 use crate::messages::archive::ConfirmLogging;
 use crate::messages::together::Answers;
 use crate::metadata::Metadata;
@@ -45,7 +44,7 @@ impl ShardLog {
     pub(super) fn load(storage: &dyn Storage, life: u64) -> Self {
         // What cannot be read comes again with the metadata.
         let stored = storage.get(Space::Meta, LOGGED_KEY).ok().flatten();
-        let logged = stored.and_then(|bytes| message_pack::decode(&bytes).ok()).unwrap_or_default();
+        let logged = stored.and_then(|bytes| rmp_serde::from_slice(&bytes).ok()).unwrap_or_default();
         Self { logged, life, count: 0 }
     }
 }
@@ -64,7 +63,7 @@ impl Node {
             self.log.logged = Logged { revision: metadata.revision(), tables };
             self.put_meta(
                 Bytes::from_static(LOGGED_KEY),
-                message_pack::encode(&self.log.logged).unwrap_or_default().into(),
+                rmp_serde::to_vec(&self.log.logged).expect("a list of tables is plain data").into(),
             );
         }
     }

@@ -27,7 +27,6 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{IndexKeys, TableId, TableSchema};
-use crate::message_pack;
 use crate::messages::index::{
     BuildIndexes, BuiltSlice, IndexSlice, ReadIndex, ReadIndexError, SweepIndexes, SweptEntries,
 };
@@ -117,7 +116,7 @@ impl NodeIndexes {
         let mut by_table: BTreeMap<TableId, Vec<ShardIndex>> = BTreeMap::new();
         let own = mark_prefix(shard);
         for (key, value) in storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries {
-            let Some(mark) = message_pack::decode::<Mark>(&value).ok() else { continue };
+            let Some(mark) = rmp_serde::from_slice::<Mark>(&value).ok() else { continue };
             let Some(table) = TableSchema::stored_id(&mark.table) else { continue };
             let owner = IndexOwner { table: table.0, index: mark.keys.id().0 };
             let is_own = key.starts_with(&own) && mark.shards == shards;
@@ -172,8 +171,7 @@ impl ShardIndex {
 
     fn to_mark(&self, shards: usize) -> Bytes {
         let (keys, table, next) = (self.keys.clone(), self.table.clone(), self.next.clone());
-        // A plain value: serialising it into memory cannot fail.
-        Bytes::from(message_pack::encode(&Mark { keys, table, shards, next }).unwrap_or_default())
+        Bytes::from(rmp_serde::to_vec(&Mark { keys, table, shards, next }).expect("a mark is plain data"))
     }
 }
 
@@ -181,7 +179,7 @@ impl ShardIndex {
 pub(crate) fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOwner>, ReadError> {
     let marks = storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries;
     let mut built: BTreeMap<IndexOwner, usize> = BTreeMap::new();
-    for mark in marks.iter().filter_map(|(_, value)| message_pack::decode::<Mark>(value).ok()) {
+    for mark in marks.iter().filter_map(|(_, value)| rmp_serde::from_slice::<Mark>(value).ok()) {
         let table = TableSchema::stored_id(&mark.table).filter(|_| mark.next.is_none() && mark.shards == shards);
         if let Some(table) = table {
             *built.entry(IndexOwner { table: table.0, index: mark.keys.id().0 }).or_default() += 1;

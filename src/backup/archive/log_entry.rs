@@ -10,7 +10,6 @@ use bytes::Bytes;
 
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// Begins the keys of all entries.
@@ -42,8 +41,7 @@ pub fn of_change(
     [life, shard, count]: [u64; 3],
     record: (&RecordKey, &Siblings),
 ) -> [Bytes; 2] {
-    // Writing to memory cannot fail, and an empty value would say that the change is missing.
-    let value = message_pack::encode(&record).unwrap_or_default();
+    let value = rmp_serde::to_vec(&record).expect("a record is plain data");
     [key_of(&[archive, at_ms, life, shard, count, KEY_BYTES + value.len() as u64]), value.into()]
 }
 
@@ -62,7 +60,7 @@ pub(crate) fn end_key(archive: u64) -> Bytes {
 /// What an entry says; `None`: changes are missing.
 #[must_use]
 pub fn change(key: &[u8], value: &[u8]) -> Option<LoggedChange> {
-    let (record, siblings) = message_pack::decode(value).ok()?;
+    let (record, siblings) = rmp_serde::from_slice(value).ok()?;
     Some(LoggedChange { at_ms: time_ms(key), key: record, siblings })
 }
 

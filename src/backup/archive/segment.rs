@@ -11,7 +11,6 @@ use sha2::{Digest as _, Sha256};
 use super::timeline::Timeline;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
-use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// Begins a segment, and names its format.
@@ -47,7 +46,7 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn to_file(&self) -> io::Result<(Vec<u8>, Hash)> {
-        let body = message_pack::encode(self).map_err(io::Error::other)?;
+        let body = rmp_serde::to_vec(self).map_err(io::Error::other)?;
         if body.len() as u64 > MAX_SEGMENT_BYTES / 8 * 7 {
             return Err(io::Error::other(format!("{} bytes of changes are too many for a segment", body.len())));
         }
@@ -69,6 +68,6 @@ impl Segment {
         if read.map_err(|error| error.to_string())? as u64 > MAX_SEGMENT_BYTES {
             return Err(format!("it unpacks to more than {MAX_SEGMENT_BYTES} bytes, and no segment does"));
         }
-        Ok((message_pack::decode(&unpacked).map_err(|error| error.to_string())?, *hash))
+        Ok((rmp_serde::from_slice(&unpacked).map_err(|error| error.to_string())?, *hash))
     }
 }

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::message_pack;
 use crate::messages::archive::LoggedChange;
 
 /// However large an archive claims to be.
@@ -58,7 +57,7 @@ impl Spill {
             none => none.insert(tempfile::tempfile_in(&self.folder)?),
         };
         for bin in self.bins.iter_mut().filter(|bin| !bin.held.is_empty()) {
-            let part = message_pack::encode(&std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
+            let part = rmp_serde::to_vec(&std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
             file.write_all_at(&part, self.file_bytes)?;
             bin.written.push((self.file_bytes, part.len()));
             self.file_bytes += part.len() as u64;
@@ -72,7 +71,7 @@ impl Spill {
         for (offset, bytes) in &self.bins[bin].written {
             let mut part = vec![0; *bytes];
             self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut part, *offset)?;
-            let changes: Vec<LoggedChange> = message_pack::decode(&part).map_err(io::Error::other)?;
+            let changes: Vec<LoggedChange> = rmp_serde::from_slice(&part).map_err(io::Error::other)?;
             changes.iter().for_each(&mut see);
         }
         self.bins[bin].held.iter().for_each(see);

@@ -7,7 +7,6 @@ use super::{Digest, LEAVES, LeafSet, Tree, leaf_of};
 use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
 use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
-use crate::message_pack;
 
 fn write(siblings: &mut Siblings, time: u64, expires_at_ms: Option<u64>) {
     let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_u64(time) };
@@ -84,10 +83,10 @@ proptest! {
     fn digests_and_leaf_sets_read_back(word: u128, leaves in prop::collection::btree_set(any::<u8>(), 0..LEAVES)) {
         let digest = Digest(word);
         prop_assert_eq!(Digest::from_bytes(digest.to_bytes()), digest);
-        prop_assert_eq!(message_pack::decode::<Digest>(&rmp_serde::to_vec(&digest).unwrap()).unwrap(), digest);
+        prop_assert_eq!(rmp_serde::from_slice::<Digest>(&rmp_serde::to_vec(&digest).unwrap()).unwrap(), digest);
         let set: LeafSet = leaves.iter().copied().collect();
         prop_assert!((0..=255).all(|leaf| set.contains(leaf) == leaves.contains(&leaf)));
-        prop_assert_eq!(message_pack::decode::<LeafSet>(&rmp_serde::to_vec(&set).unwrap()).unwrap(), set);
+        prop_assert_eq!(rmp_serde::from_slice::<LeafSet>(&rmp_serde::to_vec(&set).unwrap()).unwrap(), set);
     }
 }
 

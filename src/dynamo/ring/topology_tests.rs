@@ -6,7 +6,6 @@ use super::{MoveError, Phase, Topology};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId, Ring};
-use crate::message_pack;
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -99,5 +98,5 @@ fn a_topology_is_what_it_was_after_it_has_been_stored() {
     let some = partitions(&topology, Phase::Copying);
     topology.arrived(&node("e"), &some[..some.len() / 2]);
     let bytes = rmp_serde::to_vec(&topology).expect("a plain value");
-    assert_eq!(message_pack::decode::<Topology>(&bytes).expect("the same"), topology);
+    assert_eq!(rmp_serde::from_slice::<Topology>(&bytes).expect("the same"), topology);
 }

@@ -10,7 +10,6 @@ use crate::dynamo::versions::siblings::Version;
 use crate::http::store::Store;
 use crate::item::expression::{Access, Condition};
 use crate::item::{Item, Key, TableSchema};
-use crate::message_pack;
 use crate::messages::TraceId;
 use crate::messages::cluster::View;
 use crate::messages::index::QueryIndexError;
@@ -99,11 +98,11 @@ struct Resumed {
 
 impl Resumed {
     fn to_bytes(&self) -> Result<Vec<u8>, KvError> {
-        message_pack::encode(self).map_err(|_| KvError::Damaged)
+        rmp_serde::to_vec(self).map_err(|_| KvError::Damaged)
     }
 
     fn read(bytes: &[u8], view: &View) -> Option<Self> {
-        let resumed: Self = message_pack::decode(bytes).ok()?;
+        let resumed: Self = rmp_serde::from_slice(bytes).ok()?;
         let is_there = match &resumed.place {
             SearchPlace::Scanned(cursor) => cursor.partition.0 < view.ring().partitions(),
             SearchPlace::Begin | SearchPlace::After(_) => true,

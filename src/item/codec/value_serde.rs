@@ -100,13 +100,13 @@ mod tests {
         fn values_round_trip(value in arbitrary::value()) {
             prop_assert_eq!(AttributeValue::from_bytes(&value.to_bytes()), Ok(value.clone()));
             let packed = rmp_serde::to_vec(&value).unwrap();
-            prop_assert_eq!(crate::message_pack::decode::<AttributeValue>(&packed).unwrap(), value);
+            prop_assert_eq!(rmp_serde::from_slice::<AttributeValue>(&packed).unwrap(), value);
         }
 
         #[test]
         fn numbers_round_trip(number in arbitrary::number()) {
             let packed = rmp_serde::to_vec(&number).unwrap();
-            prop_assert_eq!(crate::message_pack::decode::<Number>(&packed).unwrap(), number);
+            prop_assert_eq!(rmp_serde::from_slice::<Number>(&packed).unwrap(), number);
         }
 
         #[test]
@@ -127,6 +127,6 @@ mod tests {
         assert_eq!(AttributeValue::from_bytes(&deep), Err(CodecError::TooDeep));
         // The bytes of two numbers are not one.
         let two = rmp_serde::to_vec(&bytes::Bytes::from_static(&[0x80, 0x80])).unwrap();
-        assert!(crate::message_pack::decode::<Number>(&two).is_err());
+        assert!(rmp_serde::from_slice::<Number>(&two).is_err());
     }
 }

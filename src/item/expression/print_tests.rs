@@ -4,7 +4,6 @@ use proptest::prelude::*;
 
 use crate::item::expression::{Condition, ExpressionKind, KeyTerms, Projection, SortTest, Update, arbitrary};
 use crate::item::{KeyAttribute, KeyValue, arbitrary as values};
-use crate::message_pack;
 
 /// Longer texts than an expression may have are not what is tested here.
 const FITS: usize = 4096;
@@ -60,7 +59,7 @@ proptest! {
     ) {
         let sent = (condition, projection, update);
         let packed = rmp_serde::to_vec(&sent).unwrap();
-        prop_assert_eq!(message_pack::decode::<(Condition, Projection, Update)>(&packed).unwrap(), sent);
+        prop_assert_eq!(rmp_serde::from_slice::<(Condition, Projection, Update)>(&packed).unwrap(), sent);
     }
 
     #[test]
@@ -71,7 +70,7 @@ proptest! {
         let mut packed = rmp_serde::to_vec(&(condition, update)).unwrap();
         let at = at.index(packed.len());
         packed[at] = byte;
-        if let Ok((condition, update)) = message_pack::decode::<(Condition, Update)>(&packed) {
+        if let Ok((condition, update)) = rmp_serde::from_slice::<(Condition, Update)>(&packed) {
             let _ = condition.holds(&item);
             // Places may overlap now, which is an error and no more.
             let _ = update.apply(Some(&item), &item);

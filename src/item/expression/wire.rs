@@ -119,9 +119,9 @@ mod tests {
     #[test]
     fn the_deepest_condition_travels_and_a_deeper_one_does_not() {
         let packed = rmp_serde::to_vec(&nested(MAX_CONDITION_DEPTH)).unwrap();
-        assert_eq!(crate::message_pack::decode::<Condition>(&packed).unwrap(), nested(MAX_CONDITION_DEPTH));
+        assert_eq!(rmp_serde::from_slice::<Condition>(&packed).unwrap(), nested(MAX_CONDITION_DEPTH));
         let packed = rmp_serde::to_vec(&nested(MAX_CONDITION_DEPTH + 1)).unwrap();
-        assert!(crate::message_pack::decode::<Condition>(&packed).is_err());
+        assert!(rmp_serde::from_slice::<Condition>(&packed).is_err());
         let parts = (0..1_000_000).map(|_| Part::Not);
         let Condition::Test(leaf) = test() else { panic!("a test") };
         let deep = std::iter::once(Part::Test(std::borrow::Cow::Owned(*leaf))).chain(parts).collect();

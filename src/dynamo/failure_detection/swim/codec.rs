@@ -14,7 +14,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::dynamo::node_id::NodeId;
-use crate::message_pack::Decoder;
 
 /// A member in one of its lives. SWIM's verdict "down" is final for a life; a process that hears it
 /// of itself begins another.
@@ -82,12 +81,9 @@ impl MemberCodec {
     }
 }
 
-/// The value at the start of a datagram, which `foca` has in one piece.
-fn take<T: DeserializeOwned>(mut datagram: impl Buf) -> Result<T, rmp_serde::decode::Error> {
-    let mut decoder = Decoder::new(datagram.chunk());
-    let value = decoder.read()?;
-    datagram.advance(datagram.chunk().len() - decoder.remaining());
-    Ok(value)
+/// Takes the value at the start of a datagram.
+fn take<T: DeserializeOwned>(datagram: impl Buf) -> Result<T, rmp_serde::decode::Error> {
+    rmp_serde::from_read(datagram.reader())
 }
 
 impl Codec<Life> for MemberCodec {

@@ -19,7 +19,6 @@ use crate::http::dynamodb::requests::{
 };
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
 use crate::item::{Action, IndexKeyError, Item, Key, MAX_ITEM_BYTES, Modification, Token};
-use crate::message_pack;
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
 
 /// Whatever a transaction does costs twice as much as without one.
@@ -288,8 +287,7 @@ fn check_items(writes: &[TransactedWrite]) -> Result<(), ApiError> {
 
 /// Stands for what is asked: another request under the same token is refused.
 fn fingerprint(writes: &[TransactedWrite]) -> Bytes {
-    // What is checked can be encoded: nothing of it is beyond the limits of items.
-    let encoded = message_pack::encode(writes).unwrap_or_default();
+    let encoded = rmp_serde::to_vec(writes).expect("validated writes can be encoded");
     Bytes::copy_from_slice(&Sha256::digest(&encoded))
 }
 
