@@ -3,8 +3,6 @@
 //! ```text
 //!   Chart { panels { lines { points } } } ─▶ SVG
 //! ```
-//!
-//! Drawing is `inline` in a release build, so that only a program that draws compiles it.
 
 use std::ops::Range;
 
@@ -82,7 +80,6 @@ impl Chart {
     /// # Errors
     ///
     /// What the drawing library says.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn to_svg(&self) -> Result<String, DrawingError> {
         let mut svg = String::new();
         {
@@ -101,7 +98,6 @@ impl Chart {
 }
 
 impl Panel {
-    #[cfg_attr(not(debug_assertions), inline)]
     fn draw(&self, area: &Area<'_>) -> Result<(), DrawingError> {
         let mut chart = ChartBuilder::on(area)
             .caption(&self.title, ("sans-serif", 15))

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Context, Handler, Recipient};
+use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
 use tokio::time::Instant;
 
 use super::cluster_time::ClusterTime;
@@ -28,7 +28,6 @@ use crate::messages::metadata::{DescribeMetadata, MetadataStatus};
 use crate::messages::repair::{DescribeRepair, RepairStatus};
 use crate::metrics::Metrics;
 use crate::storage::Storage;
-use crate::system::tasks::Later;
 
 /// How often the gauges are updated that no event updates.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(2);
@@ -95,7 +94,7 @@ impl Actor for AdminSession {
 }
 
 impl Handler<DescribeStatus> for AdminSession {
-    type Result = Later<Result<Status, AdminError>>;
+    type Result = ResponseFuture<Result<Status, AdminError>>;
 
     fn handle(&mut self, _: DescribeStatus, _: &mut Self::Context) -> Self::Result {
         let (parts, uptime_s) = (self.parts.clone(), self.started.elapsed().as_secs());

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, WrapFuture as _};
+use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture, WrapFuture as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
@@ -48,7 +48,6 @@ use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
-use crate::system::tasks::{self, Later};
 
 /// How often is looked for ranges that are due.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -261,7 +260,7 @@ impl ComparisonState {
     fn compare_with_all(self: &Rc<Self>) {
         for peer in self.peers.borrow().keys() {
             if self.compared.borrow_mut().insert(peer.clone()) {
-                tasks::spawn(Rc::clone(self).compare_with(peer.clone()));
+                actix::spawn(Rc::clone(self).compare_with(peer.clone()));
             }
         }
     }
@@ -395,14 +394,14 @@ impl Actor for AntiEntropy {
         ctx.set_mailbox_capacity(0);
         // A replica needs its vote back also where `anti_entropy.enabled` is false.
         if let Some(unfilled) = self.0.unfilled.get() {
-            tasks::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
+            actix::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
             ctx.spawn(refill::refill_records(Rc::clone(&self.0), Arc::clone(unfilled)).into_actor(self));
         }
         if !self.0.enabled {
             return;
         }
         self.0.compare_with_all();
-        tasks::spawn(Rc::clone(&self.0).audit_for_ever());
+        actix::spawn(Rc::clone(&self.0).audit_for_ever());
         let seen = RefCell::new(VecDeque::from([self.0.metrics.served()]));
         ctx.run_interval(KEEP_INTERVAL, move |actor, _| actor.0.keep(&seen));
     }
@@ -463,7 +462,7 @@ impl Handler<SeeToTries> for AntiEntropy {
 }
 
 impl Handler<MarkDirty> for AntiEntropy {
-    type Result = Later<Result<(), MarkDirtyError>>;
+    type Result = ResponseFuture<Result<(), MarkDirtyError>>;
 
     fn handle(&mut self, MarkDirty { partition, peer }: MarkDirty, _: &mut Self::Context) -> Self::Result {
         if !self.0.schedule.borrow_mut().mark_dirty(&peer, partition, self.0.now_ms()) {
@@ -497,7 +496,7 @@ impl Handler<DescribeRepair> for AntiEntropy {
 }
 
 impl Handler<ControlRepair> for AntiEntropy {
-    type Result = Later<Result<RepairStatus, ControlRepairError>>;
+    type Result = ResponseFuture<Result<RepairStatus, ControlRepairError>>;
 
     fn handle(&mut self, ControlRepair { action }: ControlRepair, _: &mut Self::Context) -> Self::Result {
         let (state, written) = (Rc::clone(&self.0), self.0.control(action));

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,6 @@ use crate::messages::together::{Answers, Together};
 use crate::metadata::{Command, CommandError, Enrolled, Metadata, RingChange};
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
-use crate::system::tasks::Later;
 
 /// One tick of the log's clock: a leader is heard of every five, and missed after twenty to forty.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
@@ -390,7 +389,7 @@ impl MetadataLog {
         id.is_some_and(|id| self.group.electorate().rank(id) == Rank::Voter)
     }
 
-    fn change(&mut self, command: Command, ctx: &Context<Self>) -> Later<Result<u64, ChangeError>> {
+    fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
         let proposer = Proposer {
             leader: Rc::clone(&self.leader),
             applied: Rc::clone(self.in_force.revision()),
@@ -565,7 +564,7 @@ impl Handler<Together<Propose>> for MetadataLog {
 }
 
 impl Handler<ChangeTables> for MetadataLog {
-    type Result = Later<Result<u64, ChangeError>>;
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeTables { change }: ChangeTables, ctx: &mut Self::Context) -> Self::Result {
         self.change(Command::ChangeTables(change), ctx)
@@ -573,7 +572,7 @@ impl Handler<ChangeTables> for MetadataLog {
 }
 
 impl Handler<ChangeRing> for MetadataLog {
-    type Result = Later<Result<u64, ChangeError>>;
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeRing { change }: ChangeRing, ctx: &mut Self::Context) -> Self::Result {
         self.change(Command::ChangeRing(change), ctx)

@@ -18,8 +18,6 @@ use super::usage::UsageError;
 use crate::record_reader::JsonScanner;
 
 /// Runs the program with the arguments of the process.
-// Inlined, so that the commands are compiled with the admin program and not for the node.
-#[inline]
 pub fn program() -> Exit {
     let program = match Program::try_parse() {
         Ok(program) => program,

@@ -195,7 +195,7 @@ impl Client {
         }
     }
 
-    /// The part of a request that is compiled once for all messages. The answer is `None` when the
+    /// The part of a request that is the same for all messages. The answer is `None` when the
     /// connection is lost.
     fn send(
         &self,

@@ -15,7 +15,6 @@ use crate::dynamo::ring::PartitionId;
 use crate::item::{TableId, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanReply};
-use crate::system::tasks;
 
 /// What was counted lately is told again.
 const KEPT: Duration = Duration::from_secs(10);
@@ -61,7 +60,7 @@ impl Census {
         if is_old {
             entries.insert(table.id, Entry { counts: counts.clone(), begun: Instant::now() });
             let (census, table, scan) = (self.clone(), table.clone(), scan.clone());
-            tasks::spawn(async move {
+            actix::spawn(async move {
                 // Where it cannot be read now, what was known stays.
                 if let Some(counts) = count_items(&table, partitions, &scan, trace).await {
                     census.entries().entry(table.id).and_modify(|known| known.counts = counts);

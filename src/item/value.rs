@@ -232,10 +232,7 @@ fn validate_value(value: &AttributeValue, path: &Path<'_>) -> Result<(), ItemErr
 
 impl<N: Into<String>> FromIterator<(N, AttributeValue)> for Item {
     fn from_iter<I: IntoIterator<Item = (N, AttributeValue)>>(attributes: I) -> Self {
-        // Not `collect`, which compiles a sort for each type of iterator.
-        let mut map = BTreeMap::new();
-        map.extend(attributes.into_iter().map(|(name, value)| (name.into(), value)));
-        Self(map)
+        Self(attributes.into_iter().map(|(name, value)| (name.into(), value)).collect())
     }
 }
 

@@ -22,7 +22,6 @@ use crate::http::store::{Store, Traces};
 use crate::messages::TraceId;
 use crate::messages::client::Put;
 use crate::messages::cluster::View;
-use crate::system::tasks;
 
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]
@@ -42,10 +41,10 @@ impl ApiPorts {
         let (calls, mut incoming) = unbounded_channel();
         self.ports.borrow_mut().insert((node, worker), ApiPort { calls, views: store.views.clone() });
         let (store, defect) = (Rc::new(store), self.defect);
-        tasks::spawn(async move {
+        actix::spawn(async move {
             while let Some(Call { operation, body, answer }) = incoming.recv().await {
                 let store = Rc::clone(&store);
-                tasks::spawn(async move {
+                actix::spawn(async move {
                     // The client may have given up.
                     let _ = answer.send(serve(&store, operation, &body, defect).await);
                 });

@@ -44,7 +44,6 @@ pub struct DetectionCost {
 /// # Errors
 ///
 /// A cluster could not be made.
-#[cfg_attr(not(debug_assertions), inline)]
 pub fn measure_detection(cast: &Cast, deaths: u64, lossy_hours: f64) -> Result<DetectionCost, SimError> {
     let traffic = observe(1, cast, async |cluster| traffic(cluster, cast.nodes).await)?;
     let mut detected = Vec::new();

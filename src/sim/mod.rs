@@ -12,9 +12,6 @@
 //!
 //! One runtime, one thread, no other clock and no other source of chance than the seed: the same
 //! seed gives the same trace.
-//!
-//! The functions that bring the most code with them are `inline` in a release build. So only a
-//! program that calls them compiles them, and the build of a node does not wait for them.
 
 mod api_clients;
 mod api_port;

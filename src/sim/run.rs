@@ -34,7 +34,6 @@ use super::watch::{self, Watch};
 use super::workload::Player;
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::system::tasks;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);
@@ -86,7 +85,6 @@ pub struct Report {
 /// # Errors
 ///
 /// The run could not be made, which says nothing about the product.
-#[cfg_attr(not(debug_assertions), inline)]
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
     if let Some(defect) = defect {
@@ -100,7 +98,6 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
 /// # Errors
 ///
 /// The run could not be made, which says nothing about the product.
-#[cfg_attr(not(debug_assertions), inline)]
 pub fn run_plan(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, plan))
@@ -134,24 +131,24 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     };
     let clients: Vec<_> = (0..plan.clients)
         .map(|at| Session::new(stage.clone(), format!("c{at}"), part_of(&mut rng)))
-        .map(|session| tasks::spawn(Player::new(session, plan).play(plan.clone())))
+        .map(|session| actix::spawn(Player::new(session, plan).play(plan.clone())))
         .collect();
     let operator = Operator::new(stage.clone(), plan, part_of(&mut rng));
-    let operator = tasks::spawn(operator.work());
+    let operator = actix::spawn(operator.work());
     let tellers = Tellers::new(stage.clone(), plan, part_of(&mut rng));
-    let tellers = tasks::spawn(tellers.work());
-    let scribes = tasks::spawn(write_pages(stage.clone(), plan.clone(), part_of(&mut rng)));
+    let tellers = actix::spawn(tellers.work());
+    let scribes = actix::spawn(write_pages(stage.clone(), plan.clone(), part_of(&mut rng)));
     let (folder, chronicle) = (backups.path().to_owned(), Chronicle::default());
     let historians =
         Historians::new(stage.clone(), plan, folder.clone(), chronicle.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
     // They would slow down the search for mistakes that do not concern them.
-    let historians = plan.defect.is_none_or(Defect::concerns_backups).then(|| tasks::spawn(historians.work()));
+    let historians = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(historians.work()));
     let archivists = Archivists::new(stage.clone(), plan, folder, chronicle, part_of(&mut rng));
-    let archivists = tasks::spawn(archivists.work());
+    let archivists = actix::spawn(archivists.work());
     let movers = Movers::new(stage.clone(), plan, part_of(&mut rng));
-    let movers = tasks::spawn(movers.work());
+    let movers = actix::spawn(movers.work());
     let api_clients = ApiClients::new(stage.clone(), cluster.api_ports(), plan, StdRng::seed_from_u64(seed ^ 1 << 62));
-    let api_clients = plan.checks_linearizability().then(|| tasks::spawn(api_clients.work()));
+    let api_clients = plan.checks_linearizability().then(|| actix::spawn(api_clients.work()));
     let mut watch = Watch::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut watch, network, trace, part_of(&mut rng)).strike_until(end).await;

@@ -24,7 +24,6 @@ use super::workload::Player;
 use crate::client::CallError;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
-use crate::system::tasks;
 use crate::wire::operation::BridgeRequest;
 
 /// After a cut, nodes have this long to notice; after a healing, to find each other and to hand
@@ -236,12 +235,11 @@ impl Scene {
     }
 
     /// Clients begin to do what the plan says, until the end.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn employ(&mut self) {
         for at in 0..self.plan.clients {
             let session = Session::new(self.stage.clone(), format!("c{at}"), part_of(&mut self.rng));
             let player = Player::new(session, &self.plan);
-            self.clients.push(tasks::spawn(player.play(self.plan.clone())));
+            self.clients.push(actix::spawn(player.play(self.plan.clone())));
         }
     }
 

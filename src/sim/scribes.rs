@@ -31,7 +31,6 @@ use crate::messages::client::{Get, Put};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::Modify;
 use crate::metadata::TableChange;
-use crate::system::tasks;
 
 pub(super) const TABLE: &str = "pages";
 const PAGES: usize = 3;
@@ -123,13 +122,13 @@ pub(super) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
         return;
     }
     let librarian = librarian::arrange(stage.clone(), table, super::cluster::part_of(&mut rng));
-    let librarian = tasks::spawn(librarian);
+    let librarian = actix::spawn(librarian);
     let pages = Rc::new(RefCell::new(Pages::default()));
     let scribes: Vec<_> = (0..SCRIBES)
         .map(|at| {
             let (stage, name, pages) = (stage.clone(), format!("scribe{at}"), Rc::clone(&pages));
             let scribe = Scribe { stage, rng: super::cluster::part_of(&mut rng), name, pages };
-            tasks::spawn(scribe.work())
+            actix::spawn(scribe.work())
         })
         .collect();
     for scribe in scribes.into_iter().chain([librarian]) {

@@ -76,7 +76,6 @@ impl Watch {
     }
 
     /// Looks at everything once.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn look(&mut self, cluster: &Cluster) {
         let keys = self.history.borrow().keys();
         for key in keys {
@@ -95,7 +94,6 @@ impl Watch {
         }
     }
 
-    #[cfg_attr(not(debug_assertions), inline)]
     fn look_at(&mut self, cluster: &Cluster, key: &str, at: usize, siblings: Siblings) {
         let forgettings = cluster.forgettings(at);
         let before = self.held.get(&(at, key.to_owned()));
@@ -122,7 +120,6 @@ impl Watch {
         self.held.insert((at, key.to_owned()), Held { forgettings, siblings });
     }
 
-    #[cfg_attr(not(debug_assertions), inline)]
     fn look_at_indexes(&mut self, cluster: &Cluster) {
         // What rots may say anything.
         for at in (0..cluster.count()).filter(|_| !self.set_back) {

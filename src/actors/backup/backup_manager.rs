@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -44,7 +44,6 @@ use crate::messages::backup::{
 use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
-use crate::system::tasks::{self, Later};
 
 /// So many tasks are remembered.
 const TASKS_MAX: usize = 32;
@@ -75,7 +74,7 @@ impl BackupManager {
     ) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (backups, answers) = (Rc::clone(&self.0), answers.clone());
-            tasks::spawn(async move { answers.give(at, answer(&backups, asked).await) });
+            actix::spawn(async move { answers.give(at, answer(&backups, asked).await) });
         }
     }
 }
@@ -144,7 +143,7 @@ fn spawn_task(
     let progress = Rc::new(Progress::of_task(number));
     tasks.insert(number, (task, Rc::clone(&progress)));
     let backups = Rc::clone(backups);
-    tasks::spawn(async move { progress.end(work(&backups, &progress).await) });
+    actix::spawn(async move { progress.end(work(&backups, &progress).await) });
 }
 
 impl Actor for BackupManager {
@@ -168,7 +167,7 @@ impl Actor for BackupManager {
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
             ctx.run_interval(SCHEDULE_LOOK_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
-                tasks::spawn(async move { scheduled.look(&backups).await });
+                actix::spawn(async move { scheduled.look(&backups).await });
             });
         }
     }
@@ -204,7 +203,7 @@ impl Handler<Together<PauseWrites>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<PauseWrites>, _: &mut Self::Context) {
         for (at, PauseWrites { number }) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            tasks::spawn(async move { answers.give(at, snapshots.pause_writes(number).await) });
+            actix::spawn(async move { answers.give(at, snapshots.pause_writes(number).await) });
         }
     }
 }
@@ -234,7 +233,7 @@ impl Handler<Together<ReadHeld>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<ReadHeld>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            tasks::spawn(async move { answers.give(at, snapshots.read(asked).await) });
+            actix::spawn(async move { answers.give(at, snapshots.read(asked).await) });
         }
     }
 }
@@ -273,7 +272,7 @@ impl Handler<StartBackupTask> for BackupManager {
 
 /// Of a task of another node it is known that it is not over, and no more.
 impl Handler<DescribeBackupTask> for BackupManager {
-    type Result = Later<Result<Option<BackupProgress>, AdminError>>;
+    type Result = ResponseFuture<Result<Option<BackupProgress>, AdminError>>;
 
     fn handle(&mut self, DescribeBackupTask { number }: DescribeBackupTask, _: &mut Self::Context) -> Self::Result {
         let own = self.0.tasks.borrow().get(&number).map(|(_, progress)| progress.now());
@@ -293,7 +292,7 @@ impl Handler<DescribeBackupTask> for BackupManager {
 }
 
 impl Handler<ShowBackup> for BackupManager {
-    type Result = Later<Result<Option<ShownBackup>, AdminError>>;
+    type Result = ResponseFuture<Result<Option<ShownBackup>, AdminError>>;
 
     fn handle(&mut self, ShowBackup { name }: ShowBackup, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -302,7 +301,7 @@ impl Handler<ShowBackup> for BackupManager {
 }
 
 impl Handler<ListBackups> for BackupManager {
-    type Result = Later<Result<Vec<BackupSummary>, AdminError>>;
+    type Result = ResponseFuture<Result<Vec<BackupSummary>, AdminError>>;
 
     fn handle(&mut self, _: ListBackups, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -311,7 +310,7 @@ impl Handler<ListBackups> for BackupManager {
 }
 
 impl Handler<ListForeignBackups> for BackupManager {
-    type Result = Later<Result<BTreeMap<String, String>, AdminError>>;
+    type Result = ResponseFuture<Result<BTreeMap<String, String>, AdminError>>;
 
     fn handle(&mut self, _: ListForeignBackups, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -360,7 +359,7 @@ impl Handler<Together<FindArchive>> for BackupManager {
 }
 
 impl Handler<ListArchives> for BackupManager {
-    type Result = Later<Result<Result<Vec<ArchiveSummary>, String>, AdminError>>;
+    type Result = ResponseFuture<Result<Result<Vec<ArchiveSummary>, String>, AdminError>>;
 
     fn handle(&mut self, asked: ListArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -369,7 +368,7 @@ impl Handler<ListArchives> for BackupManager {
 }
 
 impl Handler<ListForeignArchives> for BackupManager {
-    type Result = Later<Result<BTreeMap<u64, String>, AdminError>>;
+    type Result = ResponseFuture<Result<BTreeMap<u64, String>, AdminError>>;
 
     fn handle(&mut self, _: ListForeignArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
@@ -378,7 +377,7 @@ impl Handler<ListForeignArchives> for BackupManager {
 }
 
 impl Handler<AskTransfers> for BackupManager {
-    type Result = Later<Result<Result<Vec<Transfer>, String>, AdminError>>;
+    type Result = ResponseFuture<Result<Result<Vec<Transfer>, String>, AdminError>>;
 
     fn handle(&mut self, asked: AskTransfers, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);

@@ -30,7 +30,6 @@ use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
-use crate::system::tasks;
 
 /// A node goes on by itself after this time: the node that takes the backup may be gone.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -93,7 +92,7 @@ impl Snapshots {
         self.paused_for.set(Some(number));
         self.gate.close();
         let watch = Rc::clone(&self);
-        tasks::spawn(async move {
+        actix::spawn(async move {
             sleep(PAUSE_MAX).await;
             if watch.resume_writes(number) {
                 warn!("the node that takes a backup did not answer in time: resuming writes");

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient};
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::io::AsyncWriteExt as _;
@@ -33,7 +33,6 @@ use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeL
 use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept, accept_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_batches};
 use crate::wire::transport::{Acceptor, ByteStream};
@@ -124,7 +123,7 @@ impl Actor for BridgeListener {
         let Some(acceptor) = self.acceptor.take() else { return };
         let state = Rc::clone(&self.state);
         let mut ends = state.leaves[usize::from(false)].subscribe();
-        tasks::spawn(async move {
+        actix::spawn(async move {
             loop {
                 let accepted = tokio::select! {
                     biased;
@@ -134,7 +133,7 @@ impl Actor for BridgeListener {
                 match accepted {
                     Ok((stream, from)) => {
                         let state = Rc::clone(&state);
-                        tasks::spawn(async move { state.receive(stream, from).await });
+                        actix::spawn(async move { state.receive(stream, from).await });
                     }
                     Err(error) => {
                         warn!(%error, "a connection could not be accepted");
@@ -163,7 +162,7 @@ impl Handler<MetadataChanged> for BridgeListener {
 }
 
 impl Handler<TakeLeave> for BridgeListener {
-    type Result = Later<()>;
+    type Result = ResponseFuture<()>;
 
     fn handle(&mut self, TakeLeave { of_peers }: TakeLeave, _: &mut Self::Context) -> Self::Result {
         let state = Rc::clone(&self.state);
@@ -361,7 +360,7 @@ pub async fn answer_while_founding(
             continue;
         };
         let (local, secret, nonce) = (local.clone(), secret.cloned(), nonces.next());
-        tasks::spawn(async move {
+        actix::spawn(async move {
             let meet =
                 accept(stream.as_mut(), secret.as_ref(), |hello| admit(&local, None, &BTreeMap::new(), hello, nonce));
             match timeout(HANDSHAKE_TIMEOUT, meet).await {

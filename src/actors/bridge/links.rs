@@ -90,9 +90,7 @@ impl FollowLinks {
         of: impl Fn(&Addr<Peer>) -> R + Send + 'static,
     ) -> Self {
         Self(Box::new(move |links| {
-            // Not `collect`, which compiles a sort for each follower.
-            let mut changed = BTreeMap::new();
-            changed.extend(links.iter().map(|(node, link)| (node.clone(), of(&link.peer))));
+            let changed = links.iter().map(|(node, link)| (node.clone(), of(&link.peer))).collect();
             follower.do_send(LinksChanged(changed));
         }))
     }

@@ -11,7 +11,6 @@ use crate::actors::coordinator::write_gate::WriteGate;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::together::{Answers, Together};
-use crate::system::tasks;
 use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -128,7 +127,7 @@ impl<M: BridgeRequest> Route for Each<M> {
     fn pass_on(&self, frames: &[&Frame], _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for frame in frames {
             let message: M = frame.decode()?;
-            tasks::spawn(answer(self.0.send(message), outbox.clone(), frame.id));
+            actix::spawn(answer(self.0.send(message), outbox.clone(), frame.id));
         }
         Ok(())
     }
@@ -178,7 +177,7 @@ impl<M: BridgeRequest> Route for Several<M> {
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());
-                tasks::spawn(async move {
+                actix::spawn(async move {
                     gate.pass().await;
                     deliver(&receiver, requests, &outbox);
                 });

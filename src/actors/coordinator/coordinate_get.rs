@@ -18,7 +18,6 @@ use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::client::{FailureReason, GetError, ReplicaFailure};
 use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, StaleEpoch, WriteReplica};
-use crate::system::tasks;
 
 pub(in crate::actors) type Tally = ReadTally<Siblings, ReadReplicaError>;
 type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)>>;
@@ -86,7 +85,7 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
     };
     // Also after a failure: where a copy is damaged, the next read finds what the others hold.
     if !replies.is_empty() || !to_repair(&tally, &merged).is_empty() {
-        tasks::spawn(hear_out_and_repair(cx, read, order, tally, replies));
+        actix::spawn(hear_out_and_repair(cx, read, order, tally, replies));
     }
     outcome
 }

@@ -28,7 +28,6 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::client::{GetError, GetReply};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use crate::messages::together::Answers;
-use crate::system::tasks;
 
 /// Where the answers to reads go.
 pub(in crate::actors) type GetAnswers = Answers<Result<GetReply, GetError>>;
@@ -161,7 +160,7 @@ async fn answer_from_here(cx: Rc<Coordination>, group: ReadGroup, answers: GetAn
     for (one, held) in group.reads.into_iter().zip(held) {
         match held {
             Ok(siblings) => answer(&cx, &one, siblings, now_ms, &answers),
-            Err(_) => drop(tasks::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
+            Err(_) => drop(actix::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
         }
     }
 }
@@ -258,7 +257,7 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
     let now_ms = (cx.wall)();
     for (one, tally) in group.reads.into_iter().zip(tallies.0) {
         if tally.verdict() != Verdict::Reached {
-            tasks::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
+            actix::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
             continue;
         }
         let is_sound = tally.failures().next().is_none();
@@ -267,7 +266,7 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
             Err(tally) => {
                 answer(cx, &one, tally.merged(), now_ms, answers);
                 let (cx, order) = (Rc::clone(cx), group.order.clone());
-                tasks::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
+                actix::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
             }
         }
     }
@@ -290,7 +289,7 @@ fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64,
         return answers.give(place, Ok(GetReply { versions, context }));
     }
     let (cx, key, answers) = (Rc::clone(cx), key.clone(), answers.clone());
-    tasks::spawn(async move {
+    actix::spawn(async move {
         let settled = settle(&cx, trace, &key, versions).await;
         answers.give(place, settled.map(|versions| GetReply { versions: versions.into(), context }));
     });

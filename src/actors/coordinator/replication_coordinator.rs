@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, MessageResult, Recipient};
+use actix::{Actor, Context, Handler, MessageResult, Recipient, ResponseFuture};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -60,7 +60,6 @@ use crate::messages::replica::StaleEpoch;
 use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::{Metrics, Outcome};
-use crate::system::tasks::Later;
 use crate::wire::budget::PageBudget;
 
 /// A read asks one replica more after this quantile of the time that replicas take to answer.
@@ -367,7 +366,7 @@ impl Handler<Together<Put>> for ReplicationCoordinator {
 }
 
 impl Handler<Delete> for ReplicationCoordinator {
-    type Result = Later<Result<PutReply, PutError>>;
+    type Result = ResponseFuture<Result<PutReply, PutError>>;
 
     fn handle(&mut self, delete: Delete, _: &mut Self::Context) -> Self::Result {
         let (checked, measured) = (self.check_delete(&delete), self.metrics.request("delete"));
@@ -390,7 +389,7 @@ impl Handler<Delete> for ReplicationCoordinator {
 }
 
 impl Handler<WriteSequenced> for ReplicationCoordinator {
-    type Result = Later<Result<PutReply, PutError>>;
+    type Result = ResponseFuture<Result<PutReply, PutError>>;
 
     fn handle(&mut self, write: WriteSequenced, _: &mut Self::Context) -> Self::Result {
         let checked = self.check_sequenced(&write);
@@ -407,7 +406,7 @@ impl Handler<WriteSequenced> for ReplicationCoordinator {
 }
 
 impl Handler<ReadSurely> for ReplicationCoordinator {
-    type Result = Later<Result<GetReply, GetError>>;
+    type Result = ResponseFuture<Result<GetReply, GetError>>;
 
     fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
         let ReadSurely { least_epoch, as_stored, puts_back, .. } = read;
@@ -525,7 +524,7 @@ impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
 }
 
 impl Handler<Scan> for ReplicationCoordinator {
-    type Result = Later<Result<ScanReply, GetError>>;
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
         let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
@@ -543,7 +542,7 @@ impl Handler<Scan> for ReplicationCoordinator {
 
 /// No client has asked for it.
 impl Handler<ReadRecords> for ReplicationCoordinator {
-    type Result = Later<Result<ScanReply, GetError>>;
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
         let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
@@ -552,7 +551,7 @@ impl Handler<ReadRecords> for ReplicationCoordinator {
 }
 
 impl Handler<Query> for ReplicationCoordinator {
-    type Result = Later<Result<QueryReply, GetError>>;
+    type Result = ResponseFuture<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
         let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
@@ -569,7 +568,7 @@ impl Handler<Query> for ReplicationCoordinator {
 }
 
 impl Handler<QueryIndex> for ReplicationCoordinator {
-    type Result = Later<Result<QueryIndexReply, QueryIndexError>>;
+    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
 
     fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
         let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
@@ -586,7 +585,7 @@ impl Handler<QueryIndex> for ReplicationCoordinator {
 }
 
 impl Handler<Where> for ReplicationCoordinator {
-    type Result = Later<Result<WhereReply, GetError>>;
+    type Result = ResponseFuture<Result<WhereReply, GetError>>;
 
     fn handle(&mut self, at: Where, _: &mut Self::Context) -> Self::Result {
         let get = Get { trace: at.trace, table: at.table, key: at.key, r: None, timeout_ms: None };

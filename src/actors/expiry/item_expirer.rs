@@ -31,7 +31,6 @@ use crate::messages::cluster::View;
 use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
-use crate::system::tasks;
 
 /// So many items are read together.
 const SLICE: u32 = 256;
@@ -67,7 +66,7 @@ impl Actor for ItemExpirer {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        tasks::spawn(go_round(Rc::clone(&self.0)));
+        actix::spawn(go_round(Rc::clone(&self.0)));
     }
 }
 

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt as _, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture, WrapFuture as _,
+    Actor, ActorFutureExt as _, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture, ResponseFuture,
+    WrapFuture as _,
 };
 use futures_util::future::join_all;
 use tokio::time::Instant;
@@ -38,7 +39,6 @@ use crate::messages::repair::MarkDirty;
 use crate::messages::replica::WriteReplica;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// How often it looks for hints, and at how the requests fare. A hand-over that failed is tried
 /// again after this time.
@@ -175,7 +175,7 @@ impl HintedHandoff {
 
     fn survey(&self, ctx: &Context<Self>) {
         let (shards, here) = (Rc::clone(&self.shards), ctx.address());
-        tasks::spawn(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
+        actix::spawn(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
     }
 
     fn take_in(&mut self, survey: HintSurvey) {
@@ -210,7 +210,7 @@ impl HintedHandoff {
             return;
         }
         let shards = Rc::clone(&self.shards);
-        tasks::spawn(async move {
+        actix::spawn(async move {
             let mark =
                 |range: &DirtyRange| repair.send(MarkDirty { partition: range.partition, peer: range.peer.clone() });
             let marked = join_all(ranges.iter().map(mark)).await;
@@ -243,7 +243,7 @@ impl HintedHandoff {
                 settled: Rc::clone(&target.settled),
             };
             let here = ctx.address();
-            tasks::spawn(async move {
+            actix::spawn(async move {
                 let complete = handover.run().await;
                 here.do_send(HandoverEnded { target: handover.target, complete });
             });
@@ -363,7 +363,7 @@ impl Handler<HandoverEnded> for HintedHandoff {
 
 /// The sum over all shards.
 impl Handler<CountHints> for HintedHandoff {
-    type Result = Later<Vec<HintsPending>>;
+    type Result = ResponseFuture<Vec<HintsPending>>;
 
     fn handle(&mut self, _: CountHints, _: &mut Self::Context) -> Self::Result {
         let shards = Rc::clone(&self.shards);

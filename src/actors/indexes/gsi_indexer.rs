@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::dev::ToEnvelope;
-use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient};
+use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient, ResponseFuture};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -39,7 +39,6 @@ use crate::messages::index::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// Records that are looked at together: they keep a shard from everything else for about a
 /// millisecond.
@@ -263,7 +262,7 @@ impl Indexer {
                 checks.retain(|_, known| !known.state.borrow().is_done);
             }
             checks.insert(asked.number, Rc::clone(&check));
-            tasks::spawn(Rc::clone(self).check(asked, Rc::clone(&check)));
+            actix::spawn(Rc::clone(self).check(asked, Rc::clone(&check)));
             check
         });
         let ended = check.ended.notified();
@@ -359,7 +358,7 @@ impl Actor for GsiIndexer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         for shard in 0..self.0.shards.len() {
-            tasks::spawn(Rc::clone(&self.0).build_for_ever(shard));
+            actix::spawn(Rc::clone(&self.0).build_for_ever(shard));
         }
     }
 }
@@ -399,13 +398,13 @@ impl Handler<Together<CheckOwnIndex>> for GsiIndexer {
     fn handle(&mut self, Together { requests, answers }: Together<CheckOwnIndex>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (indexer, answers) = (Rc::clone(&self.0), answers.clone());
-            tasks::spawn(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
+            actix::spawn(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
         }
     }
 }
 
 impl Handler<DescribeIndexes> for GsiIndexer {
-    type Result = Later<Result<Vec<IndexRow>, AdminError>>;
+    type Result = ResponseFuture<Result<Vec<IndexRow>, AdminError>>;
 
     fn handle(&mut self, asked: DescribeIndexes, _: &mut Self::Context) -> Self::Result {
         let indexer = Rc::clone(&self.0);
@@ -414,7 +413,7 @@ impl Handler<DescribeIndexes> for GsiIndexer {
 }
 
 impl Handler<CheckIndex> for GsiIndexer {
-    type Result = Later<Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError>>;
+    type Result = ResponseFuture<Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError>>;
 
     fn handle(&mut self, asked: CheckIndex, _: &mut Self::Context) -> Self::Result {
         let indexer = Rc::clone(&self.0);

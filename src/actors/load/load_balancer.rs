@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient};
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -30,7 +30,6 @@ use crate::messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// How often it looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -318,7 +317,7 @@ impl Actor for LoadBalancer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         if self.0.parts.placement != PlacementMode::Off {
-            tasks::spawn(Rc::clone(&self.0).look_for_ever());
+            actix::spawn(Rc::clone(&self.0).look_for_ever());
         }
     }
 }
@@ -336,7 +335,7 @@ impl Handler<MetadataChanged> for LoadBalancer {
 }
 
 impl Handler<Rebalance> for LoadBalancer {
-    type Result = Later<Result<Rebalancing, RebalanceError>>;
+    type Result = ResponseFuture<Result<Rebalancing, RebalanceError>>;
 
     fn handle(&mut self, Rebalance { stage }: Rebalance, _: &mut Self::Context) -> Self::Result {
         let state = Rc::clone(&self.0);

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient};
+use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -35,7 +35,6 @@ use crate::messages::load::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// What was asked this long ago counts half: short enough to see a hot spot within seconds, long
 /// enough to smooth bursts.
@@ -284,9 +283,9 @@ impl Actor for LoadMonitor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        tasks::spawn(Rc::clone(&self.0).take_for_ever());
+        actix::spawn(Rc::clone(&self.0).take_for_ever());
         ctx.run_interval(COMPARE_INTERVAL, |monitor, _| {
-            tasks::spawn(Rc::clone(&monitor.0).compare_with_others());
+            actix::spawn(Rc::clone(&monitor.0).compare_with_others());
         });
     }
 }
@@ -333,7 +332,7 @@ impl Handler<Together<ReadLoad>> for LoadMonitor {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadLoad>, _: &mut Self::Context) {
         let watch = Rc::clone(&self.0);
-        tasks::spawn(async move {
+        actix::spawn(async move {
             for (at, asked) in requests.iter().enumerate() {
                 answers.give(at, Ok(watch.own(asked).await));
             }
@@ -342,7 +341,7 @@ impl Handler<Together<ReadLoad>> for LoadMonitor {
 }
 
 impl Handler<DescribeLoad> for LoadMonitor {
-    type Result = Later<Result<ClusterLoad, AdminError>>;
+    type Result = ResponseFuture<Result<ClusterLoad, AdminError>>;
 
     fn handle(&mut self, asked: DescribeLoad, _: &mut Self::Context) -> Self::Result {
         let watch = Rc::clone(&self.0);

@@ -10,7 +10,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use actix::{
+    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
+};
 use futures_util::future::{join, join_all};
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -31,7 +33,6 @@ use crate::messages::ring::{
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// How often is looked for partitions that may take a step. What has come together until then is
 /// said at once.
@@ -435,13 +436,13 @@ impl Handler<Together<TendMove>> for PartitionTransfer {
     fn handle(&mut self, Together { requests, answers }: Together<TendMove>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (told, answers) = (self.tend(asked), answers.clone());
-            tasks::spawn(async move { answers.give(at, Ok(told.await)) });
+            actix::spawn(async move { answers.give(at, Ok(told.await)) });
         }
     }
 }
 
 impl Handler<DescribeTasks> for PartitionTransfer {
-    type Result = Later<Result<Vec<TaskRow>, AdminError>>;
+    type Result = ResponseFuture<Result<Vec<TaskRow>, AdminError>>;
 
     fn handle(&mut self, DescribeTasks { retry }: DescribeTasks, _: &mut Self::Context) -> Self::Result {
         self.measure();

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, Recipient};
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::timeout;
@@ -23,7 +23,6 @@ use crate::messages::ring::{
 };
 use crate::metadata::{Enrolled, Metadata, Plan, RingChange, StagedChange};
 use crate::storage::Storage;
-use crate::system::tasks::Later;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
 
@@ -137,7 +136,7 @@ impl Handler<MetadataChanged> for Planner {
 }
 
 impl Handler<StageNode> for Planner {
-    type Result = Later<Result<NodeId, StageError>>;
+    type Result = ResponseFuture<Result<NodeId, StageError>>;
 
     fn handle(&mut self, StageNode { address, replaces }: StageNode, _: &mut Self::Context) -> Self::Result {
         let (parts, nonce) = (Rc::clone(&self.parts), self.rng.random());
@@ -164,7 +163,7 @@ impl Handler<DescribePlan> for Planner {
 }
 
 impl Handler<CommitPlan> for Planner {
-    type Result = Later<Result<u64, ChangeError>>;
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, CommitPlan { planned_at }: CommitPlan, _: &mut Self::Context) -> Self::Result {
         let (plan, log) = (self.plan(), self.parts.log.clone());

@@ -32,7 +32,6 @@ use crate::messages::LinkError;
 use crate::messages::metadata::{FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
-use crate::system::tasks;
 
 /// What the leader says takes so long at most to arrive, where it is heard.
 const LEADER_FIRST: Duration = Duration::from_millis(200);
@@ -81,7 +80,7 @@ impl MetadataLog {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
         }
-        tasks::spawn(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
+        actix::spawn(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
     }
 
     pub(super) fn reached_peers(&self) -> Vec<(NodeId, LogRecipients)> {

@@ -10,7 +10,6 @@ use std::rc::Rc;
 use actix::Recipient;
 
 use crate::messages::cluster::ReadView;
-use crate::system::tasks;
 
 /// Follows changes on their way to the workers.
 pub(super) struct InForce {
@@ -38,7 +37,7 @@ impl InForce {
             return self.revision.set(revision);
         }
         let (holders, in_force) = (self.holders.clone(), Rc::clone(&self.revision));
-        tasks::spawn(async move {
+        actix::spawn(async move {
             for holder in holders {
                 // An actor that has stopped serves no request.
                 let _ = holder.send(ReadView).await;

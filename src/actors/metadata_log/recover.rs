@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Addr, AsyncContext as _, Context, Handler, Message};
+use actix::{Addr, AsyncContext as _, Context, Handler, Message, ResponseFuture};
 use rand::RngExt as _;
 use tracing::{error, warn};
 
@@ -26,7 +26,6 @@ use crate::consensus::{LEAP, LogGroup, LogRole, Majority, VoterState, may_begin_
 use crate::dynamo::node_id::NodeId;
 use crate::messages::metadata::{ChangeError, RecoverError, RecoverMetadata, Recovery};
 use crate::metadata::Command;
-use crate::system::tasks::Later;
 
 /// Who does not hear a leader says its number every second. What was said longer ago does not
 /// count.
@@ -38,7 +37,7 @@ pub(super) const NUMBER_HOLDS: Duration = Duration::from_secs(5);
 struct Decide(RecoverMetadata);
 
 impl Handler<RecoverMetadata> for MetadataLog {
-    type Result = Later<Result<Recovery, RecoverError>>;
+    type Result = ResponseFuture<Result<Recovery, RecoverError>>;
 
     fn handle(&mut self, request: RecoverMetadata, ctx: &mut Self::Context) -> Self::Result {
         let (peers, known, here) = (self.reached_peers(), self.told.revision(), ctx.address());
@@ -58,7 +57,7 @@ async fn recover(
 }
 
 impl Handler<Decide> for MetadataLog {
-    type Result = Later<Result<Recovery, RecoverError>>;
+    type Result = ResponseFuture<Result<Recovery, RecoverError>>;
 
     fn handle(&mut self, Decide(request): Decide, ctx: &mut Self::Context) -> Self::Result {
         let confirmed = self.survey(&request.lost).and_then(|recovery| {
@@ -139,7 +138,7 @@ impl MetadataLog {
         &mut self,
         confirmed: &NodeId,
         ctx: &Context<Self>,
-    ) -> Result<Later<Result<u64, ChangeError>>, RecoverError> {
+    ) -> Result<ResponseFuture<Result<u64, ChangeError>>, RecoverError> {
         if *confirmed != self.view.local {
             return Err(RecoverError::OtherNode { node: self.view.local.clone() });
         }

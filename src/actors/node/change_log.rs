@@ -3,7 +3,7 @@
 //! A full log refuses no write. It notes that changes are missing, and the archive takes a new
 //! base.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,6 @@ use crate::messages::archive::ConfirmLogging;
 use crate::messages::together::Answers;
 use crate::metadata::Metadata;
 use crate::storage::{Space, Storage};
-use crate::system::tasks::Later;
 
 /// Where [`Logged`] is kept, because a shard that starts may take writes before it hears of tables.
 const LOGGED_KEY: &[u8] = b"logged-tables";
@@ -103,7 +102,7 @@ impl Node {
 }
 
 impl Handler<ConfirmLogging> for Node {
-    type Result = Later<bool>;
+    type Result = ResponseFuture<bool>;
 
     fn handle(&mut self, ConfirmLogging(archive): ConfirmLogging, _: &mut Self::Context) -> Self::Result {
         let is_logging = self.log.logged.tables.iter().any(|(_, known)| *known == archive);

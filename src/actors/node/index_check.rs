@@ -1,7 +1,7 @@
 //! Compares the indexes of a `Node` shard with its records, in both directions, and puts right what
 //! is wrong. What is on its way to the disk is left out: it brings its entries.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
 use super::indexes::Cursor;
@@ -13,7 +13,6 @@ use crate::messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind}
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::messages::together::Answers;
 use crate::storage::{ScanRange, Space};
-use crate::system::tasks::Later;
 
 impl Node {
     fn check_records(&mut self, owner: IndexOwner, check: &CheckEntries) -> Result<CheckedSlice, ReadReplicaError> {
@@ -77,7 +76,7 @@ impl Node {
 }
 
 impl Handler<CheckEntries> for Node {
-    type Result = Later<Result<CheckedSlice, ReadReplicaError>>;
+    type Result = ResponseFuture<Result<CheckedSlice, ReadReplicaError>>;
 
     fn handle(&mut self, check: CheckEntries, _: &mut Self::Context) -> Self::Result {
         let owner = IndexOwner { table: check.table.0, index: check.index.0 };

@@ -122,13 +122,8 @@ impl Pending {
             return None;
         }
         let (ticket, at, waiting) = self.in_order.pop_front()?;
-        let (record, superseded) = match self.latest.remove_entry(&at) {
-            Some((at, later)) if later.0 != ticket => {
-                self.latest.insert(at, later);
-                (None, true)
-            }
-            latest => (latest.and_then(|(_, (_, record))| record), false),
-        };
+        let superseded = self.ticket(&at).is_some_and(|latest| latest != ticket);
+        let record = if superseded { None } else { self.latest.remove(&at).and_then(|(_, record)| record) };
         Some(Written { at, record, waiting, superseded })
     }
 }

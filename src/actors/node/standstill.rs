@@ -1,16 +1,15 @@
 //! A shard that deletes no record and no hint while all members keep one instant: else a copy could
 //! be gone from one node before the instant, and not yet have arrived at another one.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 
 use super::Node;
 use crate::messages::backup::DeleteNothing;
 use crate::messages::garbage::CollectError;
 use crate::messages::together::Answers;
-use crate::system::tasks::Later;
 
 impl Handler<DeleteNothing> for Node {
-    type Result = Later<Result<(), CollectError>>;
+    type Result = ResponseFuture<Result<(), CollectError>>;
 
     fn handle(&mut self, DeleteNothing(from_now_on): DeleteNothing, _: &mut Self::Context) -> Self::Result {
         self.keeps_all = from_now_on;

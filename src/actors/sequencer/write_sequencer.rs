@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
 use tokio::time::Instant;
 
 use super::modify_in_turn::{Answer, Queued, TurnContext, modify_in_turn};
@@ -28,7 +28,6 @@ use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, Sequenc
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::Together;
 use crate::metrics::{Metrics, Outcome};
-use crate::system::tasks::{self, Later};
 
 /// So many changes of one key share a read and a write.
 const TURN_MAX: usize = 128;
@@ -146,7 +145,7 @@ impl WriteSequencer {
             Ok(Place::At(_)) if forwarded => return answer.give(Err(ModifyError::NotFirst)),
             Ok(Place::At(first)) => {
                 let paths = self.paths(self.overdue_at(&modify));
-                tasks::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
+                actix::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
                 return;
             }
             Err(refused) => return answer.give(Err(refused)),
@@ -217,7 +216,7 @@ impl WriteSequencer {
             wall: Arc::clone(&self.wall),
         };
         let over = ctx.address();
-        tasks::spawn(async move {
+        actix::spawn(async move {
             let waiting = modify_in_turn(cx, turn).await;
             over.do_send(TurnOver { key, waiting });
         });
@@ -247,7 +246,7 @@ impl Handler<Attach> for WriteSequencer {
 }
 
 impl Handler<Modify> for WriteSequencer {
-    type Result = Later<Result<Modified, ModifyError>>;
+    type Result = ResponseFuture<Result<Modified, ModifyError>>;
 
     fn handle(&mut self, modify: Modify, _: &mut Self::Context) -> Self::Result {
         let paths = self.paths(self.overdue_at(&modify));

@@ -16,7 +16,6 @@ use tracing::debug;
 
 use crate::messages::garbage::SweepRecords;
 use crate::storage::Storage;
-use crate::system::tasks;
 
 /// Records looked at together: reading them keeps a shard from everything else for about a
 /// millisecond.
@@ -61,7 +60,7 @@ impl Sweeper {
         loop {
             let _ = timeout(self.interval, self.news[shard].notified()).await;
             match self.sweep(shard).await {
-                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(tasks::spawn(Rc::clone(&self).make_room())),
+                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(actix::spawn(Rc::clone(&self).make_room())),
                 Ok(_) => {}
                 Err(_) => return,
             }

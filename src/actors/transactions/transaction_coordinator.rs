@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient};
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::oneshot;
@@ -24,7 +24,6 @@ use crate::messages::Overloaded;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use crate::metrics::Metrics;
-use crate::system::tasks::{self, Later};
 
 /// What a [`TransactionCoordinator`] is told.
 pub struct TransactionParts {
@@ -105,7 +104,7 @@ impl Actor for TransactionCoordinator {
 }
 
 impl Handler<TransactWrite> for TransactionCoordinator {
-    type Result = Later<Result<Transacted, TransactError>>;
+    type Result = ResponseFuture<Result<Transacted, TransactError>>;
 
     fn handle(&mut self, request: TransactWrite, _: &mut Self::Context) -> Self::Result {
         let admitted = check(&request).and_then(|()| Ok(self.admit(request.writes.len())?));
@@ -115,7 +114,7 @@ impl Handler<TransactWrite> for TransactionCoordinator {
             let permit = admitted?;
             let (answer, answered) = oneshot::channel();
             // The transaction goes on after the answer.
-            tasks::spawn(async move {
+            actix::spawn(async move {
                 transact_write(cx, id, request, overdue_at, answer).await;
                 drop(permit);
             });
@@ -125,7 +124,7 @@ impl Handler<TransactWrite> for TransactionCoordinator {
 }
 
 impl Handler<TransactGet> for TransactionCoordinator {
-    type Result = Later<Result<Vec<Option<bytes::Bytes>>, TransactGetError>>;
+    type Result = ResponseFuture<Result<Vec<Option<bytes::Bytes>>, TransactGetError>>;
 
     fn handle(&mut self, request: TransactGet, _: &mut Self::Context) -> Self::Result {
         let admitted = self.admit(request.keys.len());

@@ -97,7 +97,7 @@ pub struct Mint {
 }
 
 /// The unsuperseded versions of one key. See the module.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Siblings {
     clock: VersionVector,
     versions: Versions,
@@ -105,17 +105,6 @@ pub struct Siblings {
 
 /// Nearly every key has one version: it takes no memory of its own.
 pub type Versions = SmallVec<[Version; 1]>;
-
-/// Not derived, because `SmallVec` clones even a single version through an iterator.
-impl Clone for Siblings {
-    fn clone(&self) -> Self {
-        let versions = match self.versions.as_slice() {
-            [only] => Versions::from_buf([only.clone()]),
-            _ => self.versions.clone(),
-        };
-        Self { clock: self.clock.clone(), versions }
-    }
-}
 
 /// Stands for the state of one copy of a key: equal copies have equal fingerprints, and others have
 /// not (but for one chance in 2^64).
@@ -239,10 +228,8 @@ impl Siblings {
     }
 
     fn words(&self, has_value: impl Fn(&Version) -> bool) -> Compared {
-        let mut bytes: Compared = smallvec![0; 32 * self.clock.spans().len() + 8 + 40 * self.versions.len()];
-        let mut places = bytes.as_chunks_mut().0.iter_mut();
-        let mut add =
-            |words: &[u64]| words.iter().zip(&mut places).for_each(|(word, place)| *place = word.to_le_bytes());
+        let mut bytes = Compared::new();
+        let mut add = |words: &[u64]| words.iter().for_each(|word| bytes.extend_from_slice(&word.to_le_bytes()));
         self.clock.spans().iter().for_each(|span| add(&span.to_words()));
         add(&[self.versions.len() as u64]);
         for version in &self.versions {

@@ -152,7 +152,7 @@ impl Span {
 }
 
 /// A set of dots of one key, kept as spans: sorted, and disjoint within each replica.
-#[derive(Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Spans")]
 pub struct VersionVector {
     spans: Spans,
@@ -160,13 +160,6 @@ pub struct VersionVector {
 
 /// Nearly every key has one span: it takes no memory of its own.
 type Spans = SmallVec<[Span; 1]>;
-
-/// Not derived, because `SmallVec` clones through an iterator, and each request clones a few times.
-impl Clone for VersionVector {
-    fn clone(&self) -> Self {
-        Self { spans: Spans::from_slice(&self.spans) }
-    }
-}
 
 impl VersionVector {
     /// The vector that has seen nothing.

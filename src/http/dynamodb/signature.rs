@@ -135,9 +135,8 @@ fn is_signed_with(
 /// The region that a request says it is signed for, whether or not that is true.
 #[must_use]
 pub fn claimed_region(authorization: &[u8]) -> Option<&str> {
-    const NAME: &[u8] = b"Credential=";
-    let start = authorization.windows(NAME.len()).position(|window| window == NAME)?;
-    let region = std::str::from_utf8(authorization[start..].split(|byte| *byte == b'/').nth(2)?).ok()?;
+    let (_, credential) = std::str::from_utf8(authorization).ok()?.split_once("Credential=")?;
+    let region = credential.split('/').nth(2)?;
     is_region(region).then_some(region)
 }
 

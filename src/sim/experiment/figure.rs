@@ -7,7 +7,6 @@ use super::plan::{Experiment, Panel as Quantity, Plot, Subject};
 use crate::chart::{Chart, Line, Panel, SeriesLabelPosition, lines};
 
 /// What is drawn.
-#[cfg_attr(not(debug_assertions), inline)]
 pub(super) fn figure(experiment: &Experiment, outcome: &Outcome) -> Chart {
     let panels = match (&outcome.findings, &experiment.subject) {
         (Findings::Trials(trials), Subject::Cluster { plot: Plot::Lines { panels, x_label }, .. }) => {

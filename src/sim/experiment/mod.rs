@@ -47,7 +47,6 @@ impl Experiment {
     /// # Errors
     ///
     /// A cluster could not be made, which says nothing about the product.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn run(&self, seed: u64) -> Result<Outcome, SimError> {
         let findings = match &self.subject {
             Subject::Cluster { cases, .. } => {
@@ -71,7 +70,6 @@ impl Experiment {
     /// # Errors
     ///
     /// It could not be drawn.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn draw(&self, outcome: &Outcome) -> Result<String, DrawingError> {
         figure::figure(self, outcome).to_svg()
     }

@@ -131,7 +131,6 @@ impl Trial {
 impl Outcome {
     /// Everything, for a program to read.
     #[must_use]
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn to_json(&self) -> Value {
         let mut whole = json!({ "title": self.title, "seed": self.seed });
         match &self.findings {

@@ -53,7 +53,6 @@ impl Experiment {
     /// # Errors
     ///
     /// Every problem found, with its line.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         match std::fs::read_to_string(path) {
             Ok(text) => Self::from_toml(path, &text),
@@ -70,7 +69,6 @@ impl Experiment {
     /// # Errors
     ///
     /// Every problem found, with its line.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, ConfigError> {
         let reading = Reading::new(path, text);
         let table = reading.parse()?;
@@ -91,7 +89,6 @@ impl Experiment {
     }
 }
 
-#[cfg_attr(not(debug_assertions), inline)]
 fn clusters(file: &Part<'_>) -> Subject {
     let base = setup(file, &Setup::default());
     let parts = file.parts("case");

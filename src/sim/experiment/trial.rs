@@ -21,7 +21,6 @@ use crate::sim::disk::DiskHabits;
 use crate::sim::network::Network;
 use crate::sim::swarm::{Plan, TOMBSTONES_KEPT_S};
 use crate::sim::trace::Trace;
-use crate::system::tasks;
 
 /// Before the first request, and between puts and gets, the nodes have this long to find each other
 /// and to finish what is under way.
@@ -41,7 +40,6 @@ const HINTS_MAX_AGE_S: u64 = 86_400;
 /// # Errors
 ///
 /// The run could not be made.
-#[cfg_attr(not(debug_assertions), inline)]
 pub(super) fn run_case(seed: u64, case: &Case) -> Result<Trial, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, case))
@@ -69,7 +67,7 @@ async fn story(seed: u64, case: &Case) -> Result<Trial, SimError> {
         sleep(SETTLING).await;
         load.begin(phase);
         let began = Instant::now();
-        let working = clients.into_iter().map(|client| tasks::spawn(client.work())).collect::<Vec<_>>();
+        let working = clients.into_iter().map(|client| actix::spawn(client.work())).collect::<Vec<_>>();
         let mut working = std::pin::pin!(join_all(working));
         clients = loop {
             let Some(due) = faults.next_due() else { break working.await };

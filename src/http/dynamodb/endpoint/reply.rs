@@ -154,14 +154,12 @@ fn takes_gzip(request: &HttpRequest) -> bool {
     request.headers().get_all(header::ACCEPT_ENCODING).any(accepts)
 }
 
-/// 260 bits of chance, five to a letter.
+/// A random id of 52 letters and digits, as DynamoDB's are.
 fn request_id(ids: &mut impl Rng) -> HeaderValue {
-    let mut id = [0; 52];
-    ids.fill_bytes(&mut id);
-    for byte in &mut id {
-        let digit = *byte & 31;
-        *byte = digit + if digit < 10 { b'0' } else { b'A' - 10 };
-    }
+    const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHIJKLMNOPQRSTUV";
+    let mut random = [0; 52];
+    ids.fill_bytes(&mut random);
+    let id = random.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]);
     // Letters and digits can be sent.
     HeaderValue::from_bytes(&id).unwrap_or(HeaderValue::from_static(""))
 }
