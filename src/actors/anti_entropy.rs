@@ -31,6 +31,7 @@ use crate::actors::anti_entropy::repair_marks::{
 };
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::links::LinksChanged;
+use crate::calendar::millis;
 use crate::dynamo::anti_entropy::exchange::Schedule;
 use crate::dynamo::anti_entropy::pace::Pace;
 use crate::dynamo::latency::Served;
@@ -202,7 +203,7 @@ impl ComparisonState {
     /// In ms since the Unix epoch. It never jumps: a comparison that became due by a clock that was
     /// ahead would wait until that time has come.
     pub(super) fn now_ms(&self) -> u64 {
-        self.started_ms.saturating_add(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
+        self.started_ms.saturating_add(millis(self.started.elapsed()))
     }
 
     /// The epoch of the ring that this node knows.
@@ -221,7 +222,7 @@ impl ComparisonState {
     }
 
     pub(super) fn shard(&self, partition: PartitionId) -> &RepairRecipients {
-        &self.shards[partition.0 as usize % self.shards.len()]
+        &self.shards[partition.shard_of(self.shards.len())]
     }
 
     pub(super) fn conflict(&self, table: &str) -> Conflict {
@@ -232,7 +233,7 @@ impl ComparisonState {
     /// So much has been moved or read: goes on when the budget allows for more, of which a peer may
     /// allow a part only.
     pub(super) async fn spend(&self, records: u64, bytes: u64, at_most: f64) {
-        let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let now_ms = millis(self.started.elapsed());
         let wait_ms = self.pace.borrow_mut().spend([records, bytes], at_most, now_ms);
         if wait_ms > 0 {
             sleep(Duration::from_millis(wait_ms)).await;

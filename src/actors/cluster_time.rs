@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::node::WallClock;
+use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
 use crate::metrics::Metrics;
@@ -78,7 +79,7 @@ impl ClusterTime {
 
     /// A peer has answered a ping, and its clock showed this.
     pub fn heard(&self, peer: &NodeId, shown_ms: u64, round_trip: Duration) {
-        let round_trip_ms = u64::try_from(round_trip.as_millis()).unwrap_or(u64::MAX);
+        let round_trip_ms = millis(round_trip);
         self.clocks().heard(peer, shown_ms, round_trip_ms, self.monotonic_ms());
         self.look();
     }
@@ -119,7 +120,7 @@ impl ClusterTime {
     }
 
     fn monotonic_ms(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        millis(self.began.elapsed())
     }
 
     fn clocks(&self) -> MutexGuard<'_, WallClocks> {

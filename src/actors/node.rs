@@ -225,7 +225,7 @@ impl Node {
     }
 
     fn owns(&self, partition: PartitionId) -> bool {
-        partition.0 as usize % self.shards == self.shard
+        partition.shard_of(self.shards) == self.shard
     }
 
     /// What the disk holds, or will hold once the pending writes are there.

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::command::ConnectionArguments;
 use super::failure::Failure;
+use crate::calendar::millis;
 use crate::client::{CallError, Client, ConnectError, ConnectOptions};
 use crate::config::Secret;
 use crate::messages::metadata::CHANGE_PATIENCE;
@@ -95,7 +96,7 @@ impl Link {
 
     async fn connect(&self, address: &str) -> Result<Client, ConnectError> {
         timeout(self.connect_timeout, Client::connect(address, self.options.clone())).await.unwrap_or_else(|_| {
-            let timeout_ms = u64::try_from(self.connect_timeout.as_millis()).unwrap_or(u64::MAX);
+            let timeout_ms = millis(self.connect_timeout);
             Err(ConnectError::TimedOut { address: address.to_owned(), timeout_ms })
         })
     }

@@ -10,6 +10,7 @@ use super::command::QueryArguments;
 use super::failure::Failure;
 use super::session::Session;
 use super::usage::UsageError;
+use crate::calendar::millis;
 use crate::client::CallError;
 use crate::dynamo::indexes::entry::EntryPlace;
 use crate::dynamo::versions::siblings::Version;
@@ -147,7 +148,7 @@ pub(super) async fn explain(session: &Session, arguments: &QueryArguments, forma
         read: search.read,
         returned: search.items.len() as u64,
         more: search.more,
-        took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+        took_ms: millis(began.elapsed()),
     };
     Ok(Answer::of(&view, format))
 }

@@ -3,24 +3,23 @@
 use std::future::Future;
 use std::time::Duration;
 
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::failure::Failure;
 use super::link::Link;
+use crate::client::backoff::Backoff;
 use crate::client::{CallError, Client};
 use crate::wire::operation::BridgeRequest;
 
-/// The first pause: a busy node is soon free again.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-
-/// The longest pause: a node that restarts is noticed soon.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
-
 /// How long to try, and how long to wait between.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Patience {
     deadline: Instant,
-    pause: Duration,
+    backoff: Backoff,
+    rng: StdRng,
 }
 
 impl Patience {
@@ -28,7 +27,7 @@ impl Patience {
     pub fn lasting(time: Duration) -> Self {
         // A time beyond what the clock can count is as good as a hundred years.
         let deadline = Instant::now().checked_add(time).unwrap_or_else(|| Instant::now() + HUNDRED_YEARS);
-        Self { deadline, pause: PAUSE_MIN }
+        Self { deadline, backoff: Backoff::default(), rng: StdRng::seed_from_u64(Uuid::new_v4().as_u64_pair().0) }
     }
 
     /// Waits, a little longer each time; `false` once patience has run out.
@@ -36,19 +35,12 @@ impl Patience {
         if Instant::now() >= self.deadline {
             return false;
         }
-        sleep(self.pause.mul_f64(jitter()).min(self.deadline - Instant::now())).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        sleep(self.backoff.failed(&mut self.rng).min(self.deadline - Instant::now())).await;
         true
     }
 }
 
 const HUNDRED_YEARS: Duration = Duration::from_secs(100 * 366 * 86_400);
-
-/// From a half to one and a half, so that requests that failed together do not return together.
-fn jitter() -> f64 {
-    let (random, _) = uuid::Uuid::new_v4().as_u64_pair();
-    0.5 + f64::from((random >> 40) as u32) / f64::from(1_u32 << 24)
-}
 
 /// Sends a request through the link; when the node itself is the trouble the link moves on to the
 /// next one.

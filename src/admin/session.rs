@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::failure::Failure;
 use super::link::Link;
+use crate::calendar::millis;
 use crate::client::CallError;
 use crate::dynamo::versions::context::Context;
 use crate::item::{TableBinding, TableSchema};
@@ -142,7 +143,7 @@ impl Session {
 /// The wall clock, in ms since the Unix epoch.
 pub fn now_ms() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
+    millis(since_epoch)
 }
 
 /// How different a name may be and still be meant, from 0 to 1.

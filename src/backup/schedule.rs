@@ -6,11 +6,15 @@
 
 use std::collections::BTreeSet;
 
+use chrono::NaiveDateTime;
+
 use super::backup_name::BackupName;
-use crate::calendar::{date_of, days_since_1970};
+use crate::calendar::instant;
 
 /// The names of scheduled backups begin with it.
 const PREFIX: &str = "auto-";
+
+const TIME_IN_NAME: &str = "%Y%m%d-%H%M%S";
 
 const DAY_S: u64 = 86_400;
 
@@ -63,20 +67,14 @@ impl Schedule {
 /// The name of a scheduled backup that begins in this second since 1970: `auto-20261224-003000`.
 #[must_use]
 pub fn scheduled_name(at_s: u64) -> String {
-    let (year, month, day) = date_of((at_s / DAY_S).cast_signed());
-    let (hour, minute, second) = (at_s / 3600 % 24, at_s / 60 % 60, at_s % 60);
-    format!("{PREFIX}{year:04}{month:02}{day:02}-{hour:02}{minute:02}{second:02}")
+    format!("{PREFIX}{}", instant(at_s.saturating_mul(1000)).format(TIME_IN_NAME))
 }
 
 /// When a scheduled backup was begun; `None`: it is another one.
 #[must_use]
 pub fn scheduled_at_s(name: &BackupName) -> Option<u64> {
-    let (date, time) = name.as_str().strip_prefix(PREFIX)?.split_once('-')?;
-    let (date, time): (u32, u32) = (date.parse().ok()?, time.parse().ok()?);
-    let [year, month, day] = [date / 10_000, date / 100 % 100, date % 100].map(i64::from);
-    let [hour, minute, second] = [time / 10_000, time / 100 % 100, time % 100].map(u64::from);
-    let days = u64::try_from(days_since_1970(year, month, day)).ok()?;
-    let at_s = days * DAY_S + hour * 3600 + minute * 60 + second;
+    let time = NaiveDateTime::parse_from_str(name.as_str().strip_prefix(PREFIX)?, TIME_IN_NAME).ok()?;
+    let at_s = u64::try_from(time.and_utc().timestamp()).ok()?;
     // So no other text counts that only looks like such a name.
     (scheduled_name(at_s) == name.as_str()).then_some(at_s)
 }

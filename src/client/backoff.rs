@@ -20,7 +20,7 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The pauses between attempts to reach one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     longest_now: Duration,
 }
 

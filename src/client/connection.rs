@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{CallError, ConnectError};
+use crate::calendar::millis;
 use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -83,7 +84,7 @@ impl Client {
     pub async fn connect(address: &str, options: ConnectOptions) -> Result<Self, ConnectError> {
         let waited = options.timeout;
         timeout(waited, Self::dial(address, options)).await.unwrap_or_else(|_| {
-            let timeout_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
+            let timeout_ms = millis(waited);
             Err(ConnectError::TimedOut { address: address.to_owned(), timeout_ms })
         })
     }
@@ -180,9 +181,7 @@ impl Client {
                 Ok(Some(frame)) => frame,
                 Ok(None) => return Err(CallError::ConnectionLost),
                 Err(_) => {
-                    return Err(CallError::TimedOut {
-                        timeout_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
-                    });
+                    return Err(CallError::TimedOut { timeout_ms: millis(waited) });
                 }
             };
             if let Some(reason) = frame.why_unsent() {

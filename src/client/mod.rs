@@ -63,7 +63,7 @@
 //! ```
 
 mod attempts;
-mod backoff;
+pub(crate) mod backoff;
 mod connection;
 mod errors;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::attempts::Effect;
 use super::route_map::RouteMap;
+use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
 use crate::wire::operation::BridgeRequest;
@@ -31,7 +32,7 @@ pub(super) trait Routed: BridgeRequest<Error: std::error::Error> {
 
     /// Has the node give up after `left`, and say then what became of the request.
     fn give_up_after(&mut self, left: Duration) {
-        *self.timeout_ms() = Some(u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1));
+        *self.timeout_ms() = Some(millis_u32(left).max(1));
     }
 }
 

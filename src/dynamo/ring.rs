@@ -39,6 +39,13 @@ pub const MAX_MEMBERS: usize = 1024;
 #[serde(transparent)]
 pub struct PartitionId(pub u32);
 
+impl PartitionId {
+    /// Returns which of a node's `shards` stores this partition.
+    pub(crate) fn shard_of(self, shards: usize) -> usize {
+        self.0 as usize % shards
+    }
+}
+
 impl fmt::Display for PartitionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

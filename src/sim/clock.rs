@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::time::Instant;
 
 use crate::actors::node::WallClock;
+use crate::calendar::millis;
 
 /// What every true clock shows when a run begins, in ms since the Unix epoch.
 pub(super) const BEGINNING_MS: i64 = 1_700_000_000_000;
@@ -15,7 +16,7 @@ const RUNS: i64 = -1;
 
 /// What a true clock shows now, in ms since the Unix epoch, where the run began at this instant.
 pub(super) fn true_ms(began: Instant) -> u64 {
-    BEGINNING_MS.unsigned_abs() + u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    BEGINNING_MS.unsigned_abs() + millis(began.elapsed())
 }
 
 /// The clock of one node. Clones are the same one.

@@ -13,6 +13,7 @@ use super::delay::Delay;
 use super::network::Network;
 use super::swarm::Plan;
 use super::trace::Trace;
+use crate::calendar::millis;
 use crate::client::{CallError, Client, ConnectOptions};
 use crate::dynamo::failure_detection::link_matrix::LinkCell;
 use crate::dynamo::failure_detection::swim::DetectionSpeed;
@@ -79,11 +80,10 @@ impl ObservedCluster {
         let plan =
             Plan { nodes: cast.nodes, workers: 1, n: 2, r: 1, w: 1, faults, ..Plan::drawn_from(seed).without_moves() };
         let mut cluster = Cluster::found(&plan, &network, &trace, part_of(&mut rng))?;
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         cluster.configure(|config| {
-            config.failure_detection.probe_interval_ms = ms(cast.speed.probe_interval);
-            config.failure_detection.probe_timeout_ms = ms(cast.speed.probe_timeout);
-            config.failure_detection.suspicion_ms = ms(cast.speed.suspicion);
+            config.failure_detection.probe_interval_ms = millis(cast.speed.probe_interval);
+            config.failure_detection.probe_timeout_ms = millis(cast.speed.probe_timeout);
+            config.failure_detection.suspicion_ms = millis(cast.speed.suspicion);
         });
         (0..cast.nodes).for_each(|at| cluster.start(at));
         let (addresses, observed) = (cluster.addresses(), vec![None; cast.nodes]);

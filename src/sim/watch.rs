@@ -134,7 +134,7 @@ impl Watch {
 
     /// A write that began after a dot of the same minter was on its disk has a later dot.
     fn check_order(&mut self, cluster: &Cluster, key: &str, at: usize, siblings: &Siblings) {
-        let Some(shard) = cluster.record_key(key).map(|record| record.partition().0 as usize % self.workers) else {
+        let Some(shard) = cluster.record_key(key).map(|record| record.partition().shard_of(self.workers)) else {
             return;
         };
         let now_ms = self.trace.now_ms();

@@ -29,6 +29,7 @@ use super::{
     Batch, CommitError, EngineOptions, MAX_KEY_BYTES, Persist, ReadError, ScanPage, ScanRange, Space, SpaceProbe,
     SpaceReading, Storage, Usage, frame,
 };
+use crate::calendar::millis;
 
 /// A write buffer is sealed only while fewer than this many sealed ones wait to be flushed. At
 /// four, fjall would sleep inside a commit in steps of 100 ms, and for ever if its workers have
@@ -166,7 +167,7 @@ impl FjallStorage {
             if waited >= self.options.stall_limit {
                 return Err(Refusal::Final(CommitError::Stalled {
                     write_buffer_bytes: engine.database.write_buffer_size(),
-                    waited_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
+                    waited_ms: millis(waited),
                 }));
             }
             std::thread::sleep(STALL_STEP);

@@ -28,6 +28,7 @@ use super::journal_tail::journal_bytes;
 use super::merge_down::merge_down;
 use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_needed};
 use super::space_gate::{SpaceProbe, SpaceReading};
+use crate::calendar::millis;
 
 /// A key that no one uses, for a delete that deletes nothing.
 const NOTHING: &[u8] = b"reclaim";
@@ -313,7 +314,7 @@ impl Collector {
         // A device that cannot be asked any more counts as one on which nothing was freed.
         let situation = self.situation().unwrap_or(situation);
         let freed_bytes = self.schedule().end(self.created_at.elapsed(), situation);
-        let took_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let took_ms = millis(started_at.elapsed());
         tracing::info!(freed_bytes, free_bytes = situation.free_bytes, took_ms, "garbage collected");
     }
 

@@ -221,7 +221,7 @@ pub(in crate::actors) async fn audit(state: &ComparisonState, partition: Partiti
 }
 
 async fn audit_slices(state: &ComparisonState, partition: PartitionId) {
-    let auditor = &state.auditors[partition.0 as usize % state.auditors.len()];
+    let auditor = &state.auditors[partition.shard_of(state.auditors.len())];
     while state.works() {
         let progress = match auditor.send(AuditPartition { partition, limit: AUDIT_SLICE }).await {
             Ok(Ok(progress)) => progress,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::calendar::millis;
 use crate::dynamo::anti_entropy::pace::Pace;
 use crate::dynamo::latency::Served;
 use crate::messages::backup::HeldSlice;
@@ -48,7 +49,7 @@ impl<'a> Throttle<'a> {
             self.pace.observe(served.since(&self.seen.1).quantiles_s(0.99, REQUESTS_MIN));
             self.seen = (Instant::now(), served);
         }
-        let now_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let now_ms = millis(self.began.elapsed());
         let wait_ms = self.pace.spend(spent, 1.0, now_ms);
         if wait_ms > 0 {
             sleep(Duration::from_millis(wait_ms)).await;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use actix::Recipient;
 use tokio::time::{Instant, sleep};
 
+use crate::calendar::millis;
 use crate::dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::lives::RunsTwice;
@@ -123,7 +124,7 @@ impl PeerRegister {
         let (now, state) = (self.now(), self.state());
         let own = state.own.as_ref()?;
         // Who holds the place says so, be it since this very instant.
-        let held_ms = |since| u64::try_from(now.saturating_sub(since).as_millis()).unwrap_or(u64::MAX).max(1);
+        let held_ms = |since| millis(now.saturating_sub(since)).max(1);
         let held_ms = own.held_since.map_or(0, held_ms);
         Some(Claim {
             generation: own.generation,

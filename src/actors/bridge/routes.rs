@@ -163,7 +163,7 @@ impl<M: BridgeRequest> Route for Several<M> {
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
-            let receiver = (self.partition)(&message).0 as usize % self.receivers.len();
+            let receiver = (self.partition)(&message).shard_of(self.receivers.len());
             let (ids, requests) = &mut by_receiver[receiver];
             ids.push(frame.id);
             requests.push(message);

@@ -96,7 +96,7 @@ impl Replicas {
 
     /// The number of this node's shard for `partition`.
     pub fn shard_of(&self, partition: PartitionId) -> usize {
-        partition.0 as usize % self.shards.len()
+        partition.shard_of(self.shards.len())
     }
 
     /// This node's shard for `partition`.

@@ -33,6 +33,7 @@ use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::actors::node::WallClock;
 use crate::actors::unfilled::Unfilled;
 use crate::actors::views::Views;
+use crate::calendar::millis;
 use crate::config::ReadOrder;
 use crate::dynamo::load::ranking::Ranking;
 use crate::dynamo::load::top_k::TopK;
@@ -213,7 +214,7 @@ impl ReplicationCoordinator {
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        millis(self.started.elapsed())
     }
 
     fn shed(&self) -> Overloaded {

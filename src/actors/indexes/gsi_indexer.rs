@@ -28,6 +28,7 @@ use tracing::{debug, info};
 use super::index_register::IndexRegister;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
+use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexId, TableId, TableSchema};
 use crate::messages::LinkError;
@@ -185,7 +186,7 @@ impl Indexer {
             sleep(slice_began.elapsed().max(SLICE_PAUSE)).await;
         }
         if records > 0 {
-            let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            let took_ms = millis(began.elapsed());
             info!(shard, records, took_ms, "indexes have been built");
         }
         Ok(())

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::load_monitor::{LOAD_DECAY, LOGGED_PER_S, SETTLING_HALF_LIVES};
+use crate::calendar::millis;
 use crate::config::Placement as PlacementMode;
 use crate::dynamo::load::LoadRates;
 use crate::dynamo::load::patience::Patience;
@@ -164,7 +165,7 @@ fn with_unlisted(load: &ClusterLoad, ring: &Ring, all: LoadRates) -> BTreeMap<Pa
 impl LoadBalancer {
     /// It acts once it has heard of the metadata.
     pub fn new(parts: BalancerParts) -> Self {
-        let patience_ms = u64::try_from(parts.patience.as_millis()).unwrap_or(u64::MAX);
+        let patience_ms = millis(parts.patience);
         let patience = Patience::new(patience_ms, SETTLING_HALF_LIVES * LOAD_DECAY.half_life_ms());
         Self(Rc::new(BalancerState {
             parts,
@@ -185,7 +186,7 @@ impl BalancerState {
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        millis(self.started.elapsed())
     }
 
     async fn look(&self) {

@@ -18,6 +18,7 @@ use tracing::info;
 
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
+use crate::calendar::millis;
 use crate::dynamo::load::decay::Decay;
 use crate::dynamo::load::patience::Patience;
 use crate::dynamo::load::ranking::Ranking;
@@ -112,7 +113,7 @@ struct Watch {
 impl LoadMonitor {
     /// Counts from now on.
     pub fn new(parts: LoadParts) -> Self {
-        let patience_ms = u64::try_from(parts.patience.as_millis()).unwrap_or(u64::MAX);
+        let patience_ms = millis(parts.patience);
         Self(Rc::new(Watch {
             view: RefCell::new(parts.view),
             shards: parts.shards,
@@ -161,7 +162,7 @@ impl Watch {
     fn record_cpu(&self, before: Option<Duration>, now: Option<Duration>, elapsed: Duration) {
         let (Some(before), Some(now)) = (before, now) else { return };
         let percent = now.saturating_sub(before).as_secs_f64() / elapsed.as_secs_f64().max(f64::EPSILON) * 100.0;
-        let left = LOAD_DECAY.left_after(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
+        let left = LOAD_DECAY.left_after(millis(elapsed));
         let mean = self.cpu_percent.get().map_or(percent, |mean| mean * left + percent * (1.0 - left));
         self.cpu_percent.set(Some(mean));
         self.metrics.load.cpu_percent(mean);
@@ -254,7 +255,7 @@ impl Watch {
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        millis(self.started.elapsed())
     }
 
     fn log_balance(&self, own: Balance, all_per_s: f64) {

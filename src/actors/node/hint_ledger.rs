@@ -49,7 +49,7 @@ impl HintLedger {
             // A damaged hint is the oldest: it is looked at first, and then found out.
             for (key, bytes, since_ms) in sized.chain(page.corrupt.iter().map(|key| (key, 0, 0))) {
                 let Some((target, record)) = hint_parts(key) else { continue };
-                if record.partition().0 as usize % shards == shard {
+                if record.partition().shard_of(shards) == shard {
                     ledger.kept(&target, record, bytes, since_ms);
                 }
             }
@@ -129,7 +129,7 @@ impl DirtyRanges {
         // Of a damaged mark the key still says all.
         for key in page.entries.into_iter().map(|(key, _)| key).chain(page.corrupt) {
             if let Some(range) = range_of(&key)
-                && range.0.0 as usize % shards == shard
+                && range.0.shard_of(shards) == shard
             {
                 dirty.ranges.insert(range, Mark { times: 1, unsaved: false });
             }

@@ -231,5 +231,5 @@ pub fn recover_from(storage: &dyn Storage, shard: usize, shards: usize) -> Resul
     let first = storage.scan(Space::Records, ScanRange::all(), 1)?;
     let has_records = !first.entries.is_empty() || !first.corrupt.is_empty();
     let standing = Standing { slots: SLOTS, has_records, clears_away: shard == 0 };
-    Ok(recover(entries, |partition| partition.0 as usize % shards == shard, standing))
+    Ok(recover(entries, |partition| partition.shard_of(shards) == shard, standing))
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::actors::node::WallClock;
+use crate::calendar::millis_u32;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::{
@@ -248,7 +249,7 @@ pub(in crate::actors) fn standing(record: &Bytes) -> Option<Standing> {
 }
 
 fn milliseconds_until(instant: Instant) -> u32 {
-    u32::try_from(instant.saturating_duration_since(Instant::now()).as_millis()).unwrap_or(u32::MAX)
+    millis_u32(instant.saturating_duration_since(Instant::now()))
 }
 
 /// A change whose turn has not come yet.

@@ -93,7 +93,7 @@ impl SequencerPaths {
     async fn ask(&self, view: &View, first: NodeId, sequence: SequenceModify) -> Result<Modified, ModifyError> {
         let recipient = match first == view.local {
             true if self.here.is_empty() => None,
-            true => self.here.get(sequence.partition.0 as usize % self.here.len()),
+            true => self.here.get(sequence.partition.shard_of(self.here.len())),
             false => self.peers.get(&first),
         };
         let late = Err(ModifyError::Link(LinkError::TimedOut));

@@ -11,6 +11,7 @@ use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Rec
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::sidelining::Sidelining;
 use crate::messages::cluster::{View, ViewChanged};
@@ -48,7 +49,7 @@ impl Sideliner {
     }
 
     fn look(&mut self, ctx: &mut Context<Self>) {
-        let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let now_ms = millis(self.started.elapsed());
         let next = self.seen.next(&self.view.topology, &self.view.reachable, now_ms);
         let Some((node, sidelined)) = next.filter(|_| !self.busy) else { return };
         self.busy = true;

@@ -167,7 +167,7 @@ async fn delete_everywhere(members: &Members, bundle: Bundle) -> u64 {
 /// Every member, and where messages about this partition go.
 fn everybody(members: &Members, partition: PartitionId) -> impl Iterator<Item = (NodeId, GarbageRecipients)> {
     let local = members.view.borrow().local.clone();
-    let shard = members.shards[partition.0 as usize % members.shards.len()].clone();
+    let shard = members.shards[partition.shard_of(members.shards.len())].clone();
     let peers = members.peers.borrow();
     let peers: Vec<_> = peers.iter().map(|(peer, recipients)| (peer.clone(), recipients.clone())).collect();
     std::iter::once((local, shard)).chain(peers)

@@ -21,6 +21,7 @@ use tracing::debug;
 
 use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::standing;
+use crate::calendar::millis_u32;
 use crate::item::{
     Decision, Item, Modification, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord,
 };
@@ -274,5 +275,5 @@ pub(in crate::actors) fn ask(
 }
 
 fn milliseconds_until(instant: Instant) -> u32 {
-    u32::try_from(instant.saturating_duration_since(Instant::now()).as_millis()).unwrap_or(u32::MAX)
+    millis_u32(instant.saturating_duration_since(Instant::now()))
 }

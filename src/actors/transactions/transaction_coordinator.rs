@@ -19,6 +19,7 @@ use super::transact_get::transact_get;
 use super::transact_write::{TransactionContext, transact_write};
 use crate::actors::coordinator::coordination::Permit;
 use crate::actors::node::WallClock;
+use crate::calendar::millis_u32;
 use crate::item::TransactionId;
 use crate::messages::Overloaded;
 use crate::messages::modify::{Modify, ReadSurely};
@@ -57,7 +58,7 @@ pub struct TransactionCoordinator {
 impl TransactionCoordinator {
     /// A coordinator that is ready at once.
     pub fn new(parts: TransactionParts) -> Self {
-        let timeout_ms = u32::try_from(parts.request_timeout.as_millis()).unwrap_or(u32::MAX);
+        let timeout_ms = millis_u32(parts.request_timeout);
         let cx =
             TransactionContext { modify: parts.modify, wall: parts.wall, timeout_ms, metrics: parts.metrics.clone() };
         Self {

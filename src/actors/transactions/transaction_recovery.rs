@@ -15,6 +15,7 @@ use tracing::{info, warn};
 use super::transact_write::{TransactionContext, ask, decide, settle_and_forget};
 use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::newest;
+use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{Decision, Item, Key, KeyValue, Step, TableSchema, Token, TransactionRecord};
 use crate::messages::TraceId;
@@ -73,7 +74,7 @@ struct LookTick;
 impl TransactionRecovery {
     /// One that begins when it is started.
     pub fn new(parts: RecoveryParts) -> Self {
-        let timeout_ms = u32::try_from(parts.request_timeout.as_millis()).unwrap_or(u32::MAX);
+        let timeout_ms = millis_u32(parts.request_timeout);
         Self {
             cx: TransactionContext { modify: parts.modify, wall: parts.wall, timeout_ms, metrics: parts.metrics },
             records: parts.records,

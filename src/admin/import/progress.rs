@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::admin::answer::say;
 use crate::admin::view::units::{count, duration, grouped};
+use crate::calendar::millis;
 
 /// How often a line is written where there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(5);
@@ -60,7 +61,7 @@ impl Progress {
     }
 
     fn message(&self, records: u64) -> String {
-        let ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
+        let ms = millis(self.started.elapsed()).max(1);
         format!("{} {}, {}/s", count(records, "record"), self.verb, grouped(records.saturating_mul(1000) / ms))
     }
 

@@ -1,13 +1,13 @@
 //! Answers of HTTP/1.1, told apart on a connection.
 
-const CONTENT_LENGTH: &[u8] = b"content-length:";
+const HEADERS_MAX: usize = 32;
 
 /// The answer at the front of what came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
     /// How many bytes it has, head and body.
     pub bytes: usize,
-    /// Such as 200.
+    /// Such as 200, or 0 if the bytes are not HTTP.
     pub status: u16,
     /// As sent: with the marks of chunks, where it came in chunks.
     pub body: &'a [u8],
@@ -18,31 +18,25 @@ pub struct Response<'a> {
 impl<'a> Response<'a> {
     /// `None`: not all of it is there.
     pub fn front_of(bytes: &'a [u8]) -> Option<Self> {
-        let head_end = find(bytes, b"\r\n\r\n")? + 4;
-        let (head, rest) = bytes.split_at(head_end);
-        let (mut length, mut is_last) = (None, false);
-        for line in head.split(|byte| *byte == b'\n') {
-            match line.split_at_checked(CONTENT_LENGTH.len()) {
-                Some((name, value)) if name.eq_ignore_ascii_case(CONTENT_LENGTH) => length = number(value),
-                _ => is_last |= line.trim_ascii().eq_ignore_ascii_case(b"connection: close"),
-            }
-        }
-        let length = match length {
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut head = httparse::Response::new(&mut headers);
+        let head_end = match head.parse(bytes) {
+            Ok(httparse::Status::Complete(end)) => end,
+            Ok(httparse::Status::Partial) => return None,
+            Err(_) => return Some(Self { bytes: bytes.len(), status: 0, body: &[], is_last: true }),
+        };
+        let header = |name: &str| {
+            let found = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            std::str::from_utf8(found.value).ok()
+        };
+        let rest = &bytes[head_end..];
+        let length = match header("content-length").and_then(|length| length.parse().ok()) {
             Some(length) => length,
             None => find(rest, b"0\r\n\r\n")? + 5,
         };
-        Some(Self { bytes: head_end + length, status: status(head), body: rest.get(..length)?, is_last })
+        let is_last = header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
+        Some(Self { bytes: head_end + length, status: head.code?, body: rest.get(..length)?, is_last })
     }
-}
-
-/// The number behind `HTTP/1.1 `; of what is no answer, 0.
-fn status(head: &[u8]) -> u16 {
-    let digits = head.get(9..12).unwrap_or_default();
-    std::str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()).unwrap_or_default()
-}
-
-fn number(value: &[u8]) -> Option<usize> {
-    std::str::from_utf8(value).ok()?.trim().parse().ok()
 }
 
 /// Where `wanted` begins.

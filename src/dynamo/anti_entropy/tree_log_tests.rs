@@ -61,14 +61,14 @@ impl Life {
         let entries = || disk.meta.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
         let log = |shard: usize| {
             let standing = Standing { slots: SLOTS, has_records: !disk.records.is_empty(), clears_away: shard == 0 };
-            let recovered = recover(entries(), |partition| partition.0 as usize % shards == shard, standing);
+            let recovered = recover(entries(), |partition| partition.shard_of(shards) == shard, standing);
             TreeLog::new(generation, shard, recovered)
         };
         Self { logs: (0..shards).map(log).collect(), latest: BTreeMap::new(), flying: VecDeque::new(), ticket: 0 }
     }
 
     fn shard(&self, key: u8) -> usize {
-        partition(key).0 as usize % self.logs.len()
+        partition(key).shard_of(self.logs.len())
     }
 
     fn put(&mut self, disk: &Disk, key: u8, content: u64) {
@@ -109,7 +109,7 @@ impl Life {
 
     fn check(&self, disk: &Disk) -> Result<(), TestCaseError> {
         for of in (0..PARTITIONS).map(PartitionId) {
-            let log = &self.logs[of.0 as usize % self.logs.len()];
+            let log = &self.logs[of.shard_of(self.logs.len())];
             if log.trusts(of) {
                 prop_assert!(log.leaves(of) == expected(disk, of), "partition {}", of);
             }
@@ -118,13 +118,13 @@ impl Life {
     }
 
     fn trusts_all(&self) -> bool {
-        (0..PARTITIONS).map(PartitionId).all(|of| self.logs[of.0 as usize % self.logs.len()].trusts(of))
+        (0..PARTITIONS).map(PartitionId).all(|of| self.logs[of.shard_of(self.logs.len())].trusts(of))
     }
 
     fn audit(&mut self, disk: &Disk) {
         for of in (0..PARTITIONS).map(PartitionId) {
             let shards = self.logs.len();
-            let log = &mut self.logs[of.0 as usize % shards];
+            let log = &mut self.logs[of.shard_of(shards)];
             log.checked(of, &expected(disk, of));
         }
     }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 
 /// A connected life that has not answered for so long gives way to the next one.
@@ -270,9 +271,9 @@ impl Lives {
             generation: life.generation,
             // What is connected holds the place, be it since this very instant.
             held_ms: life.held_since_ms.map_or(1, |since| u64::try_from(whole_ms(now) - since).unwrap_or(1).max(1)),
-            born_ms: ms(now.saturating_sub(life.born_by)),
+            born_ms: millis(now.saturating_sub(life.born_by)),
             // Rounded up: it must not seem alive later than it was.
-            alive_ms: ms(now.saturating_sub(life.alive_at)).saturating_add(1),
+            alive_ms: millis(now.saturating_sub(life.alive_at)).saturating_add(1),
             address: life.address.clone(),
         };
         connected.map(sighting).collect()
@@ -332,7 +333,7 @@ impl Lives {
             node: node.clone(),
             stays: stays.clone(),
             refused: refused.clone(),
-            ago_ms: ms(now.saturating_sub(*at)),
+            ago_ms: millis(now.saturating_sub(*at)),
         };
         lately.map(double).collect()
     }
@@ -356,10 +357,6 @@ impl Lives {
         self.lives.retain(|_, lives| !lives.is_empty());
         self.doubles.retain(|_, (_, at)| now < *at + REPORTED_FOR);
     }
-}
-
-fn ms(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn whole_ms(time: Duration) -> i64 {

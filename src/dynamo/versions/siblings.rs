@@ -14,7 +14,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;

@@ -128,23 +128,13 @@ pub(super) fn key_value(attribute: &KeyAttribute, text: &str) -> Result<KeyValue
 
 /// The text that a percent-encoded one stands for, or what is wrong with it.
 pub(super) fn percent_decoded(text: &str) -> Result<String, String> {
-    let digit = |byte: Option<&u8>| byte.and_then(|byte| char::from(*byte).to_digit(16));
-    let bytes = text.as_bytes();
-    let mut decoded = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(byte) = bytes.get(at) {
-        if *byte != b'%' {
-            decoded.push(*byte);
-            at += 1;
-            continue;
-        }
-        let digits = (digit(bytes.get(at + 1)), digit(bytes.get(at + 2)));
-        let byte = digits.0.zip(digits.1).and_then(|(high, low)| u8::try_from(high * 16 + low).ok());
-        decoded
-            .push(byte.ok_or("a percent sign must be followed by two hexadecimal digits: itself it is written %25")?);
-        at += 3;
+    // The library lets a lone percent sign stand for itself, which would give a key two addresses.
+    let begins_with_a_byte = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(begins_with_a_byte) {
+        return Err("a percent sign must be followed by two hexadecimal digits: itself it is written %25".to_owned());
     }
-    String::from_utf8(decoded).map_err(|_| "what is percent-encoded is not UTF-8".to_owned())
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8();
+    decoded.map(String::from).map_err(|_| "what is percent-encoded is not UTF-8".to_owned())
 }
 
 #[cfg(test)]

@@ -13,14 +13,18 @@
 
 use std::borrow::Cow;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use sha2::{Digest, Sha256};
 
 use super::SignedRequest;
 use super::presented::{Place, Presented};
-use super::query::{percent_decoded, raw_query};
+use super::query::raw_query;
 
 /// What a client may send in place of the hash of the body.
 const UNSIGNED_PAYLOAD: &[u8] = b"UNSIGNED-PAYLOAD";
+
+/// A signature encodes everything but letters, digits and `-._~`.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 pub(super) fn canonical_request(request: &SignedRequest<'_>, presented: &Presented<'_>) -> Vec<u8> {
     let mut canonical = Vec::with_capacity(512);
@@ -89,8 +93,9 @@ pub(super) fn canonical_path(path: &str) -> Cow<'_, str> {
 
 /// The query, sorted by its encoded names and values, without the signature itself.
 fn canonical_query(query: &str, place: Place) -> String {
+    let normalized = |text| encoded(&Cow::from(percent_decode_str(text)));
     let mut pairs: Vec<(String, String)> = raw_query(query)
-        .map(|(name, value)| (encoded(&percent_decoded(name)), encoded(&percent_decoded(value))))
+        .map(|(name, value)| (normalized(name), normalized(value)))
         .filter(|(name, _)| place == Place::Header || name != "X-Amz-Signature")
         .collect();
     pairs.sort_unstable();
@@ -98,19 +103,6 @@ fn canonical_query(query: &str, place: Place) -> String {
     pairs.join("&")
 }
 
-/// Everything but letters, digits and `-._~` as `%` and two hexadecimal digits.
 pub(super) fn encoded(bytes: &[u8]) -> String {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let mut encoded = String::with_capacity(bytes.len());
-    for byte in bytes {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(char::from(*byte)),
-            byte => {
-                encoded.push('%');
-                encoded.push(char::from(HEX[usize::from(byte >> 4)]));
-                encoded.push(char::from(HEX[usize::from(byte & 0xF)]));
-            }
-        }
-    }
-    encoded
+    percent_encode(bytes, RESERVED).to_string()
 }

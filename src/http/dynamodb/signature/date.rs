@@ -8,14 +8,15 @@
 
 use std::time::{Duration, SystemTime};
 
+use chrono::{DateTime, NaiveDateTime};
+
 use super::{incomplete, invalid};
-use crate::calendar::{date_of, days_since_1970};
 use crate::http::dynamodb::error::ApiError;
 
 /// A request whose date is further off is refused.
 const SKEW_MAX_S: i64 = 15 * 60;
 
-const DAY_S: i64 = 24 * 60 * 60;
+const BASIC: &str = "%Y%m%dT%H%M%SZ";
 
 /// A date, to the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,61 +66,31 @@ impl Date {
 
     /// As in the string to sign: `20150830T123600Z`.
     pub(super) fn basic(self) -> String {
-        let (year, month, day) = date_of(self.seconds.div_euclid(DAY_S));
-        let second = self.seconds.rem_euclid(DAY_S);
-        let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-        format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
+        self.format(BASIC)
     }
 
     /// As in the scope: `20150830`.
     pub(super) fn day(self) -> String {
-        let (year, month, day) = date_of(self.seconds.div_euclid(DAY_S));
-        format!("{year:04}{month:02}{day:02}")
+        self.format("%Y%m%d")
+    }
+
+    fn format(self, format: &str) -> String {
+        DateTime::from_timestamp(self.seconds, 0).unwrap_or_default().format(format).to_string()
     }
 }
 
 fn parse_basic(text: &str) -> Option<Date> {
-    let bytes = text.as_bytes();
-    if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
-        return None;
-    }
-    let number = |range: std::ops::Range<usize>| digits(&bytes[range]);
-    date(number(0..4)?, number(4..6)?, number(6..8)?, (number(9..11)?, number(11..13)?, number(13..15)?))
+    // chrono also accepts fields without their leading zeros.
+    parse(text, BASIC).filter(|_| text.len() == "20150830T123600Z".len())
 }
 
 fn parse_http(text: &str) -> Option<Date> {
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (_, rest) = text.split_once(", ")?;
-    let mut parts = rest.split(' ');
-    let day = digits(parts.next()?.as_bytes())?;
-    let month = parts.next()?;
-    let month = MONTHS.iter().position(|name| *name == month)?;
-    let year = digits(parts.next()?.as_bytes())?;
-    let mut time = parts.next()?.splitn(3, ':').map(|part| digits(part.as_bytes()));
-    let (hour, minute, second) = (time.next()??, time.next()??, time.next()??);
-    let is_utc = matches!(parts.next()?, "GMT" | "UTC") && parts.next().is_none();
-    if !is_utc {
-        return None;
-    }
-    date(year, i64::try_from(month).ok()? + 1, day, (hour, minute, second))
+    let (_weekday, rest) = text.split_once(", ")?;
+    parse(rest.strip_suffix(" GMT").or_else(|| rest.strip_suffix(" UTC"))?, "%d %b %Y %H:%M:%S")
 }
 
-fn digits(bytes: &[u8]) -> Option<i64> {
-    let is_number = (1..=4).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_digit);
-    is_number.then(|| bytes.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0')))
-}
-
-fn date(year: i64, month: i64, day: i64, (hour, minute, second): (i64, i64, i64)) -> Option<Date> {
-    let is_time = (0..24).contains(&hour) && (0..60).contains(&minute) && (0..60).contains(&second);
-    if !is_time || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let days = days_since_1970(year, month, day);
-    // A day that the month does not have comes back as another.
-    if date_of(days) != (year, month, day) {
-        return None;
-    }
-    Some(Date { seconds: days * DAY_S + hour * 3600 + minute * 60 + second })
+fn parse(text: &str, format: &str) -> Option<Date> {
+    Some(Date { seconds: NaiveDateTime::parse_from_str(text, format).ok()?.and_utc().timestamp() })
 }
 
 #[cfg(test)]
