@@ -347,5 +347,4 @@ impl From<Ring> for RingRecord {
 }
 
 #[cfg(test)]
-#[path = "ring_tests.rs"]
 mod tests;

@@ -264,8 +264,6 @@ impl Structure {
 }
 
 #[cfg(test)]
-#[path = "shapes/constraints_tests.rs"]
 mod constraints_tests;
 #[cfg(test)]
-#[path = "shapes/types_tests.rs"]
 mod types_tests;

@@ -241,8 +241,6 @@ fn invalid(message: impl Into<Message>) -> ApiError {
 }
 
 #[cfg(test)]
-#[path = "signature/tests.rs"]
 mod tests;
 #[cfg(test)]
-#[path = "signature/vectors_tests.rs"]
 mod vectors_tests;

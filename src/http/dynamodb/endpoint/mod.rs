@@ -274,5 +274,4 @@ fn seed() -> [u8; 32] {
 #[cfg(test)]
 mod connection_tests;
 #[cfg(test)]
-#[path = "endpoint/tests.rs"]
 mod tests;

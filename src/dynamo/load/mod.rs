@@ -180,5 +180,4 @@ pub fn balance(members: &[(u32, f64)]) -> Vec<Balance> {
 }
 
 #[cfg(test)]
-#[path = "load_tests.rs"]
 mod tests;

@@ -377,5 +377,4 @@ fn config(speed: DetectionSpeed) -> Config {
 }
 
 #[cfg(test)]
-#[path = "swim_tests.rs"]
 mod tests;

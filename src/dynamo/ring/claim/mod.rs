@@ -242,5 +242,4 @@ fn previous_owners(previous: Option<&Ring>, members: &[Member], partitions: u32)
 }
 
 #[cfg(test)]
-#[path = "claim_tests.rs"]
 mod tests;

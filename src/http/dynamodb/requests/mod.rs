@@ -184,5 +184,4 @@ pub(super) fn parsed(body: &[u8]) -> Result<Json<'_>, ApiError> {
 #[cfg(test)]
 pub(super) mod property_tests;
 #[cfg(test)]
-#[path = "requests/tests.rs"]
 mod tests;

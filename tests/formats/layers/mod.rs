@@ -442,7 +442,7 @@ fn split_words(name: &str) -> Vec<String> {
 
 /// The roots of the crates, and the files that some `mod` can mean.
 fn listed_files(sources: &[Source]) -> BTreeSet<String> {
-    let manifest = include_str!("../../Cargo.toml");
+    let manifest = include_str!("../../../Cargo.toml");
     let programs = manifest.lines().filter_map(|line| line.strip_prefix("path = \"")?.strip_suffix('"'));
     let modules = sources.iter().flat_map(listed_modules).flat_map(|listed| listed.candidates);
     programs.chain(["src/lib.rs"]).map(str::to_owned).chain(modules).collect()
