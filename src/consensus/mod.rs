@@ -31,8 +31,4 @@ pub use recovery::{LEAP, Majority, VoterState, may_begin_anew};
 pub use voters::{Candidate, VOTERS_MAX, next_change};
 
 #[cfg(test)]
-mod group_tests;
-#[cfg(test)]
-mod inquiry_tests;
-#[cfg(test)]
-mod process_tests;
+mod tests;

@@ -20,4 +20,4 @@ pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use state::{LiveTables, Metadata};
 
 #[cfg(test)]
-mod state_tests;
+mod tests;

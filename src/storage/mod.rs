@@ -19,15 +19,7 @@
 mod atomic_file;
 mod batch;
 mod contract;
-#[cfg(test)]
-mod contract_disks;
-#[cfg(test)]
-mod contract_tests;
-#[cfg(test)]
-mod contract_trees;
 mod data_directory;
-#[cfg(test)]
-mod data_directory_tests;
 mod engine;
 mod errors;
 mod fjall_errors;
@@ -40,16 +32,12 @@ mod fjall_upkeep_tests;
 pub mod frame;
 mod garbage;
 mod group_commit;
-#[cfg(test)]
-mod group_commit_tests;
 mod half_created;
 mod identity;
 mod journal_tail;
 mod machine_memory;
 mod memory_journal;
 mod memory_storage;
-#[cfg(test)]
-mod memory_storage_tests;
 mod merge_down;
 mod permissions;
 mod reclaim;
@@ -73,3 +61,6 @@ pub use machine_memory::fitting_cache_bytes;
 pub use memory_storage::MemoryStorage;
 pub use space::Space;
 pub use space_gate::{SpaceProbe, SpaceReading};
+
+#[cfg(test)]
+mod tests;

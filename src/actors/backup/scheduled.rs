@@ -80,6 +80,160 @@ impl Scheduled {
     }
 }
 
+/// Weeks of a schedule, with clocks that the test turns.
 #[cfg(test)]
-#[path = "scheduled_tests.rs"]
-pub(super) mod tests;
+pub(super) mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use actix::{Actor, Context, Handler};
+
+    use super::*;
+    use crate::actors::backup::blocking::Blocking;
+    use crate::actors::backup::context::BackupParts;
+    use crate::actors::backup::location::BackupLocation;
+    use crate::backup::{Folder, check};
+    use crate::dynamo::node_id::NodeId;
+    use crate::dynamo::replicas::copies::Quorum;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::item::TableSchema;
+    use crate::messages::cluster::{MemberAddress, View};
+    use crate::messages::metadata::{ChangeError, ChangeTables};
+    use crate::metrics::Metrics;
+    use crate::storage::{Durability, GroupCommit, MemoryStorage};
+
+    /// Monday, 2026-12-28, 00:00.
+    const MONDAY_MS: u64 = 1_798_416_000_000;
+
+    const STEP: Duration = Duration::from_secs(600);
+
+    struct NoTables;
+
+    impl Actor for NoTables {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<ChangeTables> for NoTables {
+        type Result = Result<u64, ChangeError>;
+
+        fn handle(&mut self, _: ChangeTables, _: &mut Self::Context) -> Self::Result {
+            Err(ChangeError::NoLeader)
+        }
+    }
+
+    /// One node that is a cluster, in a life of this number.
+    pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
+        let (local, now_ms) = (NodeId::new("a").unwrap(), Arc::clone(now_ms));
+        let member = Member { id: local.clone(), zone: None, weight: 1 };
+        let view = View {
+            local: local.clone(),
+            members: Arc::new(vec![MemberAddress { member: member.clone(), address: "a:1".to_owned() }]),
+            topology: Arc::new(Topology::settled(claim(None, &[member], 8, 1).unwrap())),
+            quorum: Quorum::new(1, 1, 1).unwrap(),
+            sloppy: true,
+            reachable: [local].into(),
+            tables: Arc::new(vec![TableSchema::kv()]),
+        };
+        let storage = Arc::new(MemoryStorage::new());
+        Backups::new(BackupParts {
+            view: Arc::new(view),
+            cluster: "c".to_owned(),
+            place: Some(BackupLocation::Folder(directory.to_owned())),
+            schedule: None,
+            shards: Vec::new(),
+            logging: Vec::new(),
+            archive_interval: STEP,
+            log_max_bytes: 10_000,
+            rates: [u64::MAX; 2],
+            buckets: None,
+            scratch: directory.to_owned(),
+            commit: Arc::new(GroupCommit::start(storage.clone(), Durability::Always).unwrap()),
+            gate: Arc::default(),
+            unfilled: Arc::default(),
+            storage,
+            aside: Blocking::AtOnce,
+            tables: NoTables.start().recipient(),
+            wall: Arc::new(move || now_ms.load(Ordering::Relaxed)),
+            seed: life,
+            frame_max_bytes: 16 << 20,
+            metrics: Metrics::new(),
+        })
+    }
+
+    #[actix::test]
+    async fn six_weeks_go_by_and_the_right_backups_are_left() {
+        tokio::time::pause();
+        let folder = tempfile::tempdir().unwrap();
+        let (path, taken_away) = (folder.path().join("backups"), folder.path().join("elsewhere"));
+        let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
+        let schedule = Schedule { interval_s: 6 * 3_600, keep_last: 3, keep_daily: 4, keep_weekly: 3 };
+        for day in 0..42 {
+            // The disk with the backups is away from a Sunday to a Monday.
+            if day == 27 {
+                std::fs::rename(&path, &taken_away).unwrap();
+                std::fs::write(&path, "").unwrap();
+            } else if day == 29 {
+                std::fs::remove_file(&path).unwrap();
+                std::fs::rename(&taken_away, &path).unwrap();
+            }
+            let (backups, scheduled) = (node(&path, &now_ms, day), Scheduled::new(schedule.clone()));
+            for _ in 0..24 * 6 {
+                scheduled.look(&backups).await;
+                tokio::time::advance(STEP).await;
+                now_ms.fetch_add(STEP.as_secs() * 1_000, Ordering::Relaxed);
+            }
+            let counted = backups.parts.metrics.render();
+            let (taken, failed) = if (27..29).contains(&day) { (0, 144) } else { (4, 0) };
+            assert!(counted.contains(&format!("backups_taken_total {taken}\n")), "day {day}: {counted}");
+            assert!(counted.contains(&format!("backups_failed_total {failed}\n")), "day {day}: {counted}");
+        }
+        let opened = Folder::open(&path).unwrap();
+        let left = opened.contents().unwrap().backups;
+        let expected = [
+            "auto-20270123-180000",
+            "auto-20270131-180000",
+            "auto-20270204-180000",
+            "auto-20270205-180000",
+            "auto-20270206-180000",
+            "auto-20270207-060000",
+            "auto-20270207-120000",
+            "auto-20270207-180000",
+        ];
+        assert_eq!(left.iter().map(ToString::to_string).collect::<Vec<_>>(), expected);
+        for name in &left {
+            assert_eq!(check(&opened, name).unwrap().problems, [""; 0], "{name}");
+        }
+    }
+
+    #[actix::test]
+    async fn a_schedule_counts_and_deletes_only_the_backups_of_its_cluster() {
+        tokio::time::pause();
+        let folder = tempfile::tempdir().unwrap();
+        let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
+        let schedule = Schedule { interval_s: STEP.as_secs(), keep_last: 2, keep_daily: 0, keep_weekly: 0 };
+        let clusters = ["staging", "production"].map(|cluster| {
+            let mut backups = node(folder.path(), &now_ms, 1);
+            backups.parts.cluster = cluster.to_owned();
+            (backups, Scheduled::new(schedule.clone()))
+        });
+        std::fs::write(folder.path().join("cut.backup"), "{").unwrap();
+        // Both run for three periods, and then only the first one.
+        for running in [2, 2, 2, 1, 1, 1] {
+            for (backups, scheduled) in &clusters[..running] {
+                scheduled.look(backups).await;
+            }
+            now_ms.fetch_add(STEP.as_secs() * 1_000, Ordering::Relaxed);
+        }
+        let opened = Folder::open(folder.path()).unwrap();
+        let catalog = Catalog::read(&opened).unwrap();
+        let names_of = |cluster| catalog.names_of(cluster).iter().map(ToString::to_string).collect::<Vec<_>>();
+        assert_eq!(names_of("production"), ["auto-20261228-001001", "auto-20261228-002001"]);
+        assert_eq!(names_of("staging"), ["auto-20261228-004000", "auto-20261228-005000"]);
+        for backup in &catalog.manifests {
+            assert_eq!(check(&opened, &backup.name).unwrap().problems, [""; 0], "{}", backup.name);
+        }
+    }
+}

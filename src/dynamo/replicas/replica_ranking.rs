@@ -200,6 +200,281 @@ impl ReplicaRanking {
     }
 }
 
+/// Laws of the ranking: who is quick is asked, who is slow is asked rarely and never forgotten,
+/// equal ones share, and what begins ends.
 #[cfg(test)]
-#[path = "replica_ranking_tests.rs"]
-mod tests;
+mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+    use rand::SeedableRng as _;
+    use rand::rngs::StdRng;
+
+    use super::{Ending, ReplicaRanking};
+    use crate::dynamo::node_id::NodeId;
+    use crate::dynamo::ring::preference_list::{Replica, Role};
+
+    fn node(at: usize) -> NodeId {
+        NodeId::new(&format!("n{at}")).expect("a name")
+    }
+
+    fn replicas(count: usize) -> Vec<Replica> {
+        (0..count).map(|at| Replica { node: node(at), role: Role::Primary }).collect()
+    }
+
+    fn place(replica: &Replica) -> usize {
+        replica.node.as_str()[1..].parse().expect("a number")
+    }
+
+    /// Replicas that do one thing after another, and a coordinator that reads from `needed` of them
+    /// now and then.
+    struct Model {
+        ranking: ReplicaRanking,
+        rng: StdRng,
+        now: Duration,
+        /// The mean time that each of them takes for a read, in seconds, and whether it varies.
+        service_s: Vec<f64>,
+        varies: bool,
+        busy_until: Vec<Duration>,
+        /// Reads under way, by the time at which they end: which replica, and when they began.
+        ends: BTreeMap<(Duration, usize), (usize, Duration)>,
+        begun: usize,
+        asked: Vec<usize>,
+    }
+
+    impl Model {
+        fn new(seed: u64, service_s: &[f64], varies: bool) -> Self {
+            Self {
+                ranking: ReplicaRanking::default(),
+                rng: StdRng::seed_from_u64(seed),
+                now: Duration::ZERO,
+                service_s: service_s.to_vec(),
+                varies,
+                busy_until: vec![Duration::ZERO; service_s.len()],
+                ends: BTreeMap::new(),
+                begun: 0,
+                asked: vec![0; service_s.len()],
+            }
+        }
+
+        /// Everything up to this instant ends.
+        fn pass(&mut self, until: Duration) {
+            while let Some(entry) = self.ends.first_entry().filter(|entry| entry.key().0 <= until) {
+                let ((ended, _), (at, began)) = entry.remove_entry();
+                self.ranking.end(&node(at), 1, ended - began, Ending::Answered, ended);
+            }
+            self.now = until;
+        }
+
+        fn read(&mut self, needed: usize) {
+            let mut order = replicas(self.service_s.len());
+            self.ranking.rank(&mut order, needed, self.now, &mut self.rng);
+            for at in order.iter().take(needed).map(place) {
+                let stretch = if self.varies { -(1.0 - self.rng.random::<f64>()).ln() } else { 1.0 };
+                let ended = self.busy_until[at].max(self.now) + Duration::from_secs_f64(self.service_s[at] * stretch);
+                self.busy_until[at] = ended;
+                self.begun += 1;
+                self.ends.insert((ended, self.begun), (at, self.now));
+                self.ranking.begin(&node(at), 1, self.now);
+                self.asked[at] += 1;
+            }
+        }
+
+        /// So many reads, one in every `gap_s` seconds on average.
+        fn reads(&mut self, count: usize, needed: usize, gap_s: f64) -> Vec<usize> {
+            self.asked.fill(0);
+            for _ in 0..count {
+                let gap = Duration::from_secs_f64(gap_s * -(1.0 - self.rng.random::<f64>()).ln());
+                self.pass(self.now + gap);
+                self.read(needed);
+            }
+            self.asked.clone()
+        }
+    }
+
+    /// How rarely a slow replica is asked is a matter of the mean of so many runs: where times
+    /// vary, a few quick answers in a row make it look quick for a while, and one run of 4,000
+    /// reads showed 2.2 % (seed 7900523807764797230, two replicas).
+    const RUNS: u64 = 8;
+
+    fn share(asked: &[usize], at: usize) -> f64 {
+        asked[at] as f64 / asked.iter().sum::<usize>() as f64
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
+        #[test]
+        fn a_replica_that_is_ten_times_slower_is_asked_rarely_and_never_forgotten(
+            seed: u64, count in 2_usize..=5, slow in 0_usize..5, gap_ms in 2.0_f64..20.0, varies: bool,
+        ) {
+            let slow = slow % count;
+            let mut service_s = vec![0.001; count];
+            service_s[slow] = 0.01;
+            let mut of_all = vec![0; count];
+            for seed in (0..RUNS).map(|run| seed.wrapping_add(run)) {
+                let mut model = Model::new(seed, &service_s, varies);
+                model.reads(200, 1, gap_ms / 1_000.0);
+                let asked = model.reads(4_000, 1, gap_ms / 1_000.0);
+                // Where there are many reads the time decides when it is tried again, else their
+                // number.
+                let seconds = 4.0 * gap_ms;
+                prop_assert!(asked[slow] as f64 >= (seconds / 10.0).min(4_000.0 / 640.0).floor(), "seed {seed}: {asked:?} in {seconds} s");
+                of_all.iter_mut().zip(asked).for_each(|(sum, asked)| *sum += asked);
+            }
+            prop_assert!(share(&of_all, slow) <= 0.02, "seed {seed}: {of_all:?}");
+        }
+
+        #[test]
+        fn a_replica_that_has_become_quick_again_gets_its_share_back(seed: u64, count in 2_usize..=5, times in 2.0_f64..100.0) {
+            let mut service_s = vec![0.001; count];
+            service_s[0] *= times;
+            let mut model = Model::new(seed, &service_s, true);
+            model.reads(2_000, 1, 0.002);
+            model.service_s[0] = 0.001;
+            model.reads(10_000, 1, 0.002);
+            let asked = model.reads(4_000, 1, 0.002);
+            prop_assert!(share(&asked, 0) >= 0.5 / count as f64, "seed {seed}: {asked:?}");
+        }
+
+        #[test]
+        fn equal_replicas_share_evenly(seed: u64, count in 2_usize..=5, load in 0.05_f64..0.8, varies: bool) {
+            let mut model = Model::new(seed, &vec![0.001; count], varies);
+            let asked = model.reads(20_000, 1, 0.001 / (load * count as f64));
+            for at in 0..count {
+                let over_even = share(&asked, at) * count as f64;
+                prop_assert!((0.85..=1.15).contains(&over_even), "seed {seed}: {asked:?}");
+            }
+        }
+
+        /// Where two others are enough, the slowest of three is out of question.
+        #[test]
+        fn the_slowest_of_three_is_never_one_of_two(seed: u64, slow in 0_usize..3, took_ms in 2_u64..500) {
+            let (mut ranking, mut rng) = (ReplicaRanking::default(), StdRng::seed_from_u64(seed));
+            let now = Duration::from_secs(1);
+            for at in 0..3 {
+                let took = Duration::from_millis(if at == slow { took_ms } else { 1 });
+                ranking.begin(&node(at), 1, now - took);
+                ranking.end(&node(at), 1, took, Ending::Answered, now);
+            }
+            let mut order = replicas(3);
+            ranking.rank(&mut order, 2, now, &mut rng);
+            prop_assert_eq!(place(&order[2]), slow);
+        }
+
+        /// Begins and ends in any order, to any node, also to those that have left meanwhile.
+        #[test]
+        fn what_has_begun_and_not_ended_is_outstanding(
+            steps in prop::collection::vec((0_usize..4, 1_usize..70, any::<prop::sample::Index>(), 0_u8..4, 0_u64..3_000), 1..200),
+        ) {
+            let (mut ranking, mut now) = (ReplicaRanking::default(), Duration::ZERO);
+            let mut open: Vec<(usize, usize, Duration)> = Vec::new();
+            let endings = [Ending::Answered, Ending::Failed, Ending::Unheard];
+            for (at, count, which, what, passed_ms) in steps {
+                now += Duration::from_millis(passed_ms);
+                match endings.get(usize::from(what)) {
+                    Some(ending) if !open.is_empty() => {
+                        let (at, count, began) = open.swap_remove(which.index(open.len()));
+                        ranking.end(&node(at), count, now - began, *ending, now);
+                    }
+                    _ => {
+                        ranking.begin(&node(at), count, now);
+                        open.push((at, count, now));
+                    }
+                }
+                ranking.keep_members(|member| *member != node(3));
+                for at in 0..4 {
+                    let expected: usize = open.iter().filter(|(to, ..)| *to == at).map(|(_, count, _)| count).sum();
+                    prop_assert_eq!(ranking.outstanding(&node(at)), expected);
+                    prop_assert!(ranking.expected_s(&node(at), now).is_none_or(|seconds| seconds.is_finite() && seconds > 0.0));
+                }
+            }
+            while let Some((at, count, began)) = open.pop() {
+                ranking.end(&node(at), count, now - began, Ending::Answered, now);
+            }
+            prop_assert!((0..4).all(|at| ranking.outstanding(&node(at)) == 0));
+            ranking.keep_members(|_| false);
+            prop_assert!((0..4).all(|at| ranking.expected_s(&node(at), now).is_none()), "who has left is forgotten");
+        }
+
+        #[test]
+        fn a_ranking_loses_nobody_and_a_seed_repeats_itself(seed: u64, count in 0_usize..9, needed in 0_usize..9) {
+            let run = || {
+                let mut model = Model::new(seed, &vec![0.001; count.max(1)], true);
+                model.reads(200, needed.min(count).max(1), 0.001);
+                let mut order = replicas(count);
+                model.ranking.rank(&mut order, needed, model.now, &mut model.rng);
+                (order, model.asked)
+            };
+            let (order, asked) = run();
+            prop_assert_eq!(&(order.clone(), asked), &run());
+            let mut places: Vec<usize> = order.iter().map(place).collect();
+            places.sort_unstable();
+            prop_assert_eq!(places, (0..count).collect::<Vec<_>>());
+        }
+    }
+
+    /// Both have answered in a millisecond, and then one of them has something to do.
+    fn two_quick_ones() -> (ReplicaRanking, Duration) {
+        let (mut ranking, took) = (ReplicaRanking::default(), Duration::from_millis(1));
+        for at in 0..2 {
+            ranking.begin(&node(at), 1, Duration::ZERO);
+            ranking.end(&node(at), 1, took, Ending::Answered, took);
+        }
+        (ranking, took)
+    }
+
+    #[test]
+    fn a_replica_that_hangs_is_passed_over_long_before_its_time_out() {
+        let (mut ranking, now) = two_quick_ones();
+        ranking.begin(&node(0), 1, now);
+        assert!(ranking.is_slower(&node(0), &node(1), now), "it has a queue");
+        ranking.begin(&node(1), 1, now);
+        assert!(!ranking.is_slower(&node(0), &node(1), now), "both have");
+        let later = now + Duration::from_millis(5);
+        ranking.end(&node(1), 1, Duration::from_millis(1), Ending::Answered, later);
+        ranking.begin(&node(1), 1, later);
+        assert!(ranking.is_slower(&node(0), &node(1), later), "nothing has been heard of it for 5 ms");
+        let before_s = ranking.expected_s(&node(1), later).expect("known");
+        ranking.end(&node(1), 1, Duration::from_micros(10), Ending::Unheard, later);
+        assert_eq!(ranking.expected_s(&node(1), later), Some(before_s), "that nobody waited longer says nothing");
+        ranking.end(&node(0), 1, Duration::from_millis(20), Ending::Unheard, later);
+        assert!(ranking.is_slower(&node(0), &node(1), later), "it would have taken more than 20 ms");
+    }
+
+    #[test]
+    fn a_replica_that_fails_at_once_is_no_quick_one() {
+        let (mut ranking, now) = two_quick_ones();
+        ranking.begin(&node(0), 1, now);
+        ranking.end(&node(0), 1, Duration::ZERO, Ending::Failed, now);
+        assert!(ranking.is_slower(&node(0), &node(1), now));
+        let expected_s = ranking.expected_s(&node(0), now).expect("it was asked");
+        assert!(expected_s > 0.01, "{expected_s} s");
+    }
+
+    #[test]
+    fn who_has_not_been_asked_yet_is_tried() {
+        let (ranking, now) = two_quick_ones();
+        assert!(ranking.is_slower(&node(0), &node(2), now));
+        assert_eq!((ranking.expected_s(&node(2), now), ranking.outstanding(&node(2))), (None, 0));
+    }
+
+    /// Neither time alone nor choices alone make a slow replica look quick.
+    #[test]
+    fn what_is_known_gets_old_with_time_and_choices_together() {
+        let (mut ranking, now) = two_quick_ones();
+        ranking.begin(&node(0), 1, now);
+        ranking.end(&node(0), 1, Duration::from_secs(1), Ending::Answered, now);
+        let slow_s = ranking.expected_s(&node(0), now).expect("known");
+        let later = now + Duration::from_secs(3_600);
+        assert_eq!(ranking.expected_s(&node(0), later), Some(slow_s), "an hour in which nobody had the choice");
+        let mut rng = StdRng::seed_from_u64(1);
+        for _ in 0..640 {
+            ranking.rank(&mut replicas(2), 1, now, &mut rng);
+        }
+        assert_eq!(ranking.expected_s(&node(0), now), Some(slow_s), "many choices in no time");
+        let old_s = ranking.expected_s(&node(0), later).expect("known");
+        assert!(old_s < slow_s / 500.0, "{old_s} s after 10 halvings of {slow_s} s");
+    }
+}

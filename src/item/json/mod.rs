@@ -38,6 +38,4 @@ pub use plain::{item_from_json, item_to_json, value_from_json, value_to_json};
 pub use unique::UniqueJson;
 
 #[cfg(test)]
-mod refusal_tests;
-#[cfg(test)]
 mod tests;

@@ -143,7 +143,7 @@ fn collect(folder: &Path, paths: &mut Vec<PathBuf>) {
     }
 }
 
-/// Marks the files that are listed below `#[cfg(test)]`.
+/// Marks the files that are listed below `#[cfg(test)]`, and those in a folder of tests.
 fn mark_tests(sources: &mut [Source]) {
     let mut tests = Vec::new();
     for source in sources.iter() {
@@ -154,7 +154,7 @@ fn mark_tests(sources: &mut [Source]) {
         }
     }
     for source in sources {
-        source.is_test = tests.contains(&source.path);
+        source.is_test = tests.contains(&source.path) || source.path.contains("/tests/");
     }
 }
 
@@ -167,14 +167,12 @@ pub struct Listed {
 /// The modules that a file lists.
 pub fn listed_modules(source: &Source) -> Vec<Listed> {
     let mut listed = Vec::new();
-    let (mut path_attribute, mut for_tests): (Option<String>, bool) = (None, false);
+    let mut for_tests = false;
     let (folder, file) = source.path.rsplit_once('/').unwrap_or(("", &source.path));
     let stem = file.trim_end_matches(".rs");
     for line in source.text.lines().map(str::trim) {
         if line.starts_with("#[cfg(test)]") {
             for_tests = true;
-        } else if let Some(path) = line.strip_prefix("#[path = \"").and_then(|rest| rest.strip_suffix("\"]")) {
-            path_attribute = Some(path.to_owned());
         } else if line.starts_with("#[") || line.starts_with("//") {
         } else {
             let declared = line.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ");
@@ -184,13 +182,10 @@ pub fn listed_modules(source: &Source) -> Vec<Listed> {
                     "mod" | "lib" | "main" => folder.to_owned(),
                     stem => format!("{folder}/{stem}"),
                 };
-                let candidates = match path_attribute.take() {
-                    Some(path) => vec![format!("{folder}/{path}")],
-                    None => vec![format!("{below}/{name}.rs"), format!("{below}/{name}/mod.rs")],
-                };
+                let candidates = vec![format!("{below}/{name}.rs"), format!("{below}/{name}/mod.rs")];
                 listed.push(Listed { candidates, for_tests });
             }
-            (path_attribute, for_tests) = (None, false);
+            for_tests = false;
         }
     }
     listed
@@ -259,7 +254,7 @@ fn without_tests(code: &str) -> String {
     let mut out = code.as_bytes().to_vec();
     for (at, marker) in code.match_indices("#[cfg(test)]") {
         let rest = &code[at + marker.len()..];
-        let is_module = rest.trim_start().starts_with("mod ") || rest.trim_start().starts_with("pub mod ");
+        let is_module = ["mod ", "pub mod ", "pub(super) mod "].iter().any(|head| rest.trim_start().starts_with(head));
         let (Some(open), Some(end_of_item)) = (rest.find('{'), rest.find([';', '{'])) else { continue };
         if !is_module || open != end_of_item {
             continue;

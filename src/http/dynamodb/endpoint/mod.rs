@@ -272,6 +272,4 @@ fn seed() -> [u8; 32] {
 }
 
 #[cfg(test)]
-mod connection_tests;
-#[cfg(test)]
 mod tests;

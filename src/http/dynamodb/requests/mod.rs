@@ -182,6 +182,4 @@ pub(super) fn parsed(body: &[u8]) -> Result<Json<'_>, ApiError> {
 }
 
 #[cfg(test)]
-pub(super) mod property_tests;
-#[cfg(test)]
-mod tests;
+pub(super) mod tests;

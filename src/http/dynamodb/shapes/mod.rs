@@ -262,8 +262,3 @@ impl Structure {
         constraints::check(body, self)
     }
 }
-
-#[cfg(test)]
-mod constraints_tests;
-#[cfg(test)]
-mod types_tests;

@@ -242,5 +242,3 @@ fn invalid(message: impl Into<Message>) -> ApiError {
 
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod vectors_tests;

@@ -1,0 +1,5 @@
+//! Tests of the replicated log.
+
+mod group;
+mod inquiry;
+mod process;
