@@ -4,8 +4,8 @@ use std::io;
 
 use thiserror::Error;
 
+use super::cli::usage::UsageError;
 use super::exit::Exit;
-use super::usage::UsageError;
 use crate::client::{CallError, ConnectError};
 use crate::config::SecretError;
 use crate::dynamo::versions::context::ContextError;

@@ -5,16 +5,16 @@ use std::io::{self, BufRead, IsTerminal as _};
 use clap::Parser;
 
 use super::answer::{Answer, Format, Paint, say};
-use super::command::{Command, Program};
+use super::cli::command::{Command, Program};
+use super::cli::parse::{Request, parse_line};
+use super::cli::usage::UsageError;
+use super::commands::run::run;
 use super::conclusion::{conclude, failed};
+use super::connection::link::Link;
+use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
-use super::link::Link;
-use super::parse::{Request, parse_line};
 use super::repl;
-use super::run::run;
-use super::session::Session;
-use super::usage::UsageError;
 use crate::record_reader::JsonScanner;
 
 /// Runs the program with the arguments of the process.

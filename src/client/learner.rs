@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::learn::learn;
-use super::picture::Shared;
+use super::router_state::Shared;
 
 /// However many reasons there are, nodes are not asked more often than once in this time.
 const LEARN_PAUSE: Duration = Duration::from_secs(1);

@@ -72,11 +72,11 @@ mod learn;
 mod learner;
 mod member_link;
 mod options;
-mod picture;
 pub mod requests;
 mod route_map;
 mod routed;
 mod router;
+mod router_state;
 
 pub use connection::{Client, ConnectOptions};
 pub use errors::{CallError, ConnectError, LearnError, RouteError, RouterError};

@@ -11,9 +11,9 @@ use super::errors::{CallError, RouteError, RouterError};
 use super::learn::learn_first;
 use super::learner::keep_learning;
 use super::options::{RouterCounts, RouterOptions};
-use super::picture::Shared;
 use super::route_map::RouteMap;
 use super::routed::Routed;
+use super::router_state::Shared;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply};
 

@@ -9,13 +9,13 @@
 
 mod body;
 mod caller;
-pub mod census;
 mod client_deadline;
 mod closing_listener;
 pub mod dynamodb;
 mod front_page;
 pub mod gathering;
 mod hosts;
+pub mod item_counts;
 pub mod kv;
 mod origins;
 mod pages;

@@ -12,8 +12,8 @@ use actix::Recipient;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::census::Census;
 use super::gathering::Gathering;
+use super::item_counts::Census;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};

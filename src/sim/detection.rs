@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::cluster::SimError;
 use super::observed::{Cast, ObservedCluster, observe};
+use super::world::cluster::SimError;
 
 /// The nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(5);

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::history::Violation;
+use super::history::operations::Violation;
 use super::run::Report;
-use super::trace::Line;
+use super::world::trace::Line;
 
 /// The timeline begins so long before the write that is concerned, in ms.
 const BEFORE_MS: u64 = 3_000;

@@ -8,13 +8,13 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::{Instant, sleep_until};
 
-use super::cluster::Cluster;
-use super::fault::Fault;
-use super::frames::FrameFaults;
-use super::network::Network;
-use super::swarm::Plan;
-use super::trace::Trace;
-use super::watch::Watch;
+use super::checkers::disk_checker::Watch;
+use super::world::cluster::Cluster;
+use super::world::fault::Fault;
+use super::world::frames::FrameFaults;
+use super::world::network::Network;
+use super::world::swarm::Plan;
+use super::world::trace::Trace;
 
 /// How long a process may be paused, in ms.
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;

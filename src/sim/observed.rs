@@ -8,11 +8,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, SimError, part_of};
-use super::delay::Delay;
-use super::network::Network;
-use super::swarm::Plan;
-use super::trace::Trace;
+use super::world::cluster::{Cluster, SimError, part_of};
+use super::world::delay::Delay;
+use super::world::network::Network;
+use super::world::swarm::Plan;
+use super::world::trace::Trace;
 use crate::calendar::millis;
 use crate::client::{CallError, Client, ConnectOptions};
 use crate::dynamo::failure_detection::link_matrix::LinkCell;

@@ -11,27 +11,27 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::api_clients::ApiClients;
-use super::archivists::Archivists;
-use super::chronicle::Chronicle;
-use super::cluster::{Cluster, SimError, part_of};
-use super::defect::Defect;
-use super::fault::Fault;
-use super::historians::Historians;
-use super::history::{History, Violation};
-use super::indexes;
-use super::movers::Movers;
+use super::checkers::disk_checker::{self, Watch};
+use super::checkers::indexes;
+use super::history::operations::{History, Violation};
 use super::nemesis::Nemesis;
-use super::network::Network;
-use super::operator::Operator;
-use super::scribes::write_pages;
-use super::session::{Session, Value};
-use super::stage::Stage;
-use super::swarm::Plan;
-use super::tellers::Tellers;
-use super::trace::{Line, Trace};
-use super::watch::{self, Watch};
-use super::workload::Player;
+use super::workloads::api_clients::ApiClients;
+use super::workloads::backups::Archivists;
+use super::workloads::bank::Tellers;
+use super::workloads::key_value::Player;
+use super::workloads::last_write_wins::write_pages;
+use super::workloads::membership_changes::Movers;
+use super::workloads::point_in_time::Historians;
+use super::workloads::session::{Session, Value};
+use super::workloads::stage::Stage;
+use super::workloads::table_changes::Operator;
+use super::workloads::table_model::Chronicle;
+use super::world::cluster::{Cluster, SimError, part_of};
+use super::world::defect::Defect;
+use super::world::fault::Fault;
+use super::world::network::Network;
+use super::world::swarm::Plan;
+use super::world::trace::{Line, Trace};
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
 
@@ -320,7 +320,7 @@ fn is_being_collected(copies: &Copies) -> bool {
 fn compared(copies: &Copies) -> String {
     let one = |(at, held): &(usize, Option<Siblings>)| match held {
         None => format!("n{at} holds nothing"),
-        Some(held) => format!("n{at} holds {} ({:?})", watch::describe(held), held.fingerprint()),
+        Some(held) => format!("n{at} holds {} ({:?})", disk_checker::describe(held), held.fingerprint()),
     };
     copies.iter().map(one).collect::<Vec<_>>().join("; ")
 }

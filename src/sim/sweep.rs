@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 
-use super::cluster::SimError;
-use super::defect::Defect;
 use super::run::{Report, run};
+use super::world::cluster::SimError;
+use super::world::defect::Defect;
 
 /// Runs these seeds and hands on their reports in the order of the seeds, until `each` says that it
 /// is enough. No seed is begun after that.

@@ -72,7 +72,7 @@ pub(super) enum BrokenOff {
 }
 
 /// Compares the ranges of this peer whose turn has come.
-pub(in crate::actors) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
+pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
     let now_ms = state.now_ms();
     let due = state.schedule.borrow().due(peer, now_ms, ROOTS);
     if due.is_empty() {
@@ -215,7 +215,7 @@ async fn restore_trust(state: &ComparisonState, partition: PartitionId) {
 }
 
 /// Checks a partition's tree against its records.
-pub(in crate::actors) async fn audit(state: &ComparisonState, partition: PartitionId) {
+pub(crate) async fn audit(state: &ComparisonState, partition: PartitionId) {
     let _one_at_a_time = state.auditing.lock().await;
     audit_slices(state, partition).await;
 }

@@ -41,10 +41,10 @@ const LOAD_SLICE: usize = 1024;
 pub struct MarksWritten(pub CommitOutcome);
 
 /// Arrives when a mark is on the disk, or says why it is not.
-pub(in crate::actors) type Written = oneshot::Receiver<Result<(), CommitError>>;
+pub(crate) type Written = oneshot::Receiver<Result<(), CommitError>>;
 
 /// Writes marks, and remembers who waits for them.
-pub(in crate::actors) struct RepairMarks {
+pub(crate) struct RepairMarks {
     committer: Box<dyn Committer>,
     last_ticket: u64,
     waiting: BTreeMap<u64, oneshot::Sender<Result<(), CommitError>>>,
@@ -54,7 +54,7 @@ pub(in crate::actors) struct RepairMarks {
 
 impl RepairMarks {
     /// Tells the schedule what earlier lives knew.
-    pub(in crate::actors) fn load(
+    pub(crate) fn load(
         storage: &dyn Storage,
         committer: Box<dyn Committer>,
         schedule: &mut Schedule,
@@ -77,14 +77,14 @@ impl RepairMarks {
     }
 
     /// Marks a range.
-    pub(in crate::actors) fn dirty(&mut self, peer: &NodeId, partition: PartitionId) -> Written {
+    pub(crate) fn dirty(&mut self, peer: &NodeId, partition: PartitionId) -> Written {
         let mut batch = Batch::default();
         batch.put(Space::Meta, dirty_key(peer, partition), Bytes::new());
         self.submit_and_wait(batch)
     }
 
     /// An operator has paused anti-entropy, or lets it go on.
-    pub(in crate::actors) fn paused(&mut self, paused: bool) -> Written {
+    pub(crate) fn paused(&mut self, paused: bool) -> Written {
         let (mut batch, key) = (Batch::default(), Bytes::from_static(PAUSED_KEY));
         if paused {
             batch.put(Space::Meta, key, Bytes::new());
@@ -109,14 +109,14 @@ impl RepairMarks {
     }
 
     /// The range has been verified since.
-    pub(in crate::actors) fn clean(&mut self, peer: &NodeId, partition: PartitionId) {
+    pub(crate) fn clean(&mut self, peer: &NodeId, partition: PartitionId) {
         let mut batch = Batch::default();
         batch.delete(Space::Meta, dirty_key(peer, partition));
         self.submit(batch);
     }
 
     /// Writes down, now and then, what has been verified.
-    pub(in crate::actors) fn write_verified(&mut self, schedule: &Schedule) {
+    pub(crate) fn write_verified(&mut self, schedule: &Schedule) {
         self.chances += 1;
         if !self.chances.is_multiple_of(WRITE_EVERY) {
             return;
@@ -142,7 +142,7 @@ impl RepairMarks {
         }
     }
 
-    pub(in crate::actors) fn written(&mut self, outcome: &CommitOutcome) {
+    pub(crate) fn written(&mut self, outcome: &CommitOutcome) {
         let waiting = std::mem::take(&mut self.waiting);
         for (ticket, sender) in waiting {
             if ticket > outcome.last {
@@ -168,7 +168,7 @@ impl RepairMarks {
 }
 
 /// Whether an earlier life was paused. A mark that has rotted is a mark all the same.
-pub(in crate::actors) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadError> {
+pub(crate) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadError> {
     match storage.get(Space::Meta, PAUSED_KEY) {
         Ok(mark) => Ok(mark.is_some()),
         Err(ReadError::Corrupt { .. }) => Ok(true),

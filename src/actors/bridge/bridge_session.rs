@@ -41,7 +41,7 @@ pub struct BridgeSession {
 /// The connection has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct ConnectionEnded;
+pub(crate) struct ConnectionEnded;
 
 impl BridgeSession {
     /// `who` names the other side in the logs.

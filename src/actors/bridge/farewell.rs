@@ -29,19 +29,19 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The requests that have come on a connection.
-pub(in crate::actors) struct Asked {
+pub(crate) struct Asked {
     count: Cell<u64>,
     last: Cell<Instant>,
 }
 
 impl Asked {
     /// None so far.
-    pub(in crate::actors) fn nothing() -> Self {
+    pub(crate) fn nothing() -> Self {
         Self { count: Cell::new(0), last: Cell::new(Instant::now()) }
     }
 
     /// These have come.
-    pub(in crate::actors) fn hear(&self, frames: &[Frame]) {
+    pub(crate) fn hear(&self, frames: &[Frame]) {
         let requests = frames.iter().filter(|frame| frame.kind == FrameKind::Request).count();
         if requests > 0 {
             self.count.set(self.count.get() + requests as u64);
@@ -57,7 +57,7 @@ impl Asked {
 
 /// Waits for the node's end, and then closes the outbox as soon as no request is lost by it. This
 /// never returns, because what is in the outbox still has to go out.
-pub(in crate::actors) async fn take_leave(mut ends: watch::Receiver<bool>, asked: &Asked, outbox: &Outbox) {
+pub(crate) async fn take_leave(mut ends: watch::Receiver<bool>, asked: &Asked, outbox: &Outbox) {
     if ends.wait_for(|ends| *ends).await.is_ok() {
         let begun = Instant::now();
         // One that is closed already needs no farewell.

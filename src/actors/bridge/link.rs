@@ -44,7 +44,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a link asks "are you there?".
-pub(in crate::actors) const PING_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A link on which no answer has arrived from one ping to the next, so many times in a row, is
 /// closed. Pings are counted, and time is not measured, because a process that was stopped has
@@ -54,53 +54,53 @@ const SILENT_PINGS_MAX: u32 = 4;
 /// The connection is ready: frames for the peer go into this outbox.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct LinkUp(pub(in crate::actors) Outbox);
+pub(crate) struct LinkUp(pub(crate) Outbox);
 
 /// The connection is gone.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct LinkDown;
+pub(crate) struct LinkDown;
 
 /// All frames of one read.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct FramesArrived(pub(in crate::actors) Vec<Frame>);
+pub(crate) struct FramesArrived(pub(crate) Vec<Frame>);
 
 /// The pings of the connection say this of it.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct LinkPinged(pub(in crate::actors) LinkQuality);
+pub(crate) struct LinkPinged(pub(crate) LinkQuality);
 
 /// A peer that waits for another process of this node to fall silent is asked again after this time
 /// at the latest.
 const DOUBT_MAX: Duration = Duration::from_millis(250);
 
 /// Who dials, and whom.
-pub(in crate::actors) struct Link {
-    pub(in crate::actors) peer: MemberAddress,
-    pub(in crate::actors) local: MemberAddress,
-    pub(in crate::actors) directory: u64,
-    pub(in crate::actors) cluster: ClusterIdentity,
-    pub(in crate::actors) secret: Option<Secret>,
-    pub(in crate::actors) frame_max_bytes: usize,
-    pub(in crate::actors) rng: StdRng,
+pub(crate) struct Link {
+    pub(crate) peer: MemberAddress,
+    pub(crate) local: MemberAddress,
+    pub(crate) directory: u64,
+    pub(crate) cluster: ClusterIdentity,
+    pub(crate) secret: Option<Secret>,
+    pub(crate) frame_max_bytes: usize,
+    pub(crate) rng: StdRng,
     /// Which of the links to the peer this is: the number of its thread.
-    pub(in crate::actors) number: usize,
+    pub(crate) number: usize,
     /// For how long this process had held its node's place when it dialled last, in ms.
-    pub(in crate::actors) held_ms: u64,
+    pub(crate) held_ms: u64,
     /// Which processes this one is connected to.
-    pub(in crate::actors) register: Arc<PeerRegister>,
-    pub(in crate::actors) up: Recipient<LinkUp>,
-    pub(in crate::actors) down: Recipient<LinkDown>,
-    pub(in crate::actors) frames: Recipient<FramesArrived>,
-    pub(in crate::actors) pinged: Recipient<LinkPinged>,
+    pub(crate) register: Arc<PeerRegister>,
+    pub(crate) up: Recipient<LinkUp>,
+    pub(crate) down: Recipient<LinkDown>,
+    pub(crate) frames: Recipient<FramesArrived>,
+    pub(crate) pinged: Recipient<LinkPinged>,
     /// Told what the peer's clock shows.
-    pub(in crate::actors) time: Arc<ClusterTime>,
+    pub(crate) time: Arc<ClusterTime>,
 }
 
 impl Link {
     /// Never ends by itself.
-    pub(in crate::actors) async fn keep_alive(mut self, connector: Rc<dyn Connector>) {
+    pub(crate) async fn keep_alive(mut self, connector: Rc<dyn Connector>) {
         let mut backoff = BACKOFF_MIN;
         let mut last_refusal = String::new();
         loop {

@@ -99,7 +99,7 @@ pub struct Peer {
 /// nothing more is sent or reported.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct EndLink;
+pub(crate) struct EndLink;
 
 impl Peer {
     /// A link that dials once the actor starts.

@@ -75,7 +75,7 @@ impl Routes {
     /// Like [`by_partition`](Self::by_partition), for writes. They wait while the `gate` is closed
     /// for a backup, because their sender may not take part in the backup's pause.
     #[must_use]
-    pub(in crate::actors) fn writes<M: BridgeRequest>(
+    pub(crate) fn writes<M: BridgeRequest>(
         self,
         receivers: impl IntoIterator<Item = Recipient<Together<M>>>,
         gate: &Arc<WriteGate>,

@@ -19,10 +19,10 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::client::{FailureReason, GetError, ReplicaFailure};
 use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, StaleEpoch, WriteReplica};
 
-pub(in crate::actors) type Tally = ReadTally<Siblings, ReadReplicaError>;
+pub(crate) type Tally = ReadTally<Siblings, ReadReplicaError>;
 type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)>>;
 
-pub(in crate::actors) async fn coordinate_get(mut cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, GetError> {
+pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, GetError> {
     loop {
         let failed = match read_once(Rc::clone(&cx), read.clone()).await {
             Ok(siblings) => return Ok(siblings),
@@ -91,7 +91,7 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
 }
 
 /// The newest ring that any of these failures tells of.
-pub(in crate::actors) fn newest<'a>(failures: impl Iterator<Item = &'a ReadReplicaError>) -> Option<StaleEpoch> {
+pub(crate) fn newest<'a>(failures: impl Iterator<Item = &'a ReadReplicaError>) -> Option<StaleEpoch> {
     let stale =
         failures.filter_map(|error| if let ReadReplicaError::Stale(stale) = error { Some(*stale) } else { None });
     stale.max_by_key(|stale| stale.epoch)
@@ -99,7 +99,7 @@ pub(in crate::actors) fn newest<'a>(failures: impl Iterator<Item = &'a ReadRepli
 
 /// The replicas in the order in which a read asks them: this node first, for its answer costs no
 /// message, then those that are expected to answer first.
-pub(in crate::actors) fn read_order(cx: &Coordination, list: &PreferenceList, needed: usize) -> Vec<Replica> {
+pub(crate) fn read_order(cx: &Coordination, list: &PreferenceList, needed: usize) -> Vec<Replica> {
     let mut order = nearest_first(cx, list);
     let here = usize::from(order.first().is_some_and(|first| first.node == cx.view.local));
     cx.routing.arrange(&mut order[here..], needed.saturating_sub(here));
@@ -142,7 +142,7 @@ async fn hear_out_and_repair(
 }
 
 /// Who lacks something of what all answers know together, or holds a damaged copy.
-pub(in crate::actors) fn to_repair(tally: &Tally, merged: &Siblings) -> Vec<usize> {
+pub(crate) fn to_repair(tally: &Tally, merged: &Siblings) -> Vec<usize> {
     let damaged = tally.failures().filter(|(_, error)| matches!(error, ReadReplicaError::Corrupt)).map(|(at, _)| at);
     let mut replicas = tally.stale_replicas(merged);
     replicas.extend(damaged.filter(|_| tally.answered() > 0));
@@ -150,7 +150,7 @@ pub(in crate::actors) fn to_repair(tally: &Tally, merged: &Siblings) -> Vec<usiz
 }
 
 /// Brings every primary whose copy is behind or damaged up to what all answers know together.
-pub(in crate::actors) async fn repair(cx: &Coordination, read: &KeyRead, order: &[Replica], tally: &Tally) {
+pub(crate) async fn repair(cx: &Coordination, read: &KeyRead, order: &[Replica], tally: &Tally) {
     let merged = tally.merged();
     for at in to_repair(tally, &merged) {
         let replica = &order[at];

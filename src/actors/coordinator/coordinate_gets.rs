@@ -30,10 +30,10 @@ use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use crate::messages::together::Answers;
 
 /// Where the answers to reads go.
-pub(in crate::actors) type GetAnswers = Answers<Result<GetReply, GetError>>;
+pub(crate) type GetAnswers = Answers<Result<GetReply, GetError>>;
 
 /// A checked read, its place among those that came together, and whom it may ask.
-pub(in crate::actors) struct PlacedRead {
+pub(crate) struct PlacedRead {
     place: usize,
     read: KeyRead,
     list: PreferenceList,
@@ -42,14 +42,14 @@ pub(in crate::actors) struct PlacedRead {
 }
 
 impl PlacedRead {
-    pub(in crate::actors) fn new(cx: &Coordination, place: usize, read: KeyRead) -> Self {
+    pub(crate) fn new(cx: &Coordination, place: usize, read: KeyRead) -> Self {
         let (list, quorum) = cx.replicas_of(read.key.table(), read.key.partition(), read.terms);
         Self { place, read, list, needed: quorum.r() }
     }
 }
 
 /// Reads that ask the same replicas. Never empty.
-pub(in crate::actors) struct ReadGroup {
+pub(crate) struct ReadGroup {
     /// The replicas that all of them may ask: first as many as they need, chosen for the first
     /// read, then those to turn to when one is late.
     order: Vec<Replica>,
@@ -145,7 +145,7 @@ impl ReadGroup {
     }
 }
 
-pub(in crate::actors) async fn coordinate_gets(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
+pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
     if group.reads[0].needed == 1 && group.begins_here(&cx) {
         answer_from_here(cx, group, answers).await;
     } else {
@@ -296,7 +296,7 @@ fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64,
 }
 
 /// What a client is told of a key.
-pub(in crate::actors) fn reply(siblings: Siblings, key: &[u8], now_ms: u64) -> GetReply {
+pub(crate) fn reply(siblings: Siblings, key: &[u8], now_ms: u64) -> GetReply {
     let (clock, versions) = siblings.into_visible(now_ms);
     GetReply { versions, context: Context::new(key, clock) }
 }

@@ -66,7 +66,7 @@ struct Search {
 /// Entries with their records, and the place up to which they are complete.
 type Found = (Vec<(EntryPlace, Siblings)>, Option<Bytes>);
 
-pub(in crate::actors) async fn coordinate_index(
+pub(crate) async fn coordinate_index(
     mut cx: Rc<Coordination>,
     query: QueryIndex,
     mut budget: PageBudget,

@@ -36,26 +36,26 @@ use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
 
 /// Where the answers to writes go.
-pub(in crate::actors) type PutAnswers = Answers<Result<PutReply, PutError>>;
+pub(crate) type PutAnswers = Answers<Result<PutReply, PutError>>;
 
 /// A checked write.
 #[derive(Clone)]
-pub(in crate::actors) struct KeyWrite {
-    pub(in crate::actors) trace: TraceId,
-    pub(in crate::actors) key: RecordKey,
+pub(crate) struct KeyWrite {
+    pub(crate) trace: TraceId,
+    pub(crate) key: RecordKey,
     /// As the table or the request says; a small cluster has less.
-    pub(in crate::actors) terms: Terms,
-    pub(in crate::actors) conflict: Conflict,
+    pub(crate) terms: Terms,
+    pub(crate) conflict: Conflict,
     /// What the client has seen; `None`, on an `lww` table: whatever is there.
-    pub(in crate::actors) context: Option<VersionVector>,
-    pub(in crate::actors) change: Change,
+    pub(crate) context: Option<VersionVector>,
+    pub(crate) change: Change,
     /// The epoch of the ring in which it was decided, where it was put in order with the other
     /// writes of its key. Only its own replicas count then, and a newer ring must not acknowledge
     /// it if another node has put writes in order since.
-    pub(in crate::actors) decided_in: Option<u64>,
+    pub(crate) decided_in: Option<u64>,
     /// The greatest time that was in its way when it was written before. Every write that was
     /// acknowledged before this one began has that time at most.
-    pub(in crate::actors) above: Option<HlcTime>,
+    pub(crate) above: Option<HlcTime>,
 }
 
 impl KeyWrite {
@@ -72,7 +72,7 @@ impl KeyWrite {
 
 /// A checked write, its place among those that came together, and its replicas.
 #[derive(Clone)]
-pub(in crate::actors) struct PlacedWrite {
+pub(crate) struct PlacedWrite {
     place: usize,
     write: KeyWrite,
     list: PreferenceList,
@@ -81,7 +81,7 @@ pub(in crate::actors) struct PlacedWrite {
 }
 
 impl PlacedWrite {
-    pub(in crate::actors) fn new(cx: &Coordination, place: usize, mut write: KeyWrite) -> Self {
+    pub(crate) fn new(cx: &Coordination, place: usize, mut write: KeyWrite) -> Self {
         let (list, quorum) = cx.replicas_of(write.key.table(), write.key.partition(), write.terms);
         write.change.tenure = match write.conflict {
             Conflict::Siblings => 0,
@@ -92,7 +92,7 @@ impl PlacedWrite {
 }
 
 /// Writes that go to the same replicas and are minted at the same one. Never empty.
-pub(in crate::actors) struct WriteGroup {
+pub(crate) struct WriteGroup {
     list: PreferenceList,
     writes: Vec<PlacedWrite>,
 }
@@ -156,7 +156,7 @@ struct Acknowledgement {
 
 type Tally = WriteTally<WriteReplicaError>;
 
-pub(in crate::actors) async fn coordinate_puts(
+pub(crate) async fn coordinate_puts(
     cx: Rc<Coordination>,
     WriteGroup { list, writes }: WriteGroup,
     answers: PutAnswers,
@@ -259,7 +259,7 @@ fn retry_with_new_dot(cx: &Rc<Coordination>, write: PlacedWrite, answers: PutAns
 }
 
 /// A write by itself.
-pub(in crate::actors) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWrite) -> Result<PutReply, PutError> {
+pub(crate) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWrite) -> Result<PutReply, PutError> {
     let (answers, answer) = Answers::to_one();
     let quorum = write.terms.quorum;
     let group = WriteGroup::of(&cx, PlacedWrite::new(&cx, 0, write));
@@ -269,7 +269,7 @@ pub(in crate::actors) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWr
 
 /// Puts back what was read, as it is, so that W replicas hold it: its writer may have died, or been
 /// refused, before they did.
-pub(in crate::actors) async fn put_back(cx: Rc<Coordination>, read: KeyRead, found: Siblings) -> Result<(), PutError> {
+pub(crate) async fn put_back(cx: Rc<Coordination>, read: KeyRead, found: Siblings) -> Result<(), PutError> {
     let KeyRead { trace, key, terms, conflict } = read;
     let (change, decided_in) = (Change { value: None, expires_at_ms: None, tenure: 0 }, Some(cx.epoch()));
     let write = KeyWrite { trace, key, terms, conflict, context: None, change, decided_in, above: None };
@@ -279,7 +279,7 @@ pub(in crate::actors) async fn put_back(cx: Rc<Coordination>, read: KeyRead, fou
 
 /// Deletes one version of an item, and no other. The tombstone ranks right above that version, so a
 /// put that bypasses the sequencer meanwhile wins over it.
-pub(in crate::actors) async fn remove_version(
+pub(crate) async fn remove_version(
     cx: Rc<Coordination>,
     write: KeyWrite,
     version: &Version,

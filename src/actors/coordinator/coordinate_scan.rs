@@ -89,7 +89,7 @@ impl Gathered {
     }
 }
 
-pub(in crate::actors) async fn coordinate_scan(
+pub(crate) async fn coordinate_scan(
     mut cx: Rc<Coordination>,
     scan: Scan,
     budget: PageBudget,
@@ -130,7 +130,7 @@ fn half_time(cx: &Coordination) -> Instant {
     now + cx.deadline.saturating_duration_since(now) / 2
 }
 
-pub(in crate::actors) async fn coordinate_query(
+pub(crate) async fn coordinate_query(
     mut cx: Rc<Coordination>,
     query: Query,
     budget: PageBudget,

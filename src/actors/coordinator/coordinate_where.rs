@@ -15,7 +15,7 @@ use crate::messages::LinkError;
 use crate::messages::client::{WhereReplica, WhereReply};
 use crate::messages::replica::{ReadReplica, ReadReplicaError};
 
-pub(in crate::actors) async fn coordinate_where(cx: Rc<Coordination>, read: KeyRead) -> WhereReply {
+pub(crate) async fn coordinate_where(cx: Rc<Coordination>, read: KeyRead) -> WhereReply {
     let partition = read.key.partition();
     let (list, _) = cx.replicas_of(read.key.table(), partition, read.terms);
     let Quorums { before, now } = cx.view.quorums(read.key.table(), None, None);

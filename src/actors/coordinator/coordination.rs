@@ -107,7 +107,7 @@ impl Replicas {
 
 /// A partition of whichever shard: any of a node's reads indexes for all of them, and requests are
 /// spread by their names.
-pub(in crate::actors) fn any_shard(TraceId(name): TraceId) -> PartitionId {
+pub(crate) fn any_shard(TraceId(name): TraceId) -> PartitionId {
     PartitionId(u32::try_from(name % u64::from(u32::MAX)).unwrap_or_default())
 }
 
@@ -183,7 +183,7 @@ impl Coordination {
 
     /// A replica knows a newer ring: the same surroundings with a view of that epoch; `None`: none
     /// has come before the deadline.
-    pub(in crate::actors) async fn caught_up(&self, StaleEpoch { epoch }: StaleEpoch) -> Option<Rc<Self>> {
+    pub(crate) async fn caught_up(&self, StaleEpoch { epoch }: StaleEpoch) -> Option<Rc<Self>> {
         self.metrics.stale_epochs.inc();
         self.rings.do_send(HeardOfRing { epoch });
         let view = timeout_at(self.deadline, self.views.of_epoch(epoch)).await.ok()?;
@@ -235,7 +235,7 @@ impl Coordination {
     }
 
     /// Notes that a node is asked for so many answers, unless it is this one.
-    pub(in crate::actors) fn ask_peer(&self, node: &NodeId, count: usize) -> Option<Asked> {
+    pub(crate) fn ask_peer(&self, node: &NodeId, count: usize) -> Option<Asked> {
         (*node != self.view.local).then(|| self.routing.ask(node, count))
     }
 
@@ -270,7 +270,7 @@ impl Drop for Permit {
 }
 
 /// Requests that travel together because they go the same way.
-pub(in crate::actors) trait Group: Sized {
+pub(crate) trait Group: Sized {
     /// One request.
     type Member;
 
@@ -282,7 +282,7 @@ pub(in crate::actors) trait Group: Sized {
 }
 
 /// Each member joins the first group that takes it in, or founds another.
-pub(in crate::actors) fn grouped<G: Group>(cx: &Coordination, members: impl Iterator<Item = G::Member>) -> Vec<G> {
+pub(crate) fn grouped<G: Group>(cx: &Coordination, members: impl Iterator<Item = G::Member>) -> Vec<G> {
     let mut groups: Vec<G> = Vec::new();
     for member in members {
         let left = groups.iter_mut().try_fold(member, |member, group| group.join(cx, member));
@@ -292,7 +292,7 @@ pub(in crate::actors) fn grouped<G: Group>(cx: &Coordination, members: impl Iter
 }
 
 /// Sends a replica message; a receiver that has stopped is an answer like any other.
-pub(in crate::actors) async fn ask<M, T, E>(recipient: Option<&Recipient<Together<M>>>, message: M) -> Result<T, E>
+pub(crate) async fn ask<M, T, E>(recipient: Option<&Recipient<Together<M>>>, message: M) -> Result<T, E>
 where
     M: Message<Result = Result<T, E>> + Send + 'static,
     T: Send + 'static,
@@ -305,10 +305,7 @@ where
 }
 
 /// Sends replica messages together; the answers come all at once, in the order of the messages.
-pub(in crate::actors) async fn ask_all<M, T, E>(
-    recipient: Option<&Recipient<Together<M>>>,
-    messages: Vec<M>,
-) -> Vec<Result<T, E>>
+pub(crate) async fn ask_all<M, T, E>(recipient: Option<&Recipient<Together<M>>>, messages: Vec<M>) -> Vec<Result<T, E>>
 where
     M: Message<Result = Result<T, E>> + Send + 'static,
     T: Send + 'static,

@@ -53,7 +53,7 @@ impl ReadRouting {
 
     /// Brings replicas, none of them this node, into the order in which they are asked: as many as
     /// are `needed`, then those to turn to.
-    pub(in crate::actors) fn arrange(&self, replicas: &mut [Replica], needed: usize) {
+    pub(crate) fn arrange(&self, replicas: &mut [Replica], needed: usize) {
         if replicas.len() < 2 || needed == 0 {
             return;
         }
@@ -76,7 +76,7 @@ impl ReadRouting {
     }
 
     /// A peer is asked for `count` answers at once.
-    pub(in crate::actors) fn ask(self: &Rc<Self>, node: &NodeId, count: usize) -> Asked {
+    pub(crate) fn ask(self: &Rc<Self>, node: &NodeId, count: usize) -> Asked {
         let Learned { ranking, peers, .. } = &mut *self.learned.borrow_mut();
         peers.entry(node.clone()).or_insert_with(|| self.metrics.routing.of_peer(node));
         ranking.begin(node, count, self.now());
@@ -94,7 +94,7 @@ impl ReadRouting {
     }
 
     /// Nodes that are no members any more are forgotten.
-    pub(in crate::actors) fn view_changed(&self, view: &View) {
+    pub(crate) fn view_changed(&self, view: &View) {
         let (Learned { ranking, peers, .. }, members) = (&mut *self.learned.borrow_mut(), view.topology.nodes());
         ranking.keep_members(|node| members.contains(node));
         peers.retain(|node, _| members.contains(node));
@@ -103,7 +103,7 @@ impl ReadRouting {
 
 /// Reads that a peer has been asked for. They end with the answers, or unheard once the client has
 /// its answer.
-pub(in crate::actors) struct Asked {
+pub(crate) struct Asked {
     routing: Rc<ReadRouting>,
     node: NodeId,
     count: usize,
@@ -113,7 +113,7 @@ pub(in crate::actors) struct Asked {
 
 impl Asked {
     /// These are the answers.
-    pub(in crate::actors) fn answered<T>(mut self, outcomes: &[Result<T, ReadReplicaError>]) {
+    pub(crate) fn answered<T>(mut self, outcomes: &[Result<T, ReadReplicaError>]) {
         let failed = outcomes.iter().find_map(|outcome| outcome.as_ref().err().filter(|error| is_failure(error)));
         if let Some(error) = failed {
             debug!(peer = %self.node, %error, "a peer did not answer a read, and counts as slow");

@@ -11,15 +11,15 @@ use crate::messages::replica::Slot;
 
 /// A checked read.
 #[derive(Clone)]
-pub(in crate::actors) struct KeyRead {
-    pub(in crate::actors) trace: TraceId,
-    pub(in crate::actors) key: RecordKey,
-    pub(in crate::actors) terms: Terms,
-    pub(in crate::actors) conflict: Conflict,
+pub(crate) struct KeyRead {
+    pub(crate) trace: TraceId,
+    pub(crate) key: RecordKey,
+    pub(crate) terms: Terms,
+    pub(crate) conflict: Conflict,
 }
 
 /// What replicas know together, as the table has it: of an `lww` table one version.
-pub(in crate::actors) fn resolved(mut found: Siblings, conflict: Conflict) -> Siblings {
+pub(crate) fn resolved(mut found: Siblings, conflict: Conflict) -> Siblings {
     if conflict == Conflict::Lww {
         found.keep_latest();
     }
@@ -28,25 +28,22 @@ pub(in crate::actors) fn resolved(mut found: Siblings, conflict: Conflict) -> Si
 
 /// The replicas that hold all there is, in the order in which they are asked: this node first, for
 /// its answer costs least.
-pub(in crate::actors) fn nearest<'a>(
-    cx: &'a Coordination,
-    list: &'a PreferenceList,
-) -> impl Iterator<Item = &'a Replica> {
+pub(crate) fn nearest<'a>(cx: &'a Coordination, list: &'a PreferenceList) -> impl Iterator<Item = &'a Replica> {
     let is_here = |replica: &&Replica| replica.node == cx.view.local;
     let here = list.reading().iter().filter(is_here);
     here.chain(list.reading().iter().filter(move |replica| !is_here(replica)))
 }
 
-pub(in crate::actors) fn nearest_first(cx: &Coordination, list: &PreferenceList) -> Vec<Replica> {
+pub(crate) fn nearest_first(cx: &Coordination, list: &PreferenceList) -> Vec<Replica> {
     nearest(cx, list).cloned().collect()
 }
 
 /// A replica in the role in which the preference list names it.
-pub(in crate::actors) fn slot(replica: &Replica) -> Slot {
+pub(crate) fn slot(replica: &Replica) -> Slot {
     slot_of(&replica.role)
 }
 
-pub(in crate::actors) fn slot_of(role: &Role) -> Slot {
+pub(crate) fn slot_of(role: &Role) -> Slot {
     match role {
         Role::Primary => Slot::Own,
         Role::Fallback { for_node } => Slot::HintFor(for_node.clone()),

@@ -165,7 +165,7 @@ impl ReplicationCoordinator {
     }
 
     /// Every view that it is told of.
-    pub(in crate::actors) fn views(&self) -> watch::Receiver<Arc<View>> {
+    pub(crate) fn views(&self) -> watch::Receiver<Arc<View>> {
         self.told.subscribe()
     }
 

@@ -24,12 +24,12 @@ use crate::messages::TraceId;
 use crate::messages::client::{GetError, PutError};
 
 /// Whether one of these has been prepared by a transaction.
-pub(in crate::actors) fn holds_intent<'a>(versions: impl IntoIterator<Item = &'a Version>) -> bool {
+pub(crate) fn holds_intent<'a>(versions: impl IntoIterator<Item = &'a Version>) -> bool {
     versions.into_iter().any(|version| version.value.as_ref().is_some_and(|bytes| Intent::is_one(bytes)))
 }
 
 /// The versions of a key as a reader is shown them.
-pub(in crate::actors) async fn settle(
+pub(crate) async fn settle(
     cx: &Rc<Coordination>,
     trace: TraceId,
     key: &RecordKey,
@@ -59,7 +59,7 @@ fn first_intent(versions: &[Version]) -> Result<Option<Intent>, GetError> {
 }
 
 /// The version as it is once this is decided; `None`: there is none.
-pub(in crate::actors) fn shown(version: Version, transaction: TransactionId, decision: Decision) -> Option<Version> {
+pub(crate) fn shown(version: Version, transaction: TransactionId, decision: Decision) -> Option<Version> {
     let intent = version.value.as_ref().filter(|bytes| Intent::is_one(bytes)).map(Intent::from_bytes);
     match intent {
         Some(Ok(intent)) if intent.transaction == transaction => {
@@ -104,7 +104,7 @@ async fn read_surely(
 }
 
 /// What was read cannot be relied on: too few replicas hold it.
-pub(in crate::actors) fn not_put_back(error: PutError) -> GetError {
+pub(crate) fn not_put_back(error: PutError) -> GetError {
     match error {
         PutError::QuorumNotReached { needed, got, failures, .. } => {
             GetError::QuorumNotReached { needed, got, failures }

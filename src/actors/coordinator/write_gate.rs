@@ -14,21 +14,21 @@ pub struct WriteGate {
 }
 
 impl WriteGate {
-    pub(in crate::actors) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::SeqCst);
     }
 
-    pub(in crate::actors) fn open(&self) {
+    pub(crate) fn open(&self) {
         self.is_closed.store(false, Ordering::SeqCst);
         self.opened.notify_waiters();
     }
 
-    pub(in crate::actors) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::SeqCst)
     }
 
     /// Returns once it is open.
-    pub(in crate::actors) async fn pass(&self) {
+    pub(crate) async fn pass(&self) {
         while self.is_closed() {
             let opened = self.opened.notified();
             // It may have been opened before this write listened.

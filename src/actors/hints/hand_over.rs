@@ -59,11 +59,11 @@ pub struct HintShard {
 }
 
 /// How fast all hints together may go.
-pub(in crate::actors) struct Pacing {
-    pub(in crate::actors) rate: HandoffRate,
-    pub(in crate::actors) pace: Pace,
+pub(crate) struct Pacing {
+    pub(crate) rate: HandoffRate,
+    pub(crate) pace: Pace,
     /// Instants are told as seconds since then.
-    pub(in crate::actors) since: Instant,
+    pub(crate) since: Instant,
 }
 
 impl Pacing {
@@ -75,23 +75,23 @@ impl Pacing {
 }
 
 /// All hints of one node, from every shard.
-pub(in crate::actors) struct Handover {
-    pub(in crate::actors) target: NodeId,
-    pub(in crate::actors) view: Arc<View>,
-    pub(in crate::actors) shards: Rc<Vec<HintShard>>,
-    pub(in crate::actors) peers: Rc<BTreeMap<NodeId, Recipient<Together<WriteReplica>>>>,
-    pub(in crate::actors) pacing: Rc<RefCell<Pacing>>,
+pub(crate) struct Handover {
+    pub(crate) target: NodeId,
+    pub(crate) view: Arc<View>,
+    pub(crate) shards: Rc<Vec<HintShard>>,
+    pub(crate) peers: Rc<BTreeMap<NodeId, Recipient<Together<WriteReplica>>>>,
+    pub(crate) pacing: Rc<RefCell<Pacing>>,
     /// The partitions of the hints that the target stores no longer.
-    pub(in crate::actors) strays: BTreeSet<PartitionId>,
+    pub(crate) strays: BTreeSet<PartitionId>,
     /// Hints from before this instant are too old, in ms since the Unix epoch.
-    pub(in crate::actors) too_old_before_ms: u64,
+    pub(crate) too_old_before_ms: u64,
     /// How many have been settled.
-    pub(in crate::actors) settled: Rc<Cell<u64>>,
+    pub(crate) settled: Rc<Cell<u64>>,
 }
 
 impl Handover {
     /// Whether nothing is left that should have gone by now.
-    pub(in crate::actors) async fn run(&self) -> bool {
+    pub(crate) async fn run(&self) -> bool {
         let before = self.settled.get();
         let mut complete = true;
         for shard in self.shards.iter() {

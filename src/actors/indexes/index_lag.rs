@@ -23,7 +23,7 @@ impl IndexLag {
     }
 
     /// These hints wait now.
-    pub(in crate::actors) fn note(&mut self, tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) {
+    pub(crate) fn note(&mut self, tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) {
         let lags = lags(tables, waiting, now_ms);
         let mut shown = BTreeSet::new();
         for table in tables {

@@ -19,13 +19,13 @@ pub struct IndexRegister {
 
 /// How far a shard is with an index.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::actors) struct Progress {
+pub(crate) struct Progress {
     /// Partitions that have been gone through, also those that this node does not hold.
-    pub(in crate::actors) done: u32,
+    pub(crate) done: u32,
     /// All that are the shard's.
-    pub(in crate::actors) total: u32,
+    pub(crate) total: u32,
     /// Since when it has been built, and how far it was then.
-    pub(in crate::actors) since: Option<(Instant, u32)>,
+    pub(crate) since: Option<(Instant, u32)>,
 }
 
 impl IndexRegister {
@@ -34,7 +34,7 @@ impl IndexRegister {
     }
 
     /// This is how far a shard is.
-    pub(in crate::actors) fn note(&self, index: IndexOwner, [shard, shards]: [usize; 2], progress: Progress) {
+    pub(crate) fn note(&self, index: IndexOwner, [shard, shards]: [usize; 2], progress: Progress) {
         let mut by_index = self.shards_by_index();
         let known = by_index.entry(index).or_default();
         known.resize(shards, None);
@@ -43,23 +43,23 @@ impl IndexRegister {
     }
 
     /// The index is gone.
-    pub(in crate::actors) fn forget(&self, index: IndexOwner) {
+    pub(crate) fn forget(&self, index: IndexOwner) {
         self.shards_by_index().remove(&index);
     }
 
     /// Whether all records of this node are in the index.
-    pub(in crate::actors) fn is_built(&self, index: IndexOwner) -> bool {
+    pub(crate) fn is_built(&self, index: IndexOwner) -> bool {
         let is_done = |progress: &Option<Progress>| progress.is_some_and(|progress| progress.done >= progress.total);
         self.shards_by_index().get(&index).is_some_and(|shards| shards.iter().all(is_done))
     }
 
     /// For how long writes of each table have waited for a replica, in seconds, where some do.
-    pub(in crate::actors) fn note_lags(&self, lags: BTreeMap<TableId, u64>) {
+    pub(crate) fn note_lags(&self, lags: BTreeMap<TableId, u64>) {
         *self.lags.lock().unwrap_or_else(PoisonError::into_inner) = lags;
     }
 
     /// How far this node is, with those indexes that all of its shards have heard of.
-    pub(in crate::actors) fn states(&self) -> Vec<IndexState> {
+    pub(crate) fn states(&self) -> Vec<IndexState> {
         let lags = self.lags.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let state = |(owner, shards): (&IndexOwner, &Vec<Option<Progress>>)| {
             let shards: Vec<Progress> = shards.iter().copied().collect::<Option<_>>()?;

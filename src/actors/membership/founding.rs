@@ -315,7 +315,7 @@ pub async fn found_or_join(
 }
 
 /// Asks the node at this address who it is and which cluster it belongs to.
-pub(in crate::actors) async fn ask_node(
+pub(crate) async fn ask_node(
     local: &LocalIdentity,
     address: &str,
     connector: &dyn Connector,

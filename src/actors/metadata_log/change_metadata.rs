@@ -29,7 +29,7 @@ const SPREADING_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Who leads, as far as this node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::actors) enum Leader {
+pub(crate) enum Leader {
     /// No leader is known.
     #[default]
     Nobody,
@@ -40,12 +40,12 @@ pub(in crate::actors) enum Leader {
 }
 
 /// What a proposal needs.
-pub(in crate::actors) struct Proposer {
-    pub(in crate::actors) leader: Rc<RefCell<Leader>>,
+pub(crate) struct Proposer {
+    pub(crate) leader: Rc<RefCell<Leader>>,
     /// The revision that every request to this node sees.
-    pub(in crate::actors) applied: Rc<Cell<u64>>,
-    pub(in crate::actors) here: Recipient<Together<Propose>>,
-    pub(in crate::actors) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
+    pub(crate) applied: Rc<Cell<u64>>,
+    pub(crate) here: Recipient<Together<Propose>>,
+    pub(crate) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
 }
 
 impl Proposer {
@@ -59,7 +59,7 @@ impl Proposer {
 }
 
 /// Asked again until there is an answer: it has a number, and is done once.
-pub(in crate::actors) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Result<u64, ChangeError> {
+pub(crate) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Result<u64, ChangeError> {
     let deadline = Instant::now() + CHANGE_PATIENCE;
     let mut may_be_done = false;
     while Instant::now() < deadline {

@@ -33,16 +33,16 @@ const ENTRY_PREFIX: &[u8] = b"log/entry/";
 pub struct LogWritten(pub CommitOutcome);
 
 /// What the disk holds of the log.
-pub(in crate::actors) struct LoadedLog {
+pub(crate) struct LoadedLog {
     /// The number under which this node takes part.
-    pub(in crate::actors) id: u64,
-    pub(in crate::actors) stored: Stored,
+    pub(crate) id: u64,
+    pub(crate) stored: Stored,
     /// It has just begun, and is not on the disk yet.
-    pub(in crate::actors) is_new: bool,
+    pub(crate) is_new: bool,
 }
 
 /// Writes the log.
-pub(in crate::actors) struct LogOnDisk {
+pub(crate) struct LogOnDisk {
     committer: Box<dyn Committer>,
     last_ticket: u64,
     /// What is to be written, the oldest first; the first is on its way if `writing`.
@@ -68,7 +68,7 @@ struct Queued {
 impl LogOnDisk {
     /// Reads what earlier lives left. A log that is damaged counts as none: this node takes part
     /// under the number `fresh` then.
-    pub(in crate::actors) fn load(
+    pub(crate) fn load(
         storage: &dyn Storage,
         committer: Box<dyn Committer>,
         founded: &FoundedCluster,
@@ -107,7 +107,7 @@ impl LogOnDisk {
 
     /// The log begins anew with this, under another number: all at once, for a crash must leave the
     /// one or the other.
-    pub(in crate::actors) fn begin_anew(&mut self, id: u64, begun: &Stored) {
+    pub(crate) fn begin_anew(&mut self, id: u64, begun: &Stored) {
         let mut batch = self.without_entries(id);
         self.add(&mut batch, Change::Restore(begun.snapshot.clone()));
         self.add(&mut batch, Change::Hard(begun.hard));
@@ -116,7 +116,7 @@ impl LogOnDisk {
 
     /// Nothing of the log is believed any more; from now on this node takes part under another
     /// number.
-    pub(in crate::actors) fn forget(&mut self, id: u64) {
+    pub(crate) fn forget(&mut self, id: u64) {
         let mut batch = self.without_entries(id);
         batch.delete(Space::Meta, Bytes::from_static(HARD_KEY));
         batch.delete(Space::Meta, Bytes::from_static(SNAPSHOT_KEY));
@@ -142,7 +142,7 @@ impl LogOnDisk {
     }
 
     /// Writes changes behind all that was to be written before.
-    pub(in crate::actors) fn write(&mut self, changes: Vec<Change>, then: Option<u64>) {
+    pub(crate) fn write(&mut self, changes: Vec<Change>, then: Option<u64>) {
         let mut batch = Batch::default();
         batch.demand_sync();
         for change in changes {
@@ -187,7 +187,7 @@ impl LogOnDisk {
     }
 
     /// One batch at a time: a later one must not be on the disk where an earlier one was refused.
-    pub(in crate::actors) fn write_next(&mut self) {
+    pub(crate) fn write_next(&mut self) {
         if self.writing {
             return;
         }
@@ -200,7 +200,7 @@ impl LogOnDisk {
 
     /// What waits for the batch that has been written; `None` where it was refused: it is tried
     /// again at the next [`write_next`](Self::write_next).
-    pub(in crate::actors) fn written(&mut self, outcome: &CommitOutcome) -> Option<u64> {
+    pub(crate) fn written(&mut self, outcome: &CommitOutcome) -> Option<u64> {
         self.writing = false;
         if outcome.result.is_err() {
             return None;
@@ -292,7 +292,7 @@ fn entry_index(key: &[u8]) -> Option<u64> {
 }
 
 /// What is known of every number in the log: whose it is.
-pub(in crate::actors) fn by_number(members: &BTreeMap<NodeId, Enrolled>) -> BTreeMap<u64, NodeId> {
+pub(crate) fn by_number(members: &BTreeMap<NodeId, Enrolled>) -> BTreeMap<u64, NodeId> {
     members.iter().map(|(node, member)| (member.log_id, node.clone())).collect()
 }
 

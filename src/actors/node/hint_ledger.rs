@@ -25,7 +25,7 @@ const LOAD_SLICE: usize = 1024;
 const DIRTY_KEY_PREFIX: &[u8] = b"hints_dirty/";
 
 /// Which hints a shard keeps, by target. The hints themselves are on disk.
-pub(in crate::actors) struct HintLedger {
+pub(crate) struct HintLedger {
     /// None of them empty.
     targets: BTreeMap<NodeId, Waiting>,
     /// Shows the sums over all shards.
@@ -34,7 +34,7 @@ pub(in crate::actors) struct HintLedger {
 
 impl HintLedger {
     /// Reads the keys of all hints that belong to the shard.
-    pub(in crate::actors) fn load(
+    pub(crate) fn load(
         storage: &dyn Storage,
         shard: usize,
         shards: usize,
@@ -60,13 +60,13 @@ impl HintLedger {
         }
     }
 
-    pub(in crate::actors) fn kept(&mut self, target: &NodeId, key: RecordKey, bytes: u64, since_ms: u64) {
+    pub(crate) fn kept(&mut self, target: &NodeId, key: RecordKey, bytes: u64, since_ms: u64) {
         let before = self.targets.entry(target.clone()).or_default().insert(key, bytes, since_ms);
         let grown = bytes.cast_signed() - before.unwrap_or(0).cast_signed();
         self.metrics.hints_changed(target, i64::from(before.is_none()), grown);
     }
 
-    pub(in crate::actors) fn gone(&mut self, target: &NodeId, key: &RecordKey) {
+    pub(crate) fn gone(&mut self, target: &NodeId, key: &RecordKey) {
         let Some(waiting) = self.targets.get_mut(target) else { return };
         let Some(bytes) = waiting.remove(key) else { return };
         if waiting.is_empty() {
@@ -75,20 +75,20 @@ impl HintLedger {
         self.metrics.hints_changed(target, -1, -bytes.cast_signed());
     }
 
-    pub(in crate::actors) fn waiting(&self, target: &NodeId) -> Option<&Waiting> {
+    pub(crate) fn waiting(&self, target: &NodeId) -> Option<&Waiting> {
         self.targets.get(target)
     }
 
     /// Whether a hint of this key waits, for whomever.
-    pub(in crate::actors) fn keeps(&self, key: &RecordKey) -> bool {
+    pub(crate) fn keeps(&self, key: &RecordKey) -> bool {
         self.targets.values().any(|waiting| waiting.contains(key))
     }
 
-    pub(in crate::actors) fn count(&self) -> Vec<HintsPending> {
+    pub(crate) fn count(&self) -> Vec<HintsPending> {
         self.targets.iter().map(|(target, waiting)| pending(target, waiting)).collect()
     }
 
-    pub(in crate::actors) fn survey(&self) -> Vec<HintsWaiting> {
+    pub(crate) fn survey(&self) -> Vec<HintsWaiting> {
         let survey = |(target, waiting): (&NodeId, &Waiting)| HintsWaiting {
             pending: pending(target, waiting),
             oldest_ms: waiting.oldest_ms().unwrap_or_default(),
@@ -104,13 +104,13 @@ fn pending(target: &NodeId, waiting: &Waiting) -> HintsPending {
 }
 
 /// When a stored hint was first kept; one that cannot be read counts as the oldest.
-pub(in crate::actors) fn since_ms(value: &[u8]) -> u64 {
+pub(crate) fn since_ms(value: &[u8]) -> u64 {
     StoredRecord::from_bytes(value).map_or(0, |record| record.born.unix_ms())
 }
 
 /// The ranges of this shard's partitions of which a node misses writes that no hint will bring.
 #[derive(Default)]
-pub(in crate::actors) struct DirtyRanges {
+pub(crate) struct DirtyRanges {
     ranges: BTreeMap<(PartitionId, NodeId), Mark>,
 }
 
@@ -123,7 +123,7 @@ struct Mark {
 
 impl DirtyRanges {
     /// Reads those that belong to the shard.
-    pub(in crate::actors) fn load(storage: &dyn Storage, shard: usize, shards: usize) -> Result<Self, ReadError> {
+    pub(crate) fn load(storage: &dyn Storage, shard: usize, shards: usize) -> Result<Self, ReadError> {
         let page = storage.scan(Space::Meta, ScanRange::prefix(DIRTY_KEY_PREFIX), usize::MAX)?;
         let mut dirty = Self::default();
         // Of a damaged mark the key still says all.
@@ -138,7 +138,7 @@ impl DirtyRanges {
     }
 
     /// Something was missed. Where the mark has to be written; `None`: it is there, or on its way.
-    pub(in crate::actors) fn mark(&mut self, partition: PartitionId, peer: &NodeId) -> Option<StorageKey> {
+    pub(crate) fn mark(&mut self, partition: PartitionId, peer: &NodeId) -> Option<StorageKey> {
         let mut is_new = false;
         let mark = self.ranges.entry((partition, peer.clone())).or_insert_with(|| {
             is_new = true;
@@ -149,14 +149,14 @@ impl DirtyRanges {
     }
 
     /// The disk has refused what was written there.
-    pub(in crate::actors) fn refused(&mut self, at: &StorageKey) {
+    pub(crate) fn refused(&mut self, at: &StorageKey) {
         if let Some(mark) = range_of(&at.key).and_then(|range| self.ranges.get_mut(&range)) {
             mark.unsaved = true;
         }
     }
 
     /// What has to be written again.
-    pub(in crate::actors) fn take_unsaved(&mut self) -> Vec<StorageKey> {
+    pub(crate) fn take_unsaved(&mut self) -> Vec<StorageKey> {
         let refused = self.ranges.iter_mut().filter(|(_, mark)| mark.unsaved);
         let take = |((partition, peer), mark): (&(PartitionId, NodeId), &mut Mark)| {
             mark.unsaved = false;
@@ -167,7 +167,7 @@ impl DirtyRanges {
 
     /// Another node remembers the range. Where its mark has to be deleted; `None`: more was missed
     /// since, or nothing is known of it.
-    pub(in crate::actors) fn forget(&mut self, range: &DirtyRange) -> Option<StorageKey> {
+    pub(crate) fn forget(&mut self, range: &DirtyRange) -> Option<StorageKey> {
         let key = (range.partition, range.peer.clone());
         if self.ranges.get(&key)?.times != range.times {
             return None;
@@ -176,7 +176,7 @@ impl DirtyRanges {
         Some(storage_key(range.partition, &range.peer))
     }
 
-    pub(in crate::actors) fn list(&self) -> Vec<DirtyRange> {
+    pub(crate) fn list(&self) -> Vec<DirtyRange> {
         let range = |((partition, peer), mark): (&(PartitionId, NodeId), &Mark)| DirtyRange {
             partition: *partition,
             peer: peer.clone(),

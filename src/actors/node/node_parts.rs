@@ -14,13 +14,13 @@ use crate::storage::Space;
 
 /// Where a copy lies on disk: a record under its own key, a hint under its target and key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::actors) struct StorageKey {
-    pub(in crate::actors) space: Space,
-    pub(in crate::actors) key: Bytes,
+pub(crate) struct StorageKey {
+    pub(crate) space: Space,
+    pub(crate) key: Bytes,
 }
 
 impl StorageKey {
-    pub(in crate::actors) fn of(key: &RecordKey, slot: &Slot) -> Self {
+    pub(crate) fn of(key: &RecordKey, slot: &Slot) -> Self {
         match slot {
             Slot::Own => Self { space: Space::Records, key: key.as_bytes().clone() },
             Slot::HintFor(target) => Self { space: Space::Hints, key: hint_key(target, key) },
@@ -29,13 +29,13 @@ impl StorageKey {
 }
 
 /// Whom to tell when a write is on disk, or has been refused.
-pub(in crate::actors) struct Acknowledgement {
-    pub(in crate::actors) answers: Answers<Result<(), WriteReplicaError>>,
-    pub(in crate::actors) at: usize,
+pub(crate) struct Acknowledgement {
+    pub(crate) answers: Answers<Result<(), WriteReplicaError>>,
+    pub(crate) at: usize,
 }
 
 impl Acknowledgement {
-    pub(in crate::actors) fn give(self, outcome: Result<(), WriteReplicaError>) {
+    pub(crate) fn give(self, outcome: Result<(), WriteReplicaError>) {
         self.answers.give(self.at, outcome);
     }
 }
@@ -44,13 +44,13 @@ impl Acknowledgement {
 type Waiting = SmallVec<[Acknowledgement; 1]>;
 
 /// A write the disk has not reported yet.
-pub(in crate::actors) struct Written {
-    pub(in crate::actors) at: StorageKey,
+pub(crate) struct Written {
+    pub(crate) at: StorageKey,
     /// What the key holds once it is there; `None`: nothing.
-    pub(in crate::actors) record: Option<Rc<StoredRecord>>,
-    pub(in crate::actors) waiting: Waiting,
+    pub(crate) record: Option<Rc<StoredRecord>>,
+    pub(crate) waiting: Waiting,
     /// Whether a later write of the same key is on its way.
-    pub(in crate::actors) superseded: bool,
+    pub(crate) superseded: bool,
 }
 
 /// The latest write of a key on its way: its ticket, and what the key holds then.
@@ -58,14 +58,14 @@ type LatestWrite = (u64, Option<Rc<StoredRecord>>);
 
 /// Writes on their way to disk, in the order of their tickets.
 #[derive(Default)]
-pub(in crate::actors) struct Pending {
+pub(crate) struct Pending {
     last_ticket: u64,
     latest: BTreeMap<StorageKey, LatestWrite>,
     in_order: VecDeque<(u64, StorageKey, Waiting)>,
 }
 
 impl Pending {
-    pub(in crate::actors) fn add(&mut self, at: StorageKey, record: Option<Rc<StoredRecord>>) -> u64 {
+    pub(crate) fn add(&mut self, at: StorageKey, record: Option<Rc<StoredRecord>>) -> u64 {
         self.last_ticket += 1;
         self.latest.insert(at.clone(), (self.last_ticket, record));
         self.in_order.push_back((self.last_ticket, at, Waiting::new()));
@@ -73,17 +73,12 @@ impl Pending {
     }
 
     /// What the key will hold; `None`: nothing of it is on its way.
-    pub(in crate::actors) fn latest(&self, at: &StorageKey) -> Option<Option<Rc<StoredRecord>>> {
+    pub(crate) fn latest(&self, at: &StorageKey) -> Option<Option<Rc<StoredRecord>>> {
         self.latest.get(at).map(|(_, record)| record.clone())
     }
 
     /// The records on their way whose keys begin with `prefix`, behind `after` and up to `upto`.
-    pub(in crate::actors) fn records_after(
-        &self,
-        prefix: &[u8],
-        after: Option<&Bytes>,
-        upto: Option<&Bytes>,
-    ) -> Vec<Bytes> {
+    pub(crate) fn records_after(&self, prefix: &[u8], after: Option<&Bytes>, upto: Option<&Bytes>) -> Vec<Bytes> {
         let start = after.map_or_else(|| Bytes::copy_from_slice(prefix), Bytes::clone);
         let behind = self.latest.range(StorageKey { space: Space::Records, key: start }..);
         let in_range = behind.map(|(at, _)| at).take_while(|at| {
@@ -93,21 +88,21 @@ impl Pending {
     }
 
     /// The ticket given out last.
-    pub(in crate::actors) fn last_ticket(&self) -> u64 {
+    pub(crate) fn last_ticket(&self) -> u64 {
         self.last_ticket
     }
 
-    pub(in crate::actors) fn contains(&self, at: &StorageKey) -> bool {
+    pub(crate) fn contains(&self, at: &StorageKey) -> bool {
         self.latest.contains_key(at)
     }
 
     /// The ticket of the latest write of this key, if one is on its way.
-    pub(in crate::actors) fn ticket(&self, at: &StorageKey) -> Option<u64> {
+    pub(crate) fn ticket(&self, at: &StorageKey) -> Option<u64> {
         self.latest.get(at).map(|(ticket, _)| *ticket)
     }
 
     /// Told when the ticket is on disk.
-    pub(in crate::actors) fn acknowledge(&mut self, ticket: u64, acknowledgement: Acknowledgement) {
+    pub(crate) fn acknowledge(&mut self, ticket: u64, acknowledgement: Acknowledgement) {
         let first = self.in_order.front().map_or(0, |(first, _, _)| *first);
         let place = usize::try_from(ticket.saturating_sub(first)).unwrap_or(usize::MAX);
         match self.in_order.get_mut(place) {
@@ -117,7 +112,7 @@ impl Pending {
     }
 
     /// Takes out the next write whose ticket is at most `last`.
-    pub(in crate::actors) fn next_up_to(&mut self, last: u64) -> Option<Written> {
+    pub(crate) fn next_up_to(&mut self, last: u64) -> Option<Written> {
         if self.in_order.front()?.0 > last {
             return None;
         }
@@ -131,7 +126,7 @@ impl Pending {
 /// The way of a clock's ceiling to the disk. It rides in every batch until one of them is there:
 /// one may be refused, and the next one taken.
 #[derive(Default)]
-pub(in crate::actors) struct CeilingWrite {
+pub(crate) struct CeilingWrite {
     /// Whether it is not known to be on the disk.
     is_open: bool,
     /// The batches in which it is on its way.
@@ -140,12 +135,12 @@ pub(in crate::actors) struct CeilingWrite {
 
 impl CeilingWrite {
     /// A new ceiling, which is in no batch yet.
-    pub(in crate::actors) fn begun() -> Self {
+    pub(crate) fn begun() -> Self {
         Self { is_open: true, tickets: Vec::new() }
     }
 
     /// Whether it has to be in the batch with this ticket, which is about to be sent off.
-    pub(in crate::actors) fn rides_in(&mut self, ticket: u64) -> bool {
+    pub(crate) fn rides_in(&mut self, ticket: u64) -> bool {
         if self.is_open {
             self.tickets.push(ticket);
         }
@@ -153,14 +148,14 @@ impl CeilingWrite {
     }
 
     /// The disk has taken, or refused, all batches up to this ticket that it had not told of.
-    pub(in crate::actors) fn settle(&mut self, last: u64, refused: bool) {
+    pub(crate) fn settle(&mut self, last: u64, refused: bool) {
         let told = self.tickets.extract_if(.., |ticket| *ticket <= last).count();
         self.is_open &= told == 0 || refused;
     }
 }
 
 /// The records used last, up to a bound in bytes.
-pub(in crate::actors) struct RecordCache {
+pub(crate) struct RecordCache {
     records: quick_cache::unsync::Cache<StorageKey, Rc<StoredRecord>, ByPayload>,
 }
 
@@ -176,30 +171,30 @@ impl quick_cache::Weighter<StorageKey, Rc<StoredRecord>> for ByPayload {
 }
 
 impl RecordCache {
-    pub(in crate::actors) fn new(bytes: u64) -> Self {
+    pub(crate) fn new(bytes: u64) -> Self {
         let expected_items = usize::try_from(bytes / 1024).unwrap_or(usize::MAX).max(16);
         Self { records: quick_cache::unsync::Cache::with_weighter(expected_items, bytes, ByPayload) }
     }
 
-    pub(in crate::actors) fn get(&mut self, at: &StorageKey) -> Option<Rc<StoredRecord>> {
+    pub(crate) fn get(&mut self, at: &StorageKey) -> Option<Rc<StoredRecord>> {
         self.records.get(at).cloned()
     }
 
-    pub(in crate::actors) fn insert(&mut self, at: StorageKey, record: Rc<StoredRecord>) {
+    pub(crate) fn insert(&mut self, at: StorageKey, record: Rc<StoredRecord>) {
         self.records.insert(at, record);
     }
 
-    pub(in crate::actors) fn remove(&mut self, at: &StorageKey) {
+    pub(crate) fn remove(&mut self, at: &StorageKey) {
         self.records.remove(at);
     }
 
-    pub(in crate::actors) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.records.clear();
     }
 }
 
 /// The storage key of a hint: the node that it waits for, and its record.
-pub(in crate::actors) fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
+pub(crate) fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
     let mut bytes = BytesMut::with_capacity(target.as_str().len() + 1 + key.as_bytes().len());
     bytes.extend_from_slice(target.as_str().as_bytes());
     bytes.put_u8(0);
@@ -208,7 +203,7 @@ pub(in crate::actors) fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
 }
 
 /// The inverse of [`hint_key`].
-pub(in crate::actors) fn hint_parts(key: &Bytes) -> Option<(NodeId, RecordKey)> {
+pub(crate) fn hint_parts(key: &Bytes) -> Option<(NodeId, RecordKey)> {
     let end = key.iter().position(|byte| *byte == 0)?;
     let target = NodeId::new(std::str::from_utf8(&key[..end]).ok()?).ok()?;
     Some((target, RecordKey::try_from(key.slice(end + 1..)).ok()?))

@@ -25,7 +25,7 @@ const LOAD_SLICE: usize = 1024;
 const TREES_ALONE: &[u8] = TREE_PREFIX;
 
 /// The trees, if anti-entropy is on.
-pub(in crate::actors) struct NodeTrees {
+pub(crate) struct NodeTrees {
     log: Option<TreeLog>,
     audit: Option<Audit>,
     /// Off: what has to be said once in this life.
@@ -45,7 +45,7 @@ struct Audit {
 }
 
 impl NodeTrees {
-    pub(in crate::actors) fn open(
+    pub(crate) fn open(
         storage: &dyn Storage,
         shard: usize,
         shards: usize,
@@ -57,13 +57,13 @@ impl NodeTrees {
         Ok(Self { log, audit: None, off_marker, refusals: Arc::default() })
     }
 
-    pub(in crate::actors) fn log(&self) -> Option<&TreeLog> {
+    pub(crate) fn log(&self) -> Option<&TreeLog> {
         self.log.as_ref()
     }
 
     /// The record is about to be replaced in the batch that is being gathered. Hints are in no
     /// tree.
-    pub(in crate::actors) fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
+    pub(crate) fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
         let (Some(log), Some(partition)) = (&mut self.log, partition_of(at)) else { return };
         let (before, after) = (Digest::of_record(&at.key, before), Digest::of_record(&at.key, after));
         log.replace(&at.key, partition, before, after);
@@ -77,20 +77,20 @@ impl NodeTrees {
     }
 
     /// A record that cannot be read: what the tree says of it is not known.
-    pub(in crate::actors) fn distrust(&mut self, at: &StorageKey) {
+    pub(crate) fn distrust(&mut self, at: &StorageKey) {
         if let Some(partition) = partition_of(at) {
             self.distrust_partition(partition);
         }
     }
 
-    pub(in crate::actors) fn distrust_partition(&mut self, partition: PartitionId) {
+    pub(crate) fn distrust_partition(&mut self, partition: PartitionId) {
         if let Some(log) = &mut self.log {
             log.distrust(partition);
         }
     }
 
     /// Adds to a batch with puts in it what the trees have to write with it.
-    pub(in crate::actors) fn join(&mut self, batch: &mut Batch, ticket: u64) {
+    pub(crate) fn join(&mut self, batch: &mut Batch, ticket: u64) {
         if let Some((key, value)) = self.off_marker.clone() {
             batch.put(Space::Meta, key, value);
         }
@@ -103,7 +103,7 @@ impl NodeTrees {
     }
 
     /// A batch of their own, where trees wait to be written and no record does.
-    pub(in crate::actors) fn alone(&mut self, pending: &mut Pending) -> Option<Batch> {
+    pub(crate) fn alone(&mut self, pending: &mut Pending) -> Option<Batch> {
         if !self.log.as_ref()?.has_writes() {
             return None;
         }
@@ -114,7 +114,7 @@ impl NodeTrees {
     }
 
     /// Before any writer is told what became of the batches up to this ticket.
-    pub(in crate::actors) fn settle(&mut self, ticket: u64, refused: bool) {
+    pub(crate) fn settle(&mut self, ticket: u64, refused: bool) {
         if refused {
             self.refusals.fetch_add(1, Ordering::Relaxed);
         } else {
@@ -126,14 +126,14 @@ impl NodeTrees {
     }
 
     /// Says later whether a batch has been refused since now.
-    pub(in crate::actors) fn refused_since_now(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+    pub(crate) fn refused_since_now(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let (refusals, before) = (Arc::clone(&self.refusals), self.refusals.load(Ordering::Relaxed));
         move || refusals.load(Ordering::Relaxed) != before
     }
 
     /// The next slice of an audit. What is on its way to the disk counts as if it were there, as it
     /// does in the tree.
-    pub(in crate::actors) fn audit(
+    pub(crate) fn audit(
         &mut self,
         storage: &dyn Storage,
         pending: &Pending,

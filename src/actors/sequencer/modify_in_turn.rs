@@ -27,18 +27,18 @@ use crate::messages::{LinkError, TraceId};
 
 /// What a turn needs.
 #[derive(Clone)]
-pub(in crate::actors) struct TurnContext {
-    pub(in crate::actors) read: Recipient<ReadSurely>,
-    pub(in crate::actors) write: Recipient<WriteSequenced>,
+pub(crate) struct TurnContext {
+    pub(crate) read: Recipient<ReadSurely>,
+    pub(crate) write: Recipient<WriteSequenced>,
     /// Where the record of a transaction is changed.
-    pub(in crate::actors) modify: Recipient<Modify>,
+    pub(crate) modify: Recipient<Modify>,
     /// The cluster as it was when the turn began.
-    pub(in crate::actors) view: Arc<View>,
-    pub(in crate::actors) wall: WallClock,
+    pub(crate) view: Arc<View>,
+    pub(crate) wall: WallClock,
 }
 
 /// Takes the steps of a turn. Returns those that must wait for a transaction.
-pub(in crate::actors) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
+pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
     let now = Instant::now();
     for late in queue.extract_if(.., |queued| queued.overdue_at <= now) {
         let refused = if late.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
@@ -232,18 +232,18 @@ impl TurnContext {
 }
 
 /// The bytes of the newest version of an item.
-pub(in crate::actors) fn newest(versions: impl IntoIterator<Item = Version>) -> Option<Bytes> {
+pub(crate) fn newest(versions: impl IntoIterator<Item = Version>) -> Option<Bytes> {
     let newest = versions.into_iter().max_by_key(Version::rank);
     newest.and_then(|version| version.value)
 }
 
 /// How a transaction stands, by what is stored of its record; `None`: there is none.
-pub(in crate::actors) fn standing_in(record: impl IntoIterator<Item = Version>) -> Option<Standing> {
+pub(crate) fn standing_in(record: impl IntoIterator<Item = Version>) -> Option<Standing> {
     newest(record).and_then(|bytes| standing(&bytes))
 }
 
 /// How a transaction stands, by the bytes of its record.
-pub(in crate::actors) fn standing(record: &Bytes) -> Option<Standing> {
+pub(crate) fn standing(record: &Bytes) -> Option<Standing> {
     let item = Item::from_bytes(record).ok()?;
     TransactionRecord::of_item(&item).map(|record| record.standing)
 }
@@ -253,22 +253,22 @@ fn milliseconds_until(instant: Instant) -> u32 {
 }
 
 /// A change whose turn has not come yet.
-pub(in crate::actors) struct Queued {
-    pub(in crate::actors) modify: Modify,
-    pub(in crate::actors) overdue_at: Instant,
+pub(crate) struct Queued {
+    pub(crate) modify: Modify,
+    pub(crate) overdue_at: Instant,
     /// Whether it has had its turn, and a transaction was in the way.
-    pub(in crate::actors) has_waited: bool,
-    pub(in crate::actors) answer: Answer,
+    pub(crate) has_waited: bool,
+    pub(crate) answer: Answer,
 }
 
 /// Where one answer goes.
-pub(in crate::actors) struct Answer {
-    pub(in crate::actors) answers: Answers<Result<Modified, ModifyError>>,
-    pub(in crate::actors) at: usize,
+pub(crate) struct Answer {
+    pub(crate) answers: Answers<Result<Modified, ModifyError>>,
+    pub(crate) at: usize,
 }
 
 impl Answer {
-    pub(in crate::actors) fn give(self, outcome: Result<Modified, ModifyError>) {
+    pub(crate) fn give(self, outcome: Result<Modified, ModifyError>) {
         self.answers.give(self.at, outcome);
     }
 }

@@ -25,19 +25,19 @@ use crate::messages::together::Together;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How the sequencers of the cluster are reached.
-pub(in crate::actors) struct SequencerPaths {
-    pub(in crate::actors) views: Views,
+pub(crate) struct SequencerPaths {
+    pub(crate) views: Views,
     /// Of this node's shards.
-    pub(in crate::actors) here: Vec<Recipient<Together<SequenceModify>>>,
-    pub(in crate::actors) peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
+    pub(crate) here: Vec<Recipient<Together<SequenceModify>>>,
+    pub(crate) peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
     /// Told of newer rings than this node's; `None` until this node's worker runs.
-    pub(in crate::actors) rings: Option<Recipient<HeardOfRing>>,
-    pub(in crate::actors) overdue_at: Instant,
+    pub(crate) rings: Option<Recipient<HeardOfRing>>,
+    pub(crate) overdue_at: Instant,
 }
 
 /// Asks until there is an answer that counts. Asked again is only where it is certain that nothing
 /// was done. `NoSuchTable` always means that this node does not know the table.
-pub(in crate::actors) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
+pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
     loop {
         let view = paths.views.now();
         let key = record_key(&view, &modify)?;
@@ -77,7 +77,7 @@ pub(in crate::actors) async fn pass_on(paths: SequencerPaths, modify: Modify) ->
 
 /// The sender sees this node in front of the others, and this node sees another one: only that one
 /// is asked.
-pub(in crate::actors) async fn pass_on_once(
+pub(crate) async fn pass_on_once(
     paths: &SequencerPaths,
     first: NodeId,
     epoch: u64,
@@ -110,7 +110,7 @@ impl SequencerPaths {
 }
 
 /// The record that a change is about.
-pub(in crate::actors) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, ModifyError> {
+pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, ModifyError> {
     let table = table(view, modify)?;
     if table.conflict != Conflict::Lww {
         return Err(ModifyError::KeepsSiblings { table: modify.table.clone() });
@@ -123,7 +123,7 @@ pub(in crate::actors) fn record_key(view: &View, modify: &Modify) -> Result<Reco
 }
 
 /// Who puts the writes of a key in order.
-pub(in crate::actors) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result<NodeId, ModifyError> {
+pub(crate) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result<NodeId, ModifyError> {
     let quorum = view.quorum_for(Some(table(view, modify)?));
     let node = view.topology.sequencer(key.partition(), quorum.n());
     node.cloned().ok_or(ModifyError::Link(LinkError::Unreachable))

@@ -33,14 +33,14 @@ const STEP: Duration = Duration::from_secs(1);
 const STEP_MAX: Duration = Duration::from_secs(3);
 
 /// Whom to ask, and what may have changed meanwhile.
-pub(in crate::actors) struct Members {
-    pub(in crate::actors) view: RefCell<Arc<View>>,
-    pub(in crate::actors) shards: Vec<GarbageRecipients>,
-    pub(in crate::actors) peers: RefCell<BTreeMap<NodeId, GarbageRecipients>>,
-    pub(in crate::actors) settling_time: Duration,
-    pub(in crate::actors) metrics: Metrics,
+pub(crate) struct Members {
+    pub(crate) view: RefCell<Arc<View>>,
+    pub(crate) shards: Vec<GarbageRecipients>,
+    pub(crate) peers: RefCell<BTreeMap<NodeId, GarbageRecipients>>,
+    pub(crate) settling_time: Duration,
+    pub(crate) metrics: Metrics,
     /// Counts how often members have changed, or one of them was no longer reachable.
-    pub(in crate::actors) disturbances: Cell<u64>,
+    pub(crate) disturbances: Cell<u64>,
 }
 
 /// Candidates of one partition.
@@ -56,7 +56,7 @@ impl Bundle {
 }
 
 /// Returns how many are gone from this node; what is kept is counted with its reason.
-pub(in crate::actors) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept: &mut KeptCounts) -> u64 {
+pub(crate) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept: &mut KeptCounts) -> u64 {
     let disturbances = members.disturbances.get();
     let mut agreed = Vec::new();
     for bundle in bundles(candidates) {

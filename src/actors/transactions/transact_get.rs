@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// So often items that go on changing are read.
 const READINGS_MAX: u32 = 10;
 
-pub(in crate::actors) async fn transact_get(
+pub(crate) async fn transact_get(
     read: Rc<Recipient<ReadSurely>>,
     request: TransactGet,
     overdue_at: Instant,

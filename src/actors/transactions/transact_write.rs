@@ -35,16 +35,16 @@ const TOKEN_LIFE_MS: u64 = 600_000;
 
 /// How a transaction reaches its items.
 #[derive(Clone)]
-pub(in crate::actors) struct TransactionContext {
-    pub(in crate::actors) modify: Recipient<Modify>,
-    pub(in crate::actors) wall: WallClock,
+pub(crate) struct TransactionContext {
+    pub(crate) modify: Recipient<Modify>,
+    pub(crate) wall: WallClock,
     /// The longest that one step may take once the client has its answer, in ms.
-    pub(in crate::actors) timeout_ms: u32,
-    pub(in crate::actors) metrics: Metrics,
+    pub(crate) timeout_ms: u32,
+    pub(crate) metrics: Metrics,
 }
 
 /// Where the client's answer goes.
-pub(in crate::actors) type TransactAnswer = oneshot::Sender<Result<Transacted, TransactError>>;
+pub(crate) type TransactAnswer = oneshot::Sender<Result<Transacted, TransactError>>;
 
 /// One transaction under way.
 struct Story {
@@ -55,7 +55,7 @@ struct Story {
     overdue_at: Instant,
 }
 
-pub(in crate::actors) async fn transact_write(
+pub(crate) async fn transact_write(
     cx: Rc<TransactionContext>,
     id: TransactionId,
     request: TransactWrite,
@@ -205,7 +205,7 @@ impl Story {
 }
 
 /// What has been decided, by the answer to an abort.
-pub(in crate::actors) fn decide(aborted: Prepared) -> Option<Decision> {
+pub(crate) fn decide(aborted: Prepared) -> Option<Decision> {
     match aborted {
         Ok(_) => Some(Decision::Aborted),
         Err(ModifyError::ConditionFailed { present: Some(record) }) => match standing(&record) {
@@ -218,7 +218,7 @@ pub(in crate::actors) fn decide(aborted: Prepared) -> Option<Decision> {
 
 /// Has every item say what was decided, and then forgets the transaction. Where that does not
 /// succeed, `TransactionRecovery` does it later.
-pub(in crate::actors) async fn settle_and_forget(
+pub(crate) async fn settle_and_forget(
     cx: &TransactionContext,
     trace: TraceId,
     id: TransactionId,
@@ -262,7 +262,7 @@ async fn forget(cx: &TransactionContext, trace: TraceId, id: TransactionId) {
 }
 
 /// Takes a step at an item, wherever its steps are put in order.
-pub(in crate::actors) fn ask(
+pub(crate) fn ask(
     cx: &TransactionContext,
     trace: TraceId,
     table: String,

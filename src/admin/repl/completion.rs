@@ -3,9 +3,9 @@
 use clap::CommandFactory as _;
 use reedline::{Completer, CompletionResult, Span, Suggestion, ValidationResult, Validator};
 
-use crate::admin::command::Line;
-use crate::admin::parse::parse_line;
-use crate::admin::session::TableNames;
+use crate::admin::cli::command::Line;
+use crate::admin::cli::parse::parse_line;
+use crate::admin::connection::session::TableNames;
 
 /// Completes commands, their options, and the names of tables.
 pub(super) struct CommandCompleter {
@@ -105,7 +105,7 @@ mod tests {
     use reedline::{Completer as _, ValidationResult, Validator as _};
 
     use super::{CommandCompleter, WholeLine};
-    use crate::admin::session::TableNames;
+    use crate::admin::connection::session::TableNames;
 
     fn offered(line: &str) -> Vec<String> {
         let mut completer = CommandCompleter::new(TableNames::of(&["kv", "orders"]));

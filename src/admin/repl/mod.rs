@@ -18,13 +18,13 @@ use reedline::{
 use self::completion::{CommandCompleter, WholeLine};
 use self::prompt::SessionPrompt;
 use super::answer::{Answer, Format, Paint, report, say};
-use super::command::Command;
+use super::cli::command::Command;
+use super::cli::parse::{Request, parse_line};
+use super::commands::run::run;
 use super::conclusion::conclude;
+use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
-use super::parse::{Request, parse_line};
-use super::run::run;
-use super::session::Session;
 
 const MENU: &str = "completions";
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::grid::{Grid, alarming, number};
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
-use crate::admin::command::IndexName;
+use crate::admin::cli::command::IndexName;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, item_to_json};
 use crate::messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};

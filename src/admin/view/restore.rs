@@ -23,7 +23,7 @@ pub struct RestoreView {
 }
 
 impl RestoreView {
-    pub(in crate::admin) fn of(table: &TableSchema) -> Option<Self> {
+    pub(crate) fn of(table: &TableSchema) -> Option<Self> {
         let (in_progress, restore) = (table.settings.later.is_restoring, table.settings.later.restore.as_deref());
         (in_progress || restore.is_some()).then(|| Self {
             in_progress,

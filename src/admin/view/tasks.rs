@@ -109,7 +109,7 @@ impl TaskView {
     }
 
     /// The restore of a table that is not served yet. Only its node knows the `percent`.
-    pub(in crate::admin) fn of_restore(table: &TableSchema, percent: Option<u8>) -> Self {
+    pub(crate) fn of_restore(table: &TableSchema, percent: Option<u8>) -> Self {
         let restore = table.unfinished_restore();
         Self {
             id: format!("restore-{}", table.name),

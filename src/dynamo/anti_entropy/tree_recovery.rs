@@ -12,10 +12,10 @@ use bytes::Bytes;
 use super::merkle::{Digest, LEAVES, Tree};
 use crate::dynamo::ring::PartitionId;
 
-pub(in crate::dynamo) const LOG_PREFIX: &[u8] = b"tree/log/";
-pub(in crate::dynamo) const PAGE_PREFIX: &[u8] = b"tree/page/";
-pub(in crate::dynamo) const WHOLE_KEY: &[u8] = b"tree/whole";
-pub(in crate::dynamo) const OFF_KEY: &[u8] = b"tree/off";
+pub(crate) const LOG_PREFIX: &[u8] = b"tree/log/";
+pub(crate) const PAGE_PREFIX: &[u8] = b"tree/page/";
+pub(crate) const WHOLE_KEY: &[u8] = b"tree/whole";
+pub(crate) const OFF_KEY: &[u8] = b"tree/off";
 
 /// What a shard begins with.
 #[derive(Debug, Default)]

@@ -69,7 +69,7 @@ pub struct WritingToo {
 
 impl PreferenceList {
     /// The list of a partition whose primaries are all reachable.
-    pub(in crate::dynamo) fn of_primaries<'a>(primaries: impl Iterator<Item = &'a NodeId>) -> Self {
+    pub(crate) fn of_primaries<'a>(primaries: impl Iterator<Item = &'a NodeId>) -> Self {
         let primaries: Vec<NodeId> = primaries.cloned().collect();
         let replicas: Vec<Replica> = primaries.iter().map(Replica::primary).collect();
         Self::of(Places::of_one_ring(primaries, replicas, Vec::new(), Vec::new()))

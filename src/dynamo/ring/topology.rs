@@ -534,7 +534,7 @@ fn unsettled(phases: &[Phase]) -> BTreeSet<PartitionId> {
     partitions.filter(|(_, phase)| **phase != Phase::Settled).map(|(partition, _)| partition).collect()
 }
 
-pub(in crate::dynamo) fn same_nodes(one: &Ring, other: &Ring, partition: PartitionId, n: usize) -> bool {
+pub(crate) fn same_nodes(one: &Ring, other: &Ring, partition: PartitionId, n: usize) -> bool {
     let nodes = |ring: &Ring| ring.primaries(partition, n).cloned().collect::<BTreeSet<NodeId>>();
     nodes(one) == nodes(other)
 }

@@ -218,7 +218,7 @@ impl Siblings {
     }
 
     /// The same without an allocation, unless there are many versions.
-    pub(in crate::dynamo) fn converging_words(&self) -> Compared {
+    pub(crate) fn converging_words(&self) -> Compared {
         self.words(|version| version.value.is_some() || version.expires_at_ms.is_some())
     }
 

@@ -24,7 +24,7 @@ impl Listener for Deaf {
 /// # Errors
 ///
 /// [`CodecError`] for what encoding never yields, as far as it was read.
-pub(in crate::item) fn pick(bytes: &[u8], names: &BTreeSet<&str>) -> Result<Item, CodecError> {
+pub(crate) fn pick(bytes: &[u8], names: &BTreeSet<&str>) -> Result<Item, CodecError> {
     let mut reader = Reader::new(bytes);
     match reader.byte()? {
         VERSION => {}

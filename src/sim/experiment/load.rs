@@ -25,8 +25,8 @@ use crate::dynamo::versions::version::VersionVector;
 use crate::item::{AttributeValue, Item};
 use crate::messages::TraceId;
 use crate::messages::client::{Get, Put};
-use crate::sim::cluster::{Cluster, SimError, part_of};
-use crate::sim::network::Network;
+use crate::sim::world::cluster::{Cluster, SimError, part_of};
+use crate::sim::world::network::Network;
 
 /// A client waits this long for an answer.
 const PATIENCE: Duration = Duration::from_secs(10);

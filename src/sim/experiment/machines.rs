@@ -17,7 +17,7 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
-use crate::sim::network::Physics;
+use crate::sim::world::network::Physics;
 use crate::wire::frame::count_frames;
 
 /// How many messages each node has been told.

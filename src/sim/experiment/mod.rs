@@ -39,7 +39,7 @@ pub use plan::{
 };
 pub use statistics::{Sample, Summary};
 
-use super::cluster::SimError;
+use super::world::cluster::SimError;
 
 impl Experiment {
     /// Runs it.

@@ -15,12 +15,12 @@ use super::outcome::{Figures, Trial};
 use super::plan::{Case, FaultKind, Operation, Order, PlannedFault, Setup};
 use super::statistics::Sample;
 use crate::metrics::Metrics;
-use crate::sim::cluster::{Cluster, SimError, part_of};
-use crate::sim::delay::Delay;
-use crate::sim::disk::DiskHabits;
-use crate::sim::network::Network;
-use crate::sim::swarm::{Plan, TOMBSTONES_KEPT_S};
-use crate::sim::trace::Trace;
+use crate::sim::world::cluster::{Cluster, SimError, part_of};
+use crate::sim::world::delay::Delay;
+use crate::sim::world::disk::DiskHabits;
+use crate::sim::world::network::Network;
+use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
+use crate::sim::world::trace::Trace;
 
 /// Before the first request, and between puts and gets, the nodes have this long to find each other
 /// and to finish what is under way.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
-use crate::http::census::{Count, Counts};
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
+use crate::http::item_counts::{Count, Counts};
 use crate::item::{Billing, IndexSchema, Projected, RestoreSource, TableSchema, TableSettings};
 
 /// The account that all tables belong to.

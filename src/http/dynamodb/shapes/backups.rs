@@ -9,7 +9,7 @@ use super::{Kind, Member, Structure};
 
 const BACKUP_ARN: Member = required("BackupArn", text(37, 1024));
 
-pub(in crate::http::dynamodb) static CREATE_BACKUP: Structure = Structure {
+pub(crate) static CREATE_BACKUP: Structure = Structure {
     name: "CreateBackupInput",
     members: &[
         required("TableName", named(Kind::TableOfItems, 1, 1024)),
@@ -17,13 +17,11 @@ pub(in crate::http::dynamodb) static CREATE_BACKUP: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static DESCRIBE_BACKUP: Structure =
-    Structure { name: "DescribeBackupInput", members: &[BACKUP_ARN] };
+pub(crate) static DESCRIBE_BACKUP: Structure = Structure { name: "DescribeBackupInput", members: &[BACKUP_ARN] };
 
-pub(in crate::http::dynamodb) static DELETE_BACKUP: Structure =
-    Structure { name: "DeleteBackupInput", members: &[BACKUP_ARN] };
+pub(crate) static DELETE_BACKUP: Structure = Structure { name: "DeleteBackupInput", members: &[BACKUP_ARN] };
 
-pub(in crate::http::dynamodb) static LIST_BACKUPS: Structure = Structure {
+pub(crate) static LIST_BACKUPS: Structure = Structure {
     name: "ListBackupsInput",
     members: &[
         optional("TableName", named(Kind::TableOfItems, 1, 1024)),
@@ -35,7 +33,7 @@ pub(in crate::http::dynamodb) static LIST_BACKUPS: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static RESTORE_TABLE_FROM_BACKUP: Structure = Structure {
+pub(crate) static RESTORE_TABLE_FROM_BACKUP: Structure = Structure {
     name: "RestoreTableFromBackupInput",
     members: &[
         required("TargetTableName", named(Kind::Name, 3, 255)),
@@ -54,7 +52,7 @@ static POINT_IN_TIME_RECOVERY_SPECIFICATION: Structure = Structure {
     members: &[required("PointInTimeRecoveryEnabled", BOOLEAN), optional("RecoveryPeriodInDays", integer(1, 35))],
 };
 
-pub(in crate::http::dynamodb) static UPDATE_CONTINUOUS_BACKUPS: Structure = Structure {
+pub(crate) static UPDATE_CONTINUOUS_BACKUPS: Structure = Structure {
     name: "UpdateContinuousBackupsInput",
     members: &[
         required("TableName", named(Kind::TableOfItems, 1, 1024)),
@@ -62,12 +60,12 @@ pub(in crate::http::dynamodb) static UPDATE_CONTINUOUS_BACKUPS: Structure = Stru
     ],
 };
 
-pub(in crate::http::dynamodb) static DESCRIBE_CONTINUOUS_BACKUPS: Structure = Structure {
+pub(crate) static DESCRIBE_CONTINUOUS_BACKUPS: Structure = Structure {
     name: "DescribeContinuousBackupsInput",
     members: &[required("TableName", named(Kind::TableOfItems, 1, 1024))],
 };
 
-pub(in crate::http::dynamodb) static RESTORE_TABLE_TO_POINT_IN_TIME: Structure = Structure {
+pub(crate) static RESTORE_TABLE_TO_POINT_IN_TIME: Structure = Structure {
     name: "RestoreTableToPointInTimeInput",
     members: &[
         optional("SourceTableArn", named(Kind::TableOfItems, 1, 1024)),

@@ -4,7 +4,7 @@ use super::items::{ATTRIBUTES_TO_GET, COLLECTION_METRICS, CONSUMED_CAPACITY, NAM
 use super::words::{BOOLEAN, TEXT, VALUES, list, list_of, map, optional, required, structure};
 use super::{Lengths, List, Map, Names, Structure};
 
-pub(in crate::http::dynamodb) static BATCH_GET_ITEM: Structure = Structure {
+pub(crate) static BATCH_GET_ITEM: Structure = Structure {
     name: "BatchGetItemInput",
     members: &[required("RequestItems", map(&KEYS_BY_TABLE)), optional("ReturnConsumedCapacity", CONSUMED_CAPACITY)],
 };
@@ -29,7 +29,7 @@ static KEYS_AND_ATTRIBUTES: Structure = Structure {
 
 static KEYS: List = List { element: VALUES, lengths: Lengths { min: 1, max: 100 }, is_shown: false };
 
-pub(in crate::http::dynamodb) static BATCH_WRITE_ITEM: Structure = Structure {
+pub(crate) static BATCH_WRITE_ITEM: Structure = Structure {
     name: "BatchWriteItemInput",
     members: &[
         optional("ReturnConsumedCapacity", CONSUMED_CAPACITY),

@@ -56,7 +56,7 @@ static ATTRIBUTE_VALUE_UPDATE: Structure = Structure {
     members: &[optional("Action", one_of(&["ADD", "PUT", "DELETE"])), optional("Value", VALUE)],
 };
 
-pub(in crate::http::dynamodb) static PUT_ITEM: Structure = Structure {
+pub(crate) static PUT_ITEM: Structure = Structure {
     name: "PutItemInput",
     members: &[
         optional("ReturnConsumedCapacity", CONSUMED_CAPACITY),
@@ -73,7 +73,7 @@ pub(in crate::http::dynamodb) static PUT_ITEM: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static GET_ITEM: Structure = Structure {
+pub(crate) static GET_ITEM: Structure = Structure {
     name: "GetItemInput",
     members: &[
         optional("ReturnConsumedCapacity", CONSUMED_CAPACITY),
@@ -86,7 +86,7 @@ pub(in crate::http::dynamodb) static GET_ITEM: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static UPDATE_ITEM: Structure = Structure {
+pub(crate) static UPDATE_ITEM: Structure = Structure {
     name: "UpdateItemInput",
     members: &[
         optional("ReturnConsumedCapacity", CONSUMED_CAPACITY),
@@ -105,7 +105,7 @@ pub(in crate::http::dynamodb) static UPDATE_ITEM: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static DELETE_ITEM: Structure = Structure {
+pub(crate) static DELETE_ITEM: Structure = Structure {
     name: "DeleteItemInput",
     members: &[
         optional("ReturnConsumedCapacity", CONSUMED_CAPACITY),

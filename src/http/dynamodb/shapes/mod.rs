@@ -168,7 +168,7 @@ pub(super) fn is_name(text: &str) -> bool {
 
 /// The name of the table that a client means by a name or an ARN
 /// (`arn:aws:dynamodb:REGION:ACCOUNT:table/NAME`).
-pub(in crate::http::dynamodb) fn table_of(name_or_arn: &str) -> &str {
+pub(crate) fn table_of(name_or_arn: &str) -> &str {
     match name_or_arn.strip_prefix("arn:").and_then(|rest| rest.split_once(":table/")) {
         Some((_, table)) => table.split('/').next().unwrap_or(table),
         None => name_or_arn,

@@ -20,7 +20,7 @@ static CONDITION: Structure = Structure {
     members: &[optional("AttributeValueList", ATTRIBUTE_VALUE_LIST), required("ComparisonOperator", COMPARISON)],
 };
 
-pub(in crate::http::dynamodb) static QUERY: Structure = Structure {
+pub(crate) static QUERY: Structure = Structure {
     name: "QueryInput",
     members: &[
         optional("Select", SELECT),
@@ -43,7 +43,7 @@ pub(in crate::http::dynamodb) static QUERY: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static SCAN: Structure = Structure {
+pub(crate) static SCAN: Structure = Structure {
     name: "ScanInput",
     members: &[
         optional("Select", SELECT),

@@ -102,7 +102,7 @@ static TAGS: List = list_of(structure(&TAG), 0, usize::MAX);
 /// What is wrong with a tag is said where it is decoded.
 static TAG: Structure = Structure { name: "Tag", members: &[optional("Key", TEXT), optional("Value", TEXT)] };
 
-pub(in crate::http::dynamodb) static CREATE_TABLE: Structure = Structure {
+pub(crate) static CREATE_TABLE: Structure = Structure {
     name: "CreateTableInput",
     members: &[
         required("AttributeDefinitions", ATTRIBUTE_DEFINITIONS),
@@ -164,7 +164,7 @@ static DELETE_INDEX: Structure =
 static REPLICA_UPDATES: List = list_of(structure(&REPLICA_UPDATE), 1, usize::MAX);
 static REPLICA_UPDATE: Structure = Structure { name: "ReplicationGroupUpdate", members: &[] };
 
-pub(in crate::http::dynamodb) static UPDATE_TABLE: Structure = Structure {
+pub(crate) static UPDATE_TABLE: Structure = Structure {
     name: "UpdateTableInput",
     members: &[
         optional("AttributeDefinitions", ATTRIBUTE_DEFINITIONS),
@@ -183,40 +183,37 @@ pub(in crate::http::dynamodb) static UPDATE_TABLE: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static DELETE_TABLE: Structure =
-    Structure { name: "DeleteTableInput", members: &[table_name(Kind::Table)] };
+pub(crate) static DELETE_TABLE: Structure = Structure { name: "DeleteTableInput", members: &[table_name(Kind::Table)] };
 
-pub(in crate::http::dynamodb) static DESCRIBE_TABLE: Structure =
+pub(crate) static DESCRIBE_TABLE: Structure =
     Structure { name: "DescribeTableInput", members: &[table_name(Kind::Table)] };
 
-pub(in crate::http::dynamodb) static LIST_TABLES: Structure = Structure {
+pub(crate) static LIST_TABLES: Structure = Structure {
     name: "ListTablesInput",
     members: &[optional("Limit", integer(1, 100)), optional("ExclusiveStartTableName", INDEX)],
 };
 
 const RESOURCE_ARN: Member = told("ResourceArn", TEXT, "Invalid TableArn");
 
-pub(in crate::http::dynamodb) static TAG_RESOURCE: Structure =
+pub(crate) static TAG_RESOURCE: Structure =
     Structure { name: "TagResourceInput", members: &[RESOURCE_ARN, required("Tags", list(&TAGS))] };
 
 static TAG_KEYS: List = list_of(TEXT, 0, usize::MAX);
 
-pub(in crate::http::dynamodb) static UNTAG_RESOURCE: Structure =
+pub(crate) static UNTAG_RESOURCE: Structure =
     Structure { name: "UntagResourceInput", members: &[RESOURCE_ARN, required("TagKeys", list(&TAG_KEYS))] };
 
-pub(in crate::http::dynamodb) static LIST_TAGS_OF_RESOURCE: Structure =
+pub(crate) static LIST_TAGS_OF_RESOURCE: Structure =
     Structure { name: "ListTagsOfResourceInput", members: &[RESOURCE_ARN, optional("NextToken", TEXT)] };
 
-pub(in crate::http::dynamodb) static DESCRIBE_LIMITS: Structure =
-    Structure { name: "DescribeLimitsInput", members: &[] };
+pub(crate) static DESCRIBE_LIMITS: Structure = Structure { name: "DescribeLimitsInput", members: &[] };
 
-pub(in crate::http::dynamodb) static DESCRIBE_ENDPOINTS: Structure =
-    Structure { name: "DescribeEndpointsRequest", members: &[] };
+pub(crate) static DESCRIBE_ENDPOINTS: Structure = Structure { name: "DescribeEndpointsRequest", members: &[] };
 
-pub(in crate::http::dynamodb) static DESCRIBE_TIME_TO_LIVE: Structure =
+pub(crate) static DESCRIBE_TIME_TO_LIVE: Structure =
     Structure { name: "DescribeTimeToLiveInput", members: &[table_name(Kind::Table)] };
 
-pub(in crate::http::dynamodb) static UPDATE_TIME_TO_LIVE: Structure = Structure {
+pub(crate) static UPDATE_TIME_TO_LIVE: Structure = Structure {
     name: "UpdateTimeToLiveInput",
     members: &[table_name(Kind::Table), required("TimeToLiveSpecification", structure(&TIME_TO_LIVE_SPECIFICATION))],
 };

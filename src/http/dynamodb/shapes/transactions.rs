@@ -4,7 +4,7 @@ use super::items::{COLLECTION_METRICS, CONSUMED_CAPACITY, NAMES, ON_CONDITION_FA
 use super::words::{TABLE_OF_ITEMS, TEXT, VALUES, list, list_of, optional, required, structure, text};
 use super::{List, Structure};
 
-pub(in crate::http::dynamodb) static TRANSACT_GET_ITEMS: Structure = Structure {
+pub(crate) static TRANSACT_GET_ITEMS: Structure = Structure {
     name: "TransactGetItemsInput",
     members: &[optional("ReturnConsumedCapacity", CONSUMED_CAPACITY), required("TransactItems", list(&GETS))],
 };
@@ -24,7 +24,7 @@ static GET: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static TRANSACT_WRITE_ITEMS: Structure = Structure {
+pub(crate) static TRANSACT_WRITE_ITEMS: Structure = Structure {
     name: "TransactWriteItemsInput",
     members: &[
         optional("ClientRequestToken", text(1, 36)),

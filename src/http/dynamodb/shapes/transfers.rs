@@ -6,7 +6,7 @@ use super::{Kind, List, Structure};
 
 static HEADER: List = list_of(text(1, 65_536), 1, 255);
 
-pub(in crate::http::dynamodb) static EXPORT_TABLE_TO_POINT_IN_TIME: Structure = Structure {
+pub(crate) static EXPORT_TABLE_TO_POINT_IN_TIME: Structure = Structure {
     name: "ExportTableToPointInTimeInput",
     members: &[
         required("TableArn", named(Kind::TableOfItems, 1, 1024)),
@@ -19,10 +19,10 @@ pub(in crate::http::dynamodb) static EXPORT_TABLE_TO_POINT_IN_TIME: Structure = 
     ],
 };
 
-pub(in crate::http::dynamodb) static DESCRIBE_EXPORT: Structure =
+pub(crate) static DESCRIBE_EXPORT: Structure =
     Structure { name: "DescribeExportInput", members: &[required("ExportArn", text(37, 1024))] };
 
-pub(in crate::http::dynamodb) static LIST_EXPORTS: Structure = Structure {
+pub(crate) static LIST_EXPORTS: Structure = Structure {
     name: "ListExportsInput",
     members: &[
         optional("TableArn", named(Kind::TableOfItems, 1, 1024)),
@@ -44,7 +44,7 @@ static CSV_OPTIONS: Structure = Structure {
 static INPUT_FORMAT_OPTIONS: Structure =
     Structure { name: "InputFormatOptions", members: &[optional("Csv", structure(&CSV_OPTIONS))] };
 
-pub(in crate::http::dynamodb) static IMPORT_TABLE: Structure = Structure {
+pub(crate) static IMPORT_TABLE: Structure = Structure {
     name: "ImportTableInput",
     members: &[
         optional("ClientToken", text(1, 1024)),
@@ -56,10 +56,10 @@ pub(in crate::http::dynamodb) static IMPORT_TABLE: Structure = Structure {
     ],
 };
 
-pub(in crate::http::dynamodb) static DESCRIBE_IMPORT: Structure =
+pub(crate) static DESCRIBE_IMPORT: Structure =
     Structure { name: "DescribeImportInput", members: &[required("ImportArn", text(37, 1024))] };
 
-pub(in crate::http::dynamodb) static LIST_IMPORTS: Structure = Structure {
+pub(crate) static LIST_IMPORTS: Structure = Structure {
     name: "ListImportsInput",
     members: &[
         optional("TableArn", named(Kind::TableOfItems, 1, 1024)),

@@ -125,7 +125,7 @@ fn check_boolean(json: &Json<'_>) -> Result<(), ApiError> {
 }
 
 /// The service takes these words for booleans, in letters of any size.
-pub(in crate::http::dynamodb) fn boolean_of(text: &str) -> Option<bool> {
+pub(crate) fn boolean_of(text: &str) -> Option<bool> {
     let is = |words: [&str; 3]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
     match () {
         () if is(["true", "1", "yes"]) => Some(true),
@@ -145,7 +145,7 @@ fn check_number(json: &Json<'_>, java_type: &str, bits: RangeInclusive<i64>) -> 
 }
 
 /// A number without what is behind its point, if 64 bits can hold it.
-pub(in crate::http::dynamodb) fn whole_of(number: &str) -> Option<i64> {
+pub(crate) fn whole_of(number: &str) -> Option<i64> {
     if Json::is_whole(number) {
         return number.parse().ok();
     }

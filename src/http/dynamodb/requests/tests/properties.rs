@@ -11,11 +11,11 @@ use crate::http::dynamodb::shapes::{Kind, Lengths, Presence, Range, Shape, Struc
 use crate::item::{arbitrary, value_to_dynamodb_json};
 
 /// Parameters of an operation with nothing wrong in them.
-pub(in crate::http::dynamodb) fn valid(operation: Operation) -> BoxedStrategy<Value> {
+pub(crate) fn valid(operation: Operation) -> BoxedStrategy<Value> {
     structure(operation.shape())
 }
 
-pub(in crate::http::dynamodb) fn operation() -> impl Strategy<Value = Operation> {
+pub(crate) fn operation() -> impl Strategy<Value = Operation> {
     prop::sample::select(Operation::ALL)
 }
 

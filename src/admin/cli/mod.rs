@@ -1,0 +1,9 @@
+//! The command line: commands, their arguments and help, and the errors of a typed line.
+
+pub mod archive_command;
+pub mod command;
+pub(super) mod help_texts;
+pub mod json_text;
+pub mod parse;
+pub mod usage;
+pub mod words;

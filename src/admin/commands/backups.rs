@@ -1,0 +1,140 @@
+//! `backup …`: take, list, check, restore and delete backups. The node that is asked does it; this
+//! program watches.
+
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::{BackupCommand, TableAs};
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::failure::Failure;
+use crate::admin::view::backup::{BackupView, BackupsView};
+use crate::admin::view::units;
+use crate::client::CallError;
+use crate::messages::backup::{
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
+    StartBackupTask,
+};
+
+/// How often the node is asked how far it is.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// Carries out a `backup` command.
+///
+/// # Errors
+///
+/// [`Failure`], whose exit code says why.
+pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Format) -> Result<Answer, Failure> {
+    let task = match command {
+        BackupCommand::List => return Ok(Answer::of(&BackupsView(list(session).await?), format)),
+        BackupCommand::Show { name } => {
+            let found = list(session).await?.into_iter().find(|backup| backup.name == *name);
+            let reason = || format!("there is no backup {name} on this node: `backup list` shows which are there");
+            let missing = || Failure::BackupTask { kind: FailureKind::BackupNotFound, reason: reason() };
+            return Ok(Answer::of(&found.ok_or_else(missing)?, format));
+        }
+        BackupCommand::Create { name, table, full: false } => {
+            BackupTask::Create { name: name.clone(), tables: table.clone(), title: String::new() }
+        }
+        BackupCommand::Create { name, table, full: true } => {
+            BackupTask::CreateFull { name: name.clone(), tables: table.clone() }
+        }
+        BackupCommand::Verify { name } => BackupTask::Verify { name: name.clone() },
+        BackupCommand::Restore { name, table } => BackupTask::Restore {
+            name: name.clone(),
+            tables: table.iter().map(|TableAs(names)| names.clone()).collect(),
+            settings: None,
+        },
+        BackupCommand::Delete { name, confirm } if confirm != name => {
+            let text = format!("nothing was deleted: repeat the name, `backup delete {name} --confirm {name}`");
+            return Err(UsageError::Arguments { text }.into());
+        }
+        BackupCommand::Delete { name, .. } => BackupTask::Delete { name: name.clone() },
+    };
+    let summary = watch_task(session, task, format).await.map_err(|failure| match (command, failure) {
+        // Scripts tell a backup that cannot be opened (1) from one that fails its check (9).
+        (BackupCommand::Verify { .. }, Failure::BackupTask { reason, .. }) => Failure::Backup { reason },
+        (_, failure) => failure,
+    })?;
+    let mut view = BackupView::from(summary);
+    view.verdict = match command {
+        BackupCommand::Verify { .. } if view.problems.is_empty() => Some("all hashes are right"),
+        BackupCommand::Delete { .. } => Some("deleted"),
+        _ => None,
+    };
+    let exit = if view.problems.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
+    let answer = Answer::of(&view, format).exit(exit);
+    if !matches!(command, BackupCommand::Restore { .. }) {
+        return Ok(answer);
+    }
+    let restored: Vec<&str> = view.tables.iter().map(|table| table.table.as_str()).collect();
+    Ok(with_expiry_notes(session, &restored, answer).await)
+}
+
+/// Says which of the `restored` tables had an expiry, which the restore has turned off.
+pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answer: Answer) -> Answer {
+    // The restore has succeeded even if the node does not answer this.
+    let tables = session.tables().await.unwrap_or_default();
+    let notes = tables.iter().filter(|table| restored.contains(&table.name.as_str())).filter_map(|table| {
+        let (name, attribute) = (&table.name, table.settings.later.restore.as_ref()?.ttl_attribute.as_ref()?);
+        Some(format!("expiry is off in `{name}`: `alter {name} --ttl-attribute {attribute}` turns it on again"))
+    });
+    notes.fold(answer, Answer::note)
+}
+
+async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
+    let listed = session.link.ask(&ListBackups).await?;
+    let mut foreign = unless_unknown(session.link.ask(&ListForeignBackups).await)?;
+    let view = |backup: BackupSummary| BackupView { other_cluster: foreign.remove(&backup.name), ..backup.into() };
+    Ok(listed.into_iter().map(view).collect())
+}
+
+/// A node of an earlier version closes the connection when it does not know a question.
+pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
+    match answer {
+        Err(Failure::Describe(CallError::ConnectionLost)) => Ok(T::default()),
+        answer => answer,
+    }
+}
+
+/// Has the node carry out a task, and waits for its end.
+pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Format) -> Result<BackupSummary, Failure> {
+    let number = session.trace().0;
+    session.link.ask(&StartBackupTask { number, task }).await?;
+    let watcher = Watcher { shows: std::io::stderr().is_terminal() && !format.json };
+    loop {
+        let Some(progress) = session.link.ask(&DescribeBackupTask { number }).await? else {
+            let reason = "the node was started anew meanwhile, and does not know it any more: see `backup list`, or `tasks` for a restore, which goes on";
+            return Err(Failure::Backup { reason: reason.to_owned() });
+        };
+        watcher.show(&progress);
+        let Some(outcome) = progress.ended else {
+            tokio::time::sleep(LOOK_EVERY).await;
+            continue;
+        };
+        let kind = progress.failure.unwrap_or(FailureKind::Internal);
+        return outcome.map_err(|reason| Failure::BackupTask { kind, reason });
+    }
+}
+
+/// Shows people how far it is.
+struct Watcher {
+    shows: bool,
+}
+
+impl Watcher {
+    fn show(&self, BackupProgress { items, percent, ended, .. }: &BackupProgress) {
+        if !self.shows {
+            return;
+        }
+        let line = match (ended, percent) {
+            (Some(_), _) => String::new(),
+            (None, Some(percent)) => format!("{percent} %, {}", units::count(*items, "item")),
+            (None, None) => units::count(*items, "item"),
+        };
+        // The terminal may have been closed.
+        let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
+    }
+}

@@ -1,0 +1,258 @@
+//! `export`: a table as a file, item by item in the order of the scan, which stays the same while
+//! the ring does.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::import::progress::Progress;
+use crate::admin::answer::{Answer, Format, Paint, View, output_failure, say};
+use crate::admin::cli::command::{ExportArguments, ExportForm};
+use crate::admin::connection::retry::{persist, send};
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::failure::Failure;
+use crate::admin::files::column_type::{ColumnType, TypedColumn};
+use crate::admin::files::export_form::{Form, Output};
+use crate::admin::files::formulas::Formulas;
+use crate::admin::files::output_file::OutputFile;
+use crate::admin::files::rename::rename;
+use crate::admin::view::units::count;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::{Item, TableSchema};
+use crate::messages::client::{Scan, ScanCursor, ScanReply};
+
+/// How many items one request asks for.
+const SLICE_ITEMS: u32 = 500;
+
+/// How many troubles are spelt out.
+const REPORTED_MAX: u64 = 20;
+
+/// What an export has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ExportView {
+    /// Lines written.
+    pub items: u64,
+    /// Keys with siblings: each sibling is a line.
+    pub keys_with_siblings: u64,
+    /// Items left out because their key cannot be renamed.
+    pub failed: u64,
+}
+
+impl View for ExportView {
+    fn text(&self, _: Paint) -> String {
+        let mut text = format!("{} written", count(self.items, "item"));
+        if self.keys_with_siblings > 0 {
+            text += &format!(", {} with siblings, each sibling a line", count(self.keys_with_siblings, "key"));
+        }
+        if self.failed > 0 {
+            text += &format!(", {} left out", count(self.failed, "item"));
+        }
+        text + "\n"
+    }
+}
+
+impl ExportView {
+    fn exit(&self) -> Exit {
+        if self.keys_with_siblings + self.failed > 0 { Exit::Partial } else { Exit::Ok }
+    }
+}
+
+/// Writes a table to a file, or to the standard output.
+///
+/// # Errors
+///
+/// A slice could not be read in time, or the output not be written. No part of a file is left
+/// behind then.
+pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
+    let table = session.served_table(&arguments.table).await?;
+    let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
+    let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
+    // A failed write belongs to the file. A reader that has gone away needs no message.
+    let failure = |failure: Failure| match failure {
+        Failure::File { source, .. } => Failure::File { path: path.display().to_string(), source },
+        other => other,
+    };
+    match open(arguments.file.clone(), session.interactive).await.map_err(output_failure).map_err(failure)? {
+        OutputFile::StandardOutput => {
+            let done = copy(session, arguments, io::stdout(), &table).await?;
+            Ok(Answer::silent(done.exit()).note(done.text(format.paint).trim_end()))
+        }
+        OutputFile::Stream(file) => {
+            let done = copy(session, arguments, file, &table).await.map_err(failure)?;
+            Ok(Answer::of(&done, format).exit(done.exit()))
+        }
+        OutputFile::Part(part) => {
+            let done = copy(session, arguments, &*part, &table).await.map_err(failure)?;
+            part.complete().map_err(output_failure).map_err(failure)?;
+            Ok(Answer::of(&done, format).exit(done.exit()))
+        }
+    }
+}
+
+/// In a thread of its own: a pipe can be opened once it is read.
+async fn open(file: Option<PathBuf>, interactive: bool) -> io::Result<OutputFile> {
+    let Some(file) = file else { return Ok(OutputFile::StandardOutput) };
+    tokio::task::spawn_blocking(move || OutputFile::open(&file, interactive)).await.map_err(io::Error::from)?
+}
+
+async fn copy<W: Write>(
+    session: &Session,
+    arguments: &ExportArguments,
+    out: W,
+    table: &TableSchema,
+) -> Result<ExportView, Failure> {
+    let key = &table.partition_key.name;
+    let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);
+    let (form, is_packed) = form_of(arguments);
+    let form = match form {
+        ExportForm::Lines => Form::Lines,
+        ExportForm::Dynamodb => Form::DynamoDb,
+        ExportForm::Csv | ExportForm::Tsv => Form::Columns {
+            separator: if form == ExportForm::Csv { b',' } else { b'\t' },
+            names: columns(session, arguments, table, &keys).await?,
+            formulas: Formulas::of(arguments.bare_cells),
+        },
+    };
+    let mut items = Items::new(Output::begin(out, form, is_packed).map_err(output_failure)?, keys);
+    let progress = Progress::new("exported", None);
+    let mut slices = Slices::new(session, arguments);
+    while let Some(slice) = slices.next().await? {
+        for versions in &slice {
+            items.write(versions)?;
+        }
+        progress.advance(0, items.done.items);
+    }
+    progress.finish();
+    items.finish().map_err(output_failure)
+}
+
+/// By the option, or by the name of the file; and whether it is packed.
+fn form_of(arguments: &ExportArguments) -> (ExportForm, bool) {
+    let name = arguments.file.as_ref().and_then(|file| file.file_name()?.to_str()).unwrap_or_default().to_lowercase();
+    let bare = name.strip_suffix(".gz");
+    let by_name = match bare.unwrap_or(&name).rsplit('.').next() {
+        Some("csv") => ExportForm::Csv,
+        Some("tsv") => ExportForm::Tsv,
+        _ => ExportForm::Lines,
+    };
+    (arguments.form.unwrap_or(by_name), bare.is_some())
+}
+
+/// The names of all attributes: the key first, the others by name. CSV has no types, so this also
+/// says how an import gets them back.
+async fn columns(
+    session: &Session,
+    arguments: &ExportArguments,
+    table: &TableSchema,
+    [key, rename_to]: &[String; 2],
+) -> Result<Vec<String>, Failure> {
+    // A column that mixes texts with other values has no type.
+    let mut types: BTreeMap<String, Option<ColumnType>> = BTreeMap::new();
+    let mut slices = Slices::new(session, arguments);
+    while let Some(slice) = slices.next().await? {
+        for version in slice.iter().flatten() {
+            for (name, value) in Item::from_bytes(version.value.as_deref().unwrap_or_default())? {
+                let kind = ColumnType::of(&value);
+                let column = types.entry(name).or_insert(Some(kind));
+                *column = column.and_then(|so_far| so_far.join(kind));
+            }
+        }
+    }
+    types.retain(|name, _| name != key && name != rename_to);
+    notes_on_types(&types, table).for_each(|note| say(&note));
+    Ok(std::iter::once(rename_to.clone()).chain(types.into_keys()).collect())
+}
+
+fn notes_on_types(types: &BTreeMap<String, Option<ColumnType>>, table: &TableSchema) -> impl Iterator<Item = String> {
+    let declared = ColumnType::declared(table);
+    let typed = types.iter().filter_map(|(name, kind)| Some((name.as_str(), (*kind)?)));
+    let options = TypedColumn::options(typed.filter(|(name, kind)| declared.get(*name) != Some(kind)));
+    let mixed: Vec<&String> = types.iter().filter(|(_, kind)| kind.is_none()).map(|(name, _)| name).collect();
+    let lossy =
+        format!("the columns {mixed:?} mix texts with other values, which JSON Lines keeps apart and CSV does not");
+    let options = options.map(|options| format!("to get the types back, import the file with `{options}`"));
+    options.into_iter().chain(Some(lossy).filter(|_| !mixed.is_empty()))
+}
+
+/// A table, slice by slice.
+struct Slices<'a> {
+    session: &'a Session,
+    arguments: &'a ExportArguments,
+    /// Where to go on; `None`: that was all.
+    cursor: Option<Option<ScanCursor>>,
+}
+
+impl<'a> Slices<'a> {
+    fn new(session: &'a Session, arguments: &'a ExportArguments) -> Self {
+        Self { session, arguments, cursor: Some(None) }
+    }
+
+    async fn next(&mut self) -> Result<Option<Vec<Vec<Version>>>, Failure> {
+        let Some(cursor) = self.cursor.take() else { return Ok(None) };
+        let message = Scan {
+            trace: self.session.trace(),
+            table: self.arguments.table.clone(),
+            cursor,
+            until: None,
+            limit: SLICE_ITEMS,
+            r: None,
+            timeout_ms: self.session.timeout_ms,
+        };
+        let time = Duration::from_secs(self.arguments.retry_for);
+        let ScanReply { items, next } = persist(time, || send(&self.session.link, &message)).await?;
+        self.cursor = next.map(Some);
+        Ok(Some(items))
+    }
+}
+
+struct Items<W: Write> {
+    out: Output<W>,
+    key: String,
+    rename_to: String,
+    done: ExportView,
+}
+
+impl<W: Write> Items<W> {
+    fn new(out: Output<W>, [key, rename_to]: [String; 2]) -> Self {
+        Self { out, key, rename_to, done: ExportView::default() }
+    }
+
+    fn finish(self) -> io::Result<ExportView> {
+        self.out.finish().map(|()| self.done)
+    }
+
+    fn write(&mut self, versions: &[Version]) -> Result<(), Failure> {
+        if versions.len() > 1 {
+            self.done.keys_with_siblings += 1;
+        }
+        for version in versions {
+            let item = Item::from_bytes(version.value.as_deref().unwrap_or_default())?;
+            self.write_item(&item)?;
+        }
+        Ok(())
+    }
+
+    fn write_item(&mut self, item: &Item) -> Result<(), Failure> {
+        let object = self.out.object(item);
+        let key = object.get(&self.key).map(ToString::to_string).unwrap_or_default();
+        let refused = match rename(object, &self.key, &self.rename_to) {
+            Ok(object) => match self.out.write(object).map_err(output_failure)? {
+                None => {
+                    self.done.items += 1;
+                    return Ok(());
+                }
+                Some(name) => format!("has got the attribute {name:?}, which no item had when the export began"),
+            },
+            Err(error) => error.to_string(),
+        };
+        self.done.failed += 1;
+        if self.done.failed <= REPORTED_MAX {
+            say(&format!("the item {key} {refused}: left out"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,160 @@
+//! The records of a JSON file that does not have one record per line.
+//!
+//! ```text
+//!   an array              [{"id": 1}, {"id": 2}]
+//!   a wrapped array       {"records": [{"id": 1}, {"id": 2}]}
+//!   a sequence of values  {⏎"id": 1⏎}⏎{⏎"id": 2⏎}              as `jq` prints them
+//! ```
+//!
+//! Only one record is in memory at a time. Malformed JSON ends the file, because nothing marks the
+//! beginning of the next record.
+
+use std::io::BufRead;
+
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use super::record::{FileError, RecordError};
+use crate::admin::cli::json_text::{self, JsonTextError};
+use crate::admin::files::encoding::{Checked, NotText};
+use crate::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
+
+pub(super) struct Document<R> {
+    scanner: JsonScanner<R>,
+    checked: Checked,
+    key: String,
+    state: State,
+    /// The object around the array that is being read.
+    wrapper: Option<Wrapper>,
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    TopLevel,
+    ArrayStart,
+    AfterElement,
+    AfterComma,
+}
+
+/// An object that is not a record itself, but holds an array of records.
+#[derive(Clone, Copy)]
+pub(super) struct Wrapper {
+    /// The length of the object's text up to the array's first element.
+    head_bytes: usize,
+    /// Whether the array must be the object's only member.
+    is_sole_member: bool,
+}
+
+impl<R: BufRead> Document<R> {
+    pub(super) fn new(scanner: JsonScanner<R>, checked: Checked, key: &str) -> Self {
+        Self { scanner, checked, key: key.to_owned(), state: State::TopLevel, wrapper: None }
+    }
+
+    pub(super) fn read_bytes(&self) -> u64 {
+        self.scanner.position().offset
+    }
+
+    pub(super) fn next_value(&mut self) -> Result<Option<Result<Value, RecordError>>, FileError> {
+        loop {
+            self.state = match (self.state, self.scanner.peek()?) {
+                (State::TopLevel, None) => return Ok(None),
+                (State::TopLevel, Some(b'[')) => self.scanner.skip(1).map(|()| State::ArrayStart)?,
+                (State::TopLevel, Some(_)) => {
+                    let text = self.scanner.value()?;
+                    self.wrapper = Wrapper::find(&text.bytes, text.end, &self.key);
+                    let Some(wrapper) = self.wrapper else { return self.parse(&text).map(Some) };
+                    self.scanner.unread(text);
+                    self.scanner.skip(wrapper.head_bytes).map(|()| State::ArrayStart)?
+                }
+                (State::ArrayStart | State::AfterElement, Some(b']')) => self.end_array().map(|()| State::TopLevel)?,
+                (State::AfterElement, Some(b',')) => self.scanner.skip(1).map(|()| State::AfterComma)?,
+                (State::AfterElement, _) => return Err(unexpected(&self.scanner.line()?, "`,` or `]`", false)),
+                (State::ArrayStart | State::AfterComma, _) => {
+                    self.state = State::AfterElement;
+                    let text = self.scanner.value()?;
+                    return self.parse(&text).map(Some);
+                }
+            };
+        }
+    }
+
+    fn end_array(&mut self) -> Result<(), FileError> {
+        self.scanner.skip(1)?;
+        let Some(wrapper) = self.wrapper.take() else { return Ok(()) };
+        self.scanner.peek()?;
+        let tail = self.scanner.rest_of_object()?;
+        let is_valid = match wrapper.is_sole_member {
+            true => tail.bytes == b"}",
+            false => is_json(&[br#"{"array": []"#, tail.bytes.as_slice()].concat()),
+        };
+        let is_cut = !wrapper.is_sole_member && tail.end == End::Truncated;
+        if is_valid { Ok(()) } else { Err(unexpected(&tail, "the end of the object", is_cut)) }
+    }
+
+    fn parse(&mut self, text: &JsonText) -> Result<Result<Value, RecordError>, FileError> {
+        text.check_length().map_err(std::io::Error::from)?;
+        let Ok(json) = str::from_utf8(&text.bytes) else { return Err(self.first_line_that_is_not_text(text)) };
+        let parsed = if has_too_many_values(&text.bytes) {
+            let validated = serde_json::from_str(json).map_err(|error| JsonTextError::new(json, &error));
+            validated.map(|IgnoredAny| Err(RecordError::TooManyValues))
+        } else {
+            json_text::parse(json).map(Ok)
+        };
+        parsed.map_err(|error| FileError::NotRecords(error.located(text.start)))
+    }
+
+    fn first_line_that_is_not_text(&mut self, text: &JsonText) -> FileError {
+        let lines = (text.start.line..).zip(text.bytes.split(|byte| *byte == b'\n'));
+        let found = lines.into_iter().find_map(|(line, bytes)| Some((line, self.checked.text(bytes).err()?)));
+        let (line, mut reason) = found.unwrap_or((text.start.line, NotText::NotDecoded { encoding: "UTF-8" }));
+        if let NotText::NotUtf8 { at, .. } = &mut reason
+            && line == text.start.line
+        {
+            *at += text.start.column_bytes;
+        }
+        FileError::NotText { line, reason }
+    }
+}
+
+fn unexpected(found: &JsonText, expected: &str, is_cut: bool) -> FileError {
+    let text = String::from_utf8_lossy(&found.bytes);
+    FileError::NotRecords(JsonTextError::expected(&text, expected, is_cut || text.is_empty()).located(found.start))
+}
+
+/// Validates JSON without building its values.
+pub(super) fn is_json(text: &[u8]) -> bool {
+    str::from_utf8(text).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}
+
+impl Wrapper {
+    /// Recognizes an object whose only member is an array, the output of `aws dynamodb scan` and
+    /// `query`, and a GeoJSON feature collection. An object with the attribute `key` is a record.
+    /// The `text` of a large object ends within its array, so later members cannot be required.
+    pub(super) fn find(text: &[u8], end: End, key: &str) -> Option<Self> {
+        let mut scanner = JsonScanner::new(Vec::new(), text);
+        let (mut members, mut last_array, mut known_array, mut is_known) = (0, None, None, end != End::Complete);
+        while let Some((name, value)) = next_member(&mut scanner, if members == 0 { b'{' } else { b',' }) {
+            members += 1;
+            last_array = usize::try_from(value.start.offset + 1).ok().filter(|_| value.bytes.starts_with(b"["));
+            match name.as_str() {
+                _ if name == key => return None,
+                "Items" | "features" => known_array = known_array.or(last_array),
+                "ScannedCount" => is_known = true,
+                "type" => is_known |= value.bytes == br#""FeatureCollection""#,
+                _ => {}
+            }
+        }
+        let known = known_array.filter(|_| is_known).map(|head_bytes| Self { head_bytes, is_sole_member: false });
+        known.or(last_array.filter(|_| members == 1).map(|head_bytes| Self { head_bytes, is_sole_member: true }))
+    }
+}
+
+/// The name and the value of the member that follows the byte `before`.
+fn next_member(scanner: &mut JsonScanner<&[u8]>, before: u8) -> Option<(String, JsonText)> {
+    let mut value_after = |expected: u8| {
+        scanner.peek().ok()?.filter(|next| *next == expected)?;
+        scanner.skip(1).and_then(|()| scanner.peek()).and_then(|_| scanner.value()).ok()
+    };
+    let name = serde_json::from_slice(&value_after(before)?.bytes).ok()?;
+    Some((name, value_after(b':')?))
+}

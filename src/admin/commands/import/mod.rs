@@ -1,0 +1,156 @@
+//! `import`: the records of a file into a table, so that a second time changes nothing.
+//!
+//! ```text
+//!   source     unpack, decode, and split into records      ┐ on a thread of its own,
+//!   prepare    rename, convert, check, each key once       ┘ one record at a time
+//!   store      many at a time, and again while nodes are down:
+//!              get, and unless it is equal, put with the context of the get
+//! ```
+
+mod advice;
+mod column_types;
+mod columns;
+mod decimal_mark;
+mod document;
+mod dynamodb_json;
+mod prefix;
+pub mod progress;
+mod record;
+pub mod records;
+mod source;
+mod store;
+mod summary;
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use encoding_rs::Encoding;
+use futures_util::stream::{self, StreamExt as _};
+use tokio::sync::{mpsc, oneshot};
+
+pub use self::column_types::CellError;
+use self::decimal_mark::DecimalMark;
+use self::progress::Progress;
+use self::record::FileError;
+pub use self::source::Contents;
+use self::source::{Input, Kind, Options, Source};
+use self::store::{Candidate, Store};
+pub use self::summary::{FailureRow, ImportView, Prepared, Preparer, Refused};
+use crate::admin::answer::{Answer, Format, say};
+use crate::admin::cli::command::ImportArguments;
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::failure::Failure;
+#[doc(hidden)]
+pub use crate::admin::files::encoding;
+use crate::admin::files::formulas::Formulas;
+
+/// How many items are prepared ahead. Each has at most 400 KB.
+const READ_AHEAD: usize = 256;
+
+/// Finds out what a file is, and reads the records whose attribute `key` becomes the partition key.
+///
+/// # Errors
+///
+/// The file cannot be read, or is nothing that is known here.
+pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Result<Contents, FileError> {
+    let options = Options { encoding: declared, key: key.to_owned(), formulas: Formulas::Escaped };
+    Ok(Source::read(input, &options)?.contents)
+}
+
+/// Imports a file.
+///
+/// # Errors
+///
+/// There is no such table, or the file cannot be read at all. What happens to single records is in
+/// the answer.
+pub async fn run(session: &Session, arguments: &ImportArguments, format: Format) -> Result<Answer, Failure> {
+    let table = session.served_table(&arguments.table).await?;
+    let binding = session.bind(&table).await?;
+    let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
+    let source = open(session, arguments, attribute.clone()).await?;
+    let progress = Progress::new("done", source.total_bytes);
+    let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress).bound_to(binding);
+    let preparer = Preparer::new(table, attribute).with_types(&arguments.types, decimal_mark(arguments, &source));
+    let (mut candidates, mut preparer) = read_ahead(source.contents, preparer);
+    {
+        let candidates = stream::poll_fn(|context| candidates.poll_recv(context));
+        let going_on = candidates.take_while(|_| std::future::ready(!store.has_stopped()));
+        let stored = going_on.map(|candidate| store.take(candidate)).buffer_unordered(arguments.concurrency.into());
+        let mut stored = std::pin::pin!(stored);
+        while stored.next().await.is_some() {}
+    }
+    store.settle().await;
+    let (view, exit) = store.finish();
+    // After a stop the thread may still wait for its input, so it is not waited for.
+    let preparer = preparer.try_recv().ok();
+    let answer = Answer::of(&view, format).exit(exit);
+    let answer = preparer.iter().filter_map(Preparer::note_on_types).fold(answer, Answer::note);
+    Ok(match (exit, preparer.as_ref().and_then(Preparer::advice)) {
+        (Exit::Ok, _) => answer,
+        (_, Some(advice)) if view.succeeded() == 0 => answer.note(advice),
+        _ => answer.note("run the import again once the cause is gone: what is written already is left alone"),
+    })
+}
+
+async fn open(session: &Session, arguments: &ImportArguments, key: String) -> Result<Source, Failure> {
+    if arguments.file == Path::new("-") && session.input_taken {
+        return Err(UsageError::InputTaken.into());
+    }
+    let (file, path) = (arguments.file.clone(), arguments.file.display().to_string());
+    let options = Options { encoding: arguments.encoding, key, formulas: Formulas::of(arguments.bare_cells) };
+    let opened = tokio::task::spawn_blocking(move || Source::open(&file, &options)).await;
+    let opened = opened.unwrap_or_else(|error| Err(FileError::Io(error.into())));
+    let source = opened.map_err(|error| file_failure(path.clone(), error))?;
+    let names = match &source.kind {
+        Kind::Csv { names, layout, .. } => {
+            if layout.title_rows > 0 {
+                say(&format!("the header is in line {}: the lines above it are skipped", layout.header_line));
+            }
+            names.as_slice()
+        }
+        Kind::JsonLines | Kind::JsonDocument => &[],
+    };
+    if let Some(unknown) = arguments.types.iter().find(|column| !names.contains(&column.name)) {
+        let reason = format!("`--type` names {:?}, and the file has no such column of CSV", unknown.name);
+        return Err(UsageError::BadColumns { path, reason }.into());
+    }
+    Ok(source)
+}
+
+fn decimal_mark(arguments: &ImportArguments, source: &Source) -> DecimalMark {
+    let Kind::Csv { separator, .. } = source.kind else { return DecimalMark::Assumed };
+    DecimalMark::of(arguments.decimal_mark.as_ref().and_then(|mark| mark.chars().next()), separator)
+}
+
+fn file_failure(path: String, error: FileError) -> Failure {
+    match error {
+        FileError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
+            UsageError::Malformed { path, reason: error.to_string() }.into()
+        }
+        FileError::Io(source) => Failure::File { path, source },
+        FileError::NotRecords(reason) => UsageError::NotRecords { path, reason }.into(),
+        FileError::NotText { line, reason } => UsageError::NotText { path, line, reason }.into(),
+        FileError::NoKeyColumn { .. } | FileError::ColumnTwice { .. } => {
+            UsageError::BadColumns { path, reason: error.to_string() }.into()
+        }
+    }
+}
+
+/// Reads and prepares in a thread of its own, because a slow input must not hold up the answers of
+/// the node. The preparer comes back before the channel of candidates closes.
+fn read_ahead(contents: Contents, mut preparer: Preparer) -> (mpsc::Receiver<Candidate>, oneshot::Receiver<Preparer>) {
+    let ((sender, candidates), (give_back, returned)) = (mpsc::channel(READ_AHEAD), oneshot::channel());
+    std::thread::spawn(move || {
+        for record in contents.records {
+            // The receiver is gone once the import has stopped.
+            if sender.blocking_send(Candidate::of(record, &mut preparer)).is_err() {
+                return;
+            }
+        }
+        let _ = give_back.send(preparer);
+    });
+    (candidates, returned)
+}

@@ -1,0 +1,193 @@
+//! What becomes of a record before it is sent, and what an import tells at its end.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use bytes::Bytes;
+use serde::Serialize;
+use thiserror::Error;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use super::advice;
+use super::column_types::{CellError, ColumnTypes};
+use super::decimal_mark::DecimalMark;
+use super::dynamodb_json::{attributes, typed};
+use super::record::{Place, Record, RecordError};
+use crate::admin::answer::{Paint, View};
+use crate::admin::exit::Exit;
+use crate::admin::files::column_type::TypedColumn;
+use crate::admin::files::rename::{RenameError, rename};
+use crate::admin::view::units::{count, grouped};
+use crate::item::{ItemError, JsonError, KeyError, TableSchema, item_from_dynamodb_json, item_from_json};
+
+/// A record that can be stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prepared {
+    /// Where it stood.
+    pub place: Place,
+    /// Its key's bytes.
+    pub key: Bytes,
+    /// The item's bytes.
+    pub item: Bytes,
+}
+
+/// Why a record is not stored.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum Refused {
+    /// It is not an object.
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    /// The key attribute is missing, or its new name is taken.
+    #[error(transparent)]
+    Rename(#[from] RenameError),
+    /// It is not an item.
+    #[error("is not an item: {0}")]
+    Json(#[from] JsonError),
+    /// A cell of CSV does not have the type of its column.
+    #[error(transparent)]
+    Cell(#[from] CellError),
+    /// It breaks a limit.
+    #[error("is not a valid item: {0}")]
+    Item(#[from] ItemError),
+    /// Its key does not fit the table.
+    #[error("{0}")]
+    Key(#[from] KeyError),
+    /// An earlier record of the file has its key.
+    #[error("has the key of {first} and another content")]
+    Repeated {
+        /// The earlier record.
+        first: Place,
+    },
+}
+
+/// Turns records into items, each key once.
+pub struct Preparer {
+    /// The table they are for.
+    pub table: TableSchema,
+    attribute: String,
+    /// Of each key (its hash) the item's hash and the record's place.
+    seen: HashMap<u128, (u64, Place)>,
+    advice: Option<String>,
+    types: ColumnTypes,
+}
+
+impl Preparer {
+    /// For records whose `attribute` becomes the partition key.
+    pub fn new(table: TableSchema, attribute: String) -> Self {
+        Self { types: ColumnTypes::of(&table), table, attribute, seen: HashMap::new(), advice: None }
+    }
+
+    /// Gives these columns of CSV their types.
+    pub(super) fn with_types(mut self, columns: &[TypedColumn], decimal_mark: DecimalMark) -> Self {
+        self.types.decimal_mark = decimal_mark;
+        columns.iter().for_each(|column| self.types.set(column));
+        self
+    }
+
+    pub(super) fn note_on_types(&self) -> Option<String> {
+        self.types.note()
+    }
+
+    /// The item to store; none where an equal record has come before.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused`] says why there is none.
+    pub fn prepare(&mut self, record: Record) -> Result<Option<Prepared>, Refused> {
+        let (object, is_typed) = match typed(record.object?, &self.attribute) {
+            Ok(typed) => (typed, true),
+            Err(plain) => (plain, false),
+        };
+        if self.advice.is_none() && !object.contains_key(&self.attribute) {
+            self.advice = advice::for_names(attributes(&object));
+        }
+        let object = rename(object, &self.attribute, &self.table.partition_key.name)?.into();
+        let mut item = if is_typed { item_from_dynamodb_json(&object)? } else { item_from_json(&object)? };
+        if record.is_text {
+            item = self.types.convert(item)?;
+        }
+        item.validate()?;
+        let key = self.table.key_of(&item).inspect_err(|_| {
+            let advice = self.advice.take();
+            self.advice = advice.or_else(|| advice::for_type(&item, &self.table.partition_key, &self.attribute));
+        })?;
+        let key = key.to_bytes();
+        let item = item.to_bytes();
+        match self.seen.entry(xxh3_128(&key)) {
+            Entry::Vacant(free) => {
+                free.insert((xxh3_64(&item), record.place));
+                Ok(Some(Prepared { place: record.place, key, item }))
+            }
+            Entry::Occupied(first) if first.get().0 == xxh3_64(&item) => Ok(None),
+            Entry::Occupied(first) => Err(Refused::Repeated { first: first.get().1 }),
+        }
+    }
+
+    /// What to type where the records do not fit the table, by the first that did not.
+    pub fn advice(&self) -> Option<&str> {
+        self.advice.as_deref()
+    }
+}
+
+/// What an import has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ImportView {
+    /// Records written.
+    pub written: u64,
+    /// Records that were there already.
+    pub unchanged: u64,
+    /// Records that were not written, or perhaps not.
+    pub failed: u64,
+    /// Whether it stopped before the end of the file, because nothing succeeded any more or the
+    /// rest cannot be read.
+    pub stopped: bool,
+    /// The first of the failures.
+    pub failures: Vec<FailureRow>,
+}
+
+/// A record that failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FailureRow {
+    /// Where it stands, such as `line 3`.
+    pub place: String,
+    /// What is wrong with it, or what happened.
+    pub reason: String,
+}
+
+/// How many failures are kept.
+const FAILURES_KEPT: usize = 100;
+
+impl ImportView {
+    /// Counts a failure.
+    pub fn fail(&mut self, place: String, reason: String) {
+        self.failed += 1;
+        if self.failures.len() < FAILURES_KEPT {
+            self.failures.push(FailureRow { place, reason });
+        }
+    }
+
+    /// Records that are in the table now.
+    pub fn succeeded(&self) -> u64 {
+        self.written + self.unchanged
+    }
+
+    /// How it went.
+    pub fn exit(&self) -> Exit {
+        match self.failed {
+            0 => Exit::Ok,
+            _ if self.stopped && self.succeeded() == 0 => Exit::Unavailable,
+            _ => Exit::Partial,
+        }
+    }
+}
+
+impl View for ImportView {
+    fn text(&self, paint: Paint) -> String {
+        let total = count(self.succeeded() + self.failed, "record");
+        let failed = format!("{} failed", grouped(self.failed));
+        let failed = if self.failed > 0 { paint.red(&failed) } else { failed };
+        let stopped = if self.stopped { "; stopped before the end of the file" } else { "" };
+        let (written, unchanged) = (grouped(self.written), grouped(self.unchanged));
+        format!("{total}: {written} written, {unchanged} unchanged, {failed}{stopped}\n")
+    }
+}

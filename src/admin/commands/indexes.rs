@@ -1,0 +1,135 @@
+//! `index …`: list, create, drop, verify and repair.
+
+use std::time::Duration;
+
+use super::tables::until_shown;
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::{CreateIndexArguments, IndexCommand, IndexName};
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::failure::Failure;
+use crate::admin::view::index::{CheckView, IndexesView};
+use crate::item::{
+    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableSchema,
+};
+use crate::messages::index::{CheckIndex, DescribeIndexes};
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::TableChange;
+
+/// How often a check is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Carries out an `index` command.
+///
+/// # Errors
+///
+/// [`Failure`], whose exit code says why.
+pub(crate) async fn run(session: &Session, command: &IndexCommand, format: Format) -> Result<Answer, Failure> {
+    match command {
+        IndexCommand::List { table } => list(session, table.as_deref(), format).await,
+        IndexCommand::Create(arguments) => create(session, arguments, format).await,
+        IndexCommand::Drop(name) => drop_index(session, name, format).await,
+        IndexCommand::Verify(name) => check(session, name, false, format).await,
+        IndexCommand::Repair(name) => check(session, name, true, format).await,
+    }
+}
+
+async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
+    let tables = match table {
+        Some(table) => vec![session.table(table).await?],
+        None => session.tables().await?,
+    };
+    let rows = session.link.ask(&DescribeIndexes { table: table.map(str::to_owned) }).await?;
+    Ok(Answer::of(&IndexesView::new(&tables, &rows), format))
+}
+
+async fn create(session: &Session, arguments: &CreateIndexArguments, format: Format) -> Result<Answer, Failure> {
+    let table = session.served_table(&arguments.name.table).await?;
+    let attribute = |asked: &crate::admin::cli::command::KeyAttributeArgument| -> Result<KeyAttribute, UsageError> {
+        let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
+        let known = table.settings.attributes.iter().chain(own).find(|known| known.name == asked.name);
+        match known {
+            Some(known) if known.kind != asked.kind => Err(UsageError::OtherType {
+                attribute: asked.name.clone(),
+                known: known.kind.type_name(),
+                asked: asked.kind.type_name(),
+            }),
+            _ => Ok(KeyAttribute { name: asked.name.clone(), kind: asked.kind }),
+        }
+    };
+    if arguments.key.len().max(arguments.sort.len()) > MAX_KEY_ATTRIBUTES {
+        let text = format!("a partition key and a sort key have at most {MAX_KEY_ATTRIBUTES} attributes each");
+        return Err(UsageError::Arguments { text }.into());
+    }
+    let [partition, sort] = [&arguments.key, &arguments.sort]
+        .map(|asked| asked.iter().map(attribute).collect::<Result<Vec<KeyAttribute>, UsageError>>());
+    let (partition, sort) = (partition?, sort?);
+    let others = |part: &[KeyAttribute]| part.iter().skip(1).map(|one| one.name.clone()).collect();
+    let further = FurtherKeys { partition: others(&partition), sort: others(&sort) };
+    let projection = match arguments.project.as_slice() {
+        [] => Projected::All,
+        [only] if only == "keys" => Projected::KeysOnly,
+        [only] if only == "all" => Projected::All,
+        names => Projected::Include(names.to_vec()),
+    };
+    let index = IndexSchema {
+        name: arguments.name.index.clone(),
+        partition_key: partition.first().map(|first| first.name.clone()).unwrap_or_default(),
+        sort_key: sort.first().map(|first| first.name.clone()),
+        projection,
+        billing: Billing::default(),
+    };
+    let mut changes = vec![SettingChange::AddIndex(index, partition.into_iter().chain(sort).collect())];
+    if further != FurtherKeys::default() {
+        changes.push(SettingChange::FurtherKeys(arguments.name.index.clone(), further));
+    }
+    configure(session, &table, changes).await?;
+    let name = &arguments.name;
+    until_shown(session, &name.table, |shown| shown.is_none_or(|table| table.settings.index(&name.index).is_some()))
+        .await?;
+    let answer = list(session, Some(&name.table), format).await?;
+    Ok(answer.note("the items that are there are entered in the background: `tasks` shows how far that is"))
+}
+
+async fn drop_index(session: &Session, name: &IndexName, format: Format) -> Result<Answer, Failure> {
+    let table = session.table(&name.table).await?;
+    if table.settings.index(&name.index).is_none() {
+        return Err(Failure::NoSuchIndex { table: name.table.clone(), index: name.index.clone() });
+    }
+    configure(session, &table, vec![SettingChange::DropIndex(name.index.clone())]).await?;
+    until_shown(session, &name.table, |shown| shown.is_none_or(|table| table.settings.index(&name.index).is_none()))
+        .await?;
+    list(session, Some(&name.table), format).await
+}
+
+async fn configure(session: &Session, table: &TableSchema, changes: Vec<SettingChange>) -> Result<(), Failure> {
+    let change = TableChange::Configure { table: table.name.clone(), changes };
+    session.link.change(&ChangeTables { change }).await?;
+    Ok(())
+}
+
+/// Until every node that answers is done.
+async fn check(session: &Session, name: &IndexName, mends: bool, format: Format) -> Result<Answer, Failure> {
+    let IndexName { table, index } = name.clone();
+    let table = session.bind(&session.served_table(&table).await?).await?;
+    let check = CheckIndex { number: session.trace().0, table, index, mends };
+    loop {
+        let nodes = session.link.ask(&check).await?;
+        if nodes.iter().flat_map(|(_, check)| check).any(|check| !check.is_done) {
+            tokio::time::sleep(LOOK_EVERY).await;
+            continue;
+        }
+        let view = CheckView::new(name, nodes);
+        let exit = match (view.silent.is_empty() && view.errors.is_empty(), view.wrong > view.repaired) {
+            (_, true) => Exit::VerificationFailed,
+            (false, _) => Exit::Partial,
+            (true, false) => Exit::Ok,
+        };
+        let answer = Answer::of(&view, format).exit(exit);
+        return Ok(match exit {
+            Exit::VerificationFailed => answer.note("`index repair` puts them right"),
+            _ => answer,
+        });
+    }
+}

@@ -1,0 +1,235 @@
+//! `query` and `explain`: the items that fulfil a condition, by the way that reads fewest.
+
+use std::time::Instant;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::admin::answer::{Answer, Format, Paint, View};
+use crate::admin::cli::command::QueryArguments;
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::calendar::millis;
+use crate::client::CallError;
+use crate::dynamo::indexes::entry::EntryPlace;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::expression::{Access, Condition, Considered};
+use crate::item::item_to_json;
+use crate::messages::index::QueryIndexError;
+use crate::messages::search::{Found, Search, Slice};
+
+/// So many items are read at once.
+const SLICE: u32 = 300;
+
+/// What a query has found.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct QueryView {
+    /// Plain JSON; of a key with siblings each that fulfils the condition.
+    pub items: Vec<Value>,
+    /// Whether there may be more.
+    pub more: bool,
+    /// `key`, `index` or `scan`.
+    pub by: &'static str,
+    /// The name of the index.
+    pub index: Option<String>,
+    /// How many items were looked at.
+    pub read: u64,
+}
+
+impl View for QueryView {
+    fn text(&self, _: Paint) -> String {
+        match self.items.is_empty() {
+            true => "no items\n".to_owned(),
+            false => self.items.iter().map(|item| format!("{item}\n")).collect(),
+        }
+    }
+}
+
+/// How a query finds its items.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ExplainView {
+    /// `key`, `index` or `scan`.
+    pub by: &'static str,
+    /// The name of the index.
+    pub index: Option<String>,
+    /// All that could have been used.
+    pub considered: Vec<ConsideredView>,
+    /// How many items were looked at.
+    pub read: u64,
+    /// How many of them fulfil the condition.
+    pub returned: u64,
+    /// Whether there may be more.
+    pub more: bool,
+    /// How long it took.
+    pub took_ms: u64,
+}
+
+/// A way to find the items.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ConsideredView {
+    /// The name of the index; `null`: the table's key.
+    pub index: Option<String>,
+    /// The attributes that narrow the search.
+    pub uses: Vec<String>,
+    /// The attribute that would have to be compared with `=`.
+    pub lacks: Option<String>,
+    /// The key attribute that a matching item may lack, so that the index would omit the item.
+    pub omits: Option<String>,
+}
+
+impl From<Considered> for ConsideredView {
+    fn from(Considered { index, uses, lacks, omits }: Considered) -> Self {
+        Self { index, uses, lacks, omits }
+    }
+}
+
+impl ConsideredView {
+    fn line(&self, chosen: (&str, Option<&String>)) -> String {
+        let name = self.index.as_deref().unwrap_or("the table's key");
+        let uses = self.uses.join(" and ");
+        let why = match (&self.lacks, &self.omits) {
+            (Some(lacks), _) => format!("no condition says what `{lacks}` equals"),
+            (None, Some(omits)) => format!("narrows by {uses}, but omits items without `{omits}`"),
+            (None, None) => format!("narrows by {uses}"),
+        };
+        let is_chosen = chosen.0 != "scan" && chosen.1 == self.index.as_ref();
+        format!("  {name:<24}  {why}{}\n", if is_chosen { "  <- chosen" } else { "" })
+    }
+}
+
+impl View for ExplainView {
+    fn text(&self, _: Paint) -> String {
+        let by = match (self.by, &self.index) {
+            ("key", _) => "by the table's key".to_owned(),
+            (_, Some(index)) => format!("by the index `{index}`"),
+            _ => "by reading the whole table, because no key or index helps".to_owned(),
+        };
+        let considered: String =
+            self.considered.iter().map(|considered| considered.line((self.by, self.index.as_ref()))).collect();
+        let end = if self.more { ", and stopped at --limit" } else { "" };
+        format!("{by}\n{considered}read {} items, returned {}{end}, in {} ms\n", self.read, self.returned, self.took_ms)
+    }
+}
+
+/// Finds items.
+///
+/// # Errors
+///
+/// The condition is none, or items could not be read.
+pub(crate) async fn run(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
+    let (search, _) = search(session, arguments).await?;
+    let (by, index) = search.way();
+    let view = QueryView { items: search.items, more: search.more, by, index, read: search.read };
+    let answer = Answer::of(&view, format);
+    Ok(match (format.json, view.by, view.more) {
+        (true, ..) => answer,
+        (_, "scan", _) if arguments.condition.is_some() => {
+            answer.note(format!("{} items were read: `explain` says which index would help", view.read))
+        }
+        (_, _, true) => answer.note("there are more: --limit N shows them"),
+        _ => answer,
+    })
+}
+
+/// Finds items, and says how.
+///
+/// # Errors
+///
+/// The same.
+pub(crate) async fn explain(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
+    let began = Instant::now();
+    let (search, considered) = search(session, arguments).await?;
+    let (by, index) = search.way();
+    let view = ExplainView {
+        by,
+        index,
+        considered: considered.into_iter().map(Into::into).collect(),
+        read: search.read,
+        returned: search.items.len() as u64,
+        more: search.more,
+        took_ms: millis(began.elapsed()),
+    };
+    Ok(Answer::of(&view, format))
+}
+
+async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Searched, Vec<Considered>), Failure> {
+    let table = session.table(&arguments.table).await?;
+    let condition = match &arguments.condition {
+        Some(text) => Condition::from_plain_text(text).map_err(UsageError::from)?,
+        None => Condition::All(Vec::new()),
+    };
+    if let Some(index) = arguments.index.as_deref().filter(|index| table.settings.index(index).is_none()) {
+        return Err(Failure::NoSuchIndex { table: arguments.table.clone(), index: index.to_owned() });
+    }
+    let (search, considered) = Search::new(&table, &condition, arguments.index.as_deref(), arguments.descending);
+    if arguments.descending && *search.access() == Access::Scan {
+        let text =
+            "--descending: items have an order only by a partition key or an index; --index names one".to_owned();
+        return Err(UsageError::Arguments { text }.into());
+    }
+    let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
+    // Items that are read one after the other have no order.
+    let may_read_all = arguments.index.is_none() && !arguments.descending;
+    searched.run(session, arguments.limit as usize, may_read_all).await?;
+    Ok((searched, considered))
+}
+
+/// A search with what it has found.
+struct Searched {
+    search: Search,
+    items: Vec<Value>,
+    more: bool,
+    read: u64,
+}
+
+impl Searched {
+    fn way(&self) -> (&'static str, Option<String>) {
+        match self.search.access() {
+            Access::Key(_) => ("key", None),
+            Access::Index(index, _) => ("index", Some(index.clone())),
+            Access::Scan => ("scan", None),
+        }
+    }
+
+    /// `may_read_all`: where the index is not built yet.
+    async fn run(&mut self, session: &Session, limit: usize, may_read_all: bool) -> Result<(), Failure> {
+        loop {
+            let found: Found = match self.search.slice(session.trace(), SLICE, session.timeout_ms) {
+                Slice::Key(query) => session.link.ask(&query).await?.into(),
+                Slice::Index(query) => match session.link.ask(&query).await {
+                    Err(Failure::Index(CallError::Refused(QueryIndexError::Building { .. })))
+                        if may_read_all && self.items.is_empty() =>
+                    {
+                        self.search.read_all();
+                        continue;
+                    }
+                    answer => answer?.into(),
+                },
+                Slice::Scan(scan) => session.link.ask(&scan).await?.into(),
+            };
+            self.read += found.items.len() as u64;
+            if self.take(found.items, limit)? {
+                return Ok(());
+            }
+            match found.next {
+                Some(next) => self.search.go_on(next),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Whether there are as many as were asked for.
+    fn take(&mut self, found: Vec<(Option<EntryPlace>, Vec<Version>)>, limit: usize) -> Result<bool, Failure> {
+        for (place, versions) in found {
+            for (_, item) in self.search.matches(place.as_ref(), versions)? {
+                if self.items.len() == limit {
+                    self.more = true;
+                    return Ok(true);
+                }
+                self.items.push(item_to_json(&item));
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,134 @@
+//! `scan`: what is in a table, or under one of its partition keys.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::admin::answer::{Answer, Format, Paint, View};
+use crate::admin::cli::command::ScanArguments;
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::dynamo::key_range::KeyRange;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::{Item, Key, KeyError, KeyValue, TableSchema, item_to_json};
+use crate::messages::client::{Query, Scan};
+
+/// The first items of a table.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct ScanView {
+    /// Their plain JSON; of a key with siblings each of them.
+    pub items: Vec<Value>,
+    /// Whether there are more.
+    pub more: bool,
+}
+
+impl View for ScanView {
+    fn text(&self, _: Paint) -> String {
+        match self.items.is_empty() {
+            true => "no items\n".to_owned(),
+            false => self.items.iter().map(|item| format!("{item}\n")).collect(),
+        }
+    }
+}
+
+/// Reads until there are as many as asked for.
+///
+/// # Errors
+///
+/// The arguments do not fit the table, or a slice could not be read.
+pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Format) -> Result<Answer, Failure> {
+    let table = session.table(&arguments.table).await?;
+    let view = match &arguments.key {
+        None => first_of_table(session, arguments).await?,
+        Some(key) => {
+            let partition = table.partition_key.value_from_text(key).map_err(UsageError::from)?;
+            let range = range(&table, &partition, arguments).map_err(UsageError::from)?;
+            first_of_partition(session, arguments, range).await?
+        }
+    };
+    let answer = Answer::of(&view, format);
+    Ok(match view.more && !format.json {
+        true => answer.note("there are more: --limit N shows them, `export` writes all"),
+        false => answer,
+    })
+}
+
+/// The keys of a partition key between the bounds that are asked for.
+fn range(table: &TableSchema, partition: &KeyValue, arguments: &ScanArguments) -> Result<KeyRange, KeyError> {
+    let bound = |text: &Option<String>| match (&table.sort_key, text) {
+        (_, None) => Ok(Bound::Unbounded),
+        (None, Some(_)) => Err(KeyError::UnexpectedSortKey),
+        (Some(attribute), Some(text)) => {
+            let key = Key { partition: partition.clone(), sort: Some(attribute.value_from_text(text)?) };
+            key.check_size().map(|()| Bound::Included(key.to_bytes()))
+        }
+    };
+    let prefix = Key { partition: partition.clone(), sort: None }.partition_bytes();
+    Ok(KeyRange { from: bound(&arguments.from)?, to: bound(&arguments.to)?, ..KeyRange::prefix(prefix) })
+}
+
+async fn first_of_table(session: &Session, arguments: &ScanArguments) -> Result<ScanView, Failure> {
+    let (mut view, mut cursor) = (ScanView::default(), None);
+    loop {
+        let message = Scan {
+            trace: session.trace(),
+            table: arguments.table.clone(),
+            cursor,
+            until: None,
+            limit: view.missing(arguments),
+            r: None,
+            timeout_ms: session.timeout_ms,
+        };
+        let reply = session.link.ask(&message).await?;
+        cursor = reply.next;
+        if view.take(&reply.items, arguments, cursor.is_some())? {
+            return Ok(view);
+        }
+    }
+}
+
+async fn first_of_partition(
+    session: &Session,
+    arguments: &ScanArguments,
+    mut range: KeyRange,
+) -> Result<ScanView, Failure> {
+    let mut view = ScanView::default();
+    loop {
+        let message = Query {
+            trace: session.trace(),
+            table: arguments.table.clone(),
+            partition_key: range.prefix.clone(),
+            range: range.clone(),
+            limit: view.missing(arguments),
+            r: None,
+            timeout_ms: session.timeout_ms,
+        };
+        let reply = session.link.ask(&message).await?;
+        if view.take(&reply.items, arguments, reply.next.is_some())? {
+            return Ok(view);
+        }
+        range = range.after(reply.next.unwrap_or_default());
+    }
+}
+
+impl ScanView {
+    /// One more than is shown, to know whether there is one.
+    fn missing(&self, arguments: &ScanArguments) -> u32 {
+        let missing = (arguments.limit as usize + 1).saturating_sub(self.items.len());
+        u32::try_from(missing).unwrap_or(u32::MAX)
+    }
+
+    /// Whether that is all that is asked for.
+    fn take(&mut self, found: &[Vec<Version>], arguments: &ScanArguments, goes_on: bool) -> Result<bool, Failure> {
+        let values = found.iter().flatten().filter_map(|version| version.value.as_ref());
+        let item = |bytes: &Bytes| Item::from_bytes(bytes).map(|item| item_to_json(&item));
+        self.items.extend(values.map(item).collect::<Result<Vec<_>, _>>()?);
+        let limit = arguments.limit as usize;
+        self.more = self.items.len() > limit;
+        self.items.truncate(limit);
+        Ok(self.more || !goes_on)
+    }
+}

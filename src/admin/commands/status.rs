@@ -1,0 +1,70 @@
+//! `status`: what the node that answers says, and what the other members say of their disks and
+//! backups.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::view::metrics::MetricsView;
+use crate::admin::view::status::{DiskRow, StatusView, clocks};
+use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::repair::{DescribeRepair, RefillStatus};
+
+/// A member that has not answered within this time is left out.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What the node knows of clocks stands in its metrics, because the reply of an earlier version has
+/// no place for it.
+pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
+    let mut status = session.link.ask(&DescribeStatus).await?;
+    let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
+    let nodes = session.link.ask(&DescribeNodes).await?;
+    let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
+    let others = join_all(nodes.into_iter().filter(|row| !row.this_node).map(|row| status_of(session, row))).await;
+    let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
+    let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
+    status.warnings.extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING)));
+    disks.sort_by(|a, b| a.node.cmp(&b.node));
+    let mut view = StatusView { clocks: clocks(&metrics), disks, ..status.into() };
+    view.warnings.extend(refills.into_iter().flatten());
+    Ok(Answer::of(&view, format))
+}
+
+/// `None`: the member cannot be asked from here.
+async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow) -> Option<Status> {
+    if !reachable {
+        return None;
+    }
+    let asked = async { session.link.elsewhere(&address).await.ok()?.request(&DescribeStatus).await.ok() };
+    tokio::time::timeout(PATIENCE, asked).await.ok()?
+}
+
+/// A warning if the member is being refilled, because stopping another node would stop reads then.
+async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
+    let asked = async {
+        match (row.this_node, row.reachable) {
+            (true, _) => session.link.ask(&DescribeRepair).await.ok(),
+            (false, true) => session.link.elsewhere(&row.address).await.ok()?.request(&DescribeRepair).await.ok(),
+            (false, false) => None,
+        }
+    };
+    let RefillStatus { partitions_left, waits_for } = tokio::time::timeout(PATIENCE, asked).await.ok()??.refill?;
+    let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
+    let advice = match names.is_empty() {
+        true => "stop no other node until it has fetched them".to_owned(),
+        false => format!("it waits for {}, which must come back or be replaced", names.join(", ")),
+    };
+    Some(format!("{} has lost its disk and answers no reads of {partitions_left} partition(s): {advice}", row.name))
+}
+
+fn disk(status: &Status) -> DiskRow {
+    DiskRow {
+        node: status.node.to_string(),
+        used_bytes: status.disk_used_bytes,
+        free_bytes: status.disk_free_bytes,
+        read_only: status.read_only,
+    }
+}

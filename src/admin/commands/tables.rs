@@ -1,0 +1,192 @@
+//! `tables`, `describe`, `create`, `alter` and `drop`, and `metadata`, which says who decides about
+//! them.
+
+use std::time::{Duration, Instant};
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::{
+    AlterArguments, ConflictArgument, CreateArguments, DropArguments, ExpiredItems, KeyAttributeArgument, OwnQuorum,
+};
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::view::metadata::MetadataView;
+use crate::admin::view::table::{TableView, TablesView};
+use crate::item::{Conflict, KeyAttribute, SettingChange, TableId, TableName, TableSchema, TableSettings};
+use crate::messages::admin::{DescribeStatus, Status};
+use crate::messages::index::DescribeIndexes;
+use crate::messages::metadata::{ChangeTables, DescribeMetadata};
+use crate::metadata::{Alteration, QuorumChoice, TableChange};
+
+/// The longest wait until a change is shown that has been made. Another client may have changed the
+/// table again meanwhile.
+const SHOWN_MAX: Duration = Duration::from_secs(2);
+
+/// The pause before the node is asked again.
+const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// All tables.
+pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
+    let (tables, status) = (session.tables().await?, status(session).await?);
+    let views = tables.iter().map(|table| TableView::new(table, status.quorum.into())).collect();
+    Ok(Answer::of(&TablesView(views), format))
+}
+
+/// One table.
+pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> Result<Answer, Failure> {
+    let schema = session.table(table).await?;
+    let status = status(session).await?;
+    let view = TableView::new(&schema, status.quorum.into());
+    if view.indexes.is_empty() {
+        return Ok(Answer::of(&view, format));
+    }
+    let indexes = session.link.ask(&DescribeIndexes { table: Some(table.to_owned()) }).await?;
+    Ok(Answer::of(&view.with_lag(&indexes), format))
+}
+
+async fn status(session: &Session) -> Result<Status, Failure> {
+    session.link.ask(&DescribeStatus).await
+}
+
+/// Creates a table and shows it.
+pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
+    let OwnQuorum { n, r, w } = arguments.quorum;
+    let schema = TableSchema {
+        name: name(&arguments.table)?,
+        id: TableId::default(),
+        partition_key: key(&arguments.key),
+        sort_key: arguments.sort.as_ref().map(key),
+        n,
+        r,
+        w,
+        conflict: match arguments.conflict {
+            ConflictArgument::Siblings => Conflict::Siblings,
+            ConflictArgument::Lww => Conflict::Lww,
+        },
+        settings: TableSettings::default(),
+    };
+    session.link.change(&ChangeTables { change: TableChange::Create(schema) }).await?;
+    until_shown(session, &arguments.table, |shown| shown.is_some()).await?;
+    describe(session, &arguments.table, format).await
+}
+
+/// Alters a table and shows it.
+pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format: Format) -> Result<Answer, Failure> {
+    let choice = |asked: Option<u8>, default: bool| match (asked, default) {
+        (Some(count), _) => QuorumChoice::Exactly(count),
+        (None, true) => QuorumChoice::Default,
+        (None, false) => QuorumChoice::Keep,
+    };
+    let alteration = Alteration {
+        table: name(&arguments.table)?,
+        n: choice(arguments.n, arguments.default_n),
+        r: choice(arguments.r, arguments.default_r),
+        w: choice(arguments.w, arguments.default_w),
+    };
+    if arguments.end_restore {
+        end_restore(session, &arguments.table).await?;
+    }
+    let resizes = alteration.n != QuorumChoice::Keep;
+    let numbers = [alteration.n, alteration.r, alteration.w];
+    if numbers.iter().any(|choice| *choice != QuorumChoice::Keep) {
+        let is_altered = |table: &TableSchema| {
+            numbers.into_iter().zip([table.n, table.r, table.w]).all(|(choice, number)| match choice {
+                QuorumChoice::Keep => true,
+                QuorumChoice::Default => number.is_none(),
+                QuorumChoice::Exactly(count) => number == Some(count),
+            })
+        };
+        session.link.change(&ChangeTables { change: TableChange::Alter(alteration) }).await?;
+        until_shown(session, &arguments.table, |shown| shown.is_none_or(&is_altered)).await?;
+    }
+    if arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() {
+        expire_by(session, &arguments.table, arguments.ttl_attribute.as_deref()).await?;
+    }
+    if let Some(expired) = arguments.expired {
+        show_expired(session, &arguments.table, expired).await?;
+    }
+    let answer = describe(session, &arguments.table, format).await?;
+    let note =
+        "partitions move where N has changed: `watch 2 tasks` shows how far they are, `task cancel` takes it back";
+    Ok(if resizes { answer.note(note) } else { answer })
+}
+
+/// Serves a table with the items that it has so far. A table that is served already stays as it is.
+async fn end_restore(session: &Session, table: &str) -> Result<(), Failure> {
+    let schema = session.table(table).await?;
+    if !schema.settings.later.is_restoring {
+        return Ok(());
+    }
+    let change = TableChange::configure_bound(&schema, vec![SettingChange::Restoring(None)]);
+    session.link.change(&ChangeTables { change }).await?;
+    until_shown(session, table, |shown| shown.is_none_or(|shown| !shown.settings.later.is_restoring)).await
+}
+
+/// Has the items of a table expire by an attribute, or by none.
+async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> Result<(), Failure> {
+    let schema = session.served_table(table).await?;
+    if schema.conflict == Conflict::Siblings && attribute.is_some() {
+        return Err(UsageError::NoTtlAttribute { table: table.to_owned() }.into());
+    }
+    let changes = vec![SettingChange::TtlAttribute(attribute.map(str::to_owned))];
+    session.link.change(&ChangeTables { change: TableChange::Configure { table: schema.name, changes } }).await?;
+    let is_changed = |shown: &TableSchema| shown.settings.ttl_attribute.as_deref() == attribute;
+    until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
+}
+
+/// Shows or hides what has expired and is not deleted yet.
+async fn show_expired(session: &Session, table: &str, expired: ExpiredItems) -> Result<(), Failure> {
+    let schema = session.served_table(table).await?;
+    let hides = expired == ExpiredItems::Hidden;
+    if schema.settings.ttl_attribute.is_none() && hides {
+        return Err(UsageError::NothingExpires { table: table.to_owned() }.into());
+    }
+    let changes = vec![SettingChange::HideExpired(hides)];
+    session.link.change(&ChangeTables { change: TableChange::Configure { table: schema.name, changes } }).await?;
+    let is_changed = |shown: &TableSchema| shown.settings.later.hides_expired == hides;
+    until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
+}
+
+/// Drops a table.
+pub(crate) async fn drop_table(
+    session: &Session,
+    arguments: &DropArguments,
+    format: Format,
+) -> Result<Answer, Failure> {
+    if arguments.confirm != arguments.table {
+        let (table, confirmed) = (arguments.table.clone(), arguments.confirm.clone());
+        return Err(UsageError::NotConfirmed { table, confirmed }.into());
+    }
+    session.link.change(&ChangeTables { change: TableChange::Drop { table: name(&arguments.table)? } }).await?;
+    until_shown(session, &arguments.table, |shown| shown.is_none()).await?;
+    let answer = list(session, format).await?;
+    Ok(answer.note(format!("`{}` is dropped; each node frees its room in the background", arguments.table)))
+}
+
+/// Who decides, and how far the node that answers has followed.
+pub(crate) async fn metadata(session: &Session, format: Format) -> Result<Answer, Failure> {
+    Ok(Answer::of(&MetadataView::from(session.link.ask(&DescribeMetadata).await?), format))
+}
+
+/// Waits until the node shows a table as a change has left it. What answers hears of the change a
+/// moment after it was made.
+pub(crate) async fn until_shown(
+    session: &Session,
+    table: &str,
+    is_so: impl Fn(Option<&TableSchema>) -> bool,
+) -> Result<(), Failure> {
+    let deadline = Instant::now() + SHOWN_MAX;
+    while !is_so(session.tables().await?.iter().find(|shown| shown.name.as_str() == table)) && Instant::now() < deadline
+    {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+    Ok(())
+}
+
+fn name(text: &str) -> Result<TableName, UsageError> {
+    Ok(TableName::new(text)?)
+}
+
+fn key(argument: &KeyAttributeArgument) -> KeyAttribute {
+    KeyAttribute { name: argument.name.clone(), kind: argument.kind }
+}

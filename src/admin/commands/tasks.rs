@@ -1,0 +1,80 @@
+//! `tasks` and `task …`: watch partitions move, take a move back, have what waits for its next try
+//! go now.
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::{TaskCommand, TaskName};
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::view::tasks::{TaskDetailsView, TaskView, TasksView};
+use crate::messages::backup::DescribeBackupTask;
+use crate::messages::index::DescribeIndexes;
+use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
+use crate::metadata::RingChange;
+
+/// What moves, and what is being built or restored.
+pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
+    let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
+    // A node of an earlier version does not know the question, and builds none.
+    let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
+    tasks.0.extend(indexes.iter().flat_map(TaskView::of_index));
+    for table in session.tables().await?.iter().filter(|table| table.settings.later.is_restoring) {
+        let number = table.unfinished_restore().map_or(0, |restore| restore.run);
+        let progress = session.link.ask(&DescribeBackupTask { number }).await?;
+        tasks.0.push(TaskView::of_restore(table, progress.and_then(|progress| progress.percent)));
+    }
+    Ok(Answer::of(&tasks, format))
+}
+
+/// Shows, cancels, retries.
+pub(crate) async fn run(session: &Session, command: &TaskCommand, format: Format) -> Result<Answer, Failure> {
+    match command {
+        TaskCommand::Show { task } => {
+            let rows = rows(session, task).await?;
+            Ok(Answer::of(&TaskDetailsView(rows.into_iter().map(Into::into).collect()), format))
+        }
+        TaskCommand::Cancel { task } => {
+            rows(session, task).await?;
+            session.link.change(&ChangeRing { change: RingChange::Cancel { began: task.began } }).await?;
+            let answer = list(session, format).await?;
+            Ok(answer.note(format!("all of move-{} goes back; a new node leaves once it stores nothing", task.began)))
+        }
+        TaskCommand::Retry { task } => retry(session, task, format).await,
+    }
+}
+
+async fn rows(session: &Session, task: &TaskName) -> Result<Vec<TaskRow>, Failure> {
+    let rows: Vec<TaskRow> = session.link.ask(&DescribeTasks::default()).await?;
+    let named: Vec<TaskRow> = rows.into_iter().filter(|row| task.names(row)).collect();
+    if named.is_empty() { Err(Failure::NoSuchTask { task: task.to_string() }) } else { Ok(named) }
+}
+
+async fn retry(session: &Session, task: &TaskName, format: Format) -> Result<Answer, Failure> {
+    let told = |row: &TaskRow| row.told.clone().unwrap_or_default();
+    let before = rows(session, task).await?;
+    let waiting: u32 = before.iter().map(|row| told(row).waiting).sum();
+    let silent: Vec<&str> = before.iter().filter(|row| row.told.is_none()).map(|row| row.owner.as_str()).collect();
+    if waiting == 0 && silent.is_empty() {
+        return Err(Failure::NothingWaits { task: task.to_string() });
+    }
+    let rows = session.link.ask(&DescribeTasks { retry: Some(task.began) }).await?;
+    let mut notes = vec![format!("{waiting} comparison(s) are tried again now")];
+    notes.extend(silent.iter().map(|owner| format!("{owner} does not answer, and was not told")));
+    let held_up = before.iter().filter_map(|row| Some((&row.owner, told(row).held_up?)));
+    notes.extend(held_up.map(|(owner, why)| format!("{owner} fetches nothing: {why}")));
+    Ok(Answer::of(&TasksView::from(rows), format).note(notes.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::TaskName;
+
+    #[test]
+    fn names_are_those_that_tasks_shows() {
+        for text in ["move-7", "move-7-d", "move-12-node-2"] {
+            assert_eq!(text.parse::<TaskName>().map(|name| name.to_string()), Ok(text.to_owned()));
+        }
+        for text in ["", "7", "move", "move-", "move-x", "move-d-7"] {
+            assert!(text.parse::<TaskName>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Trying again while nodes are down, starting or busy.
+
+use std::future::Future;
+use std::time::Duration;
+
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use super::link::Link;
+use crate::admin::failure::Failure;
+use crate::client::backoff::Backoff;
+use crate::client::{CallError, Client};
+use crate::wire::operation::BridgeRequest;
+
+/// How long to try, and how long to wait between.
+#[derive(Debug)]
+pub(crate) struct Patience {
+    deadline: Instant,
+    backoff: Backoff,
+    rng: StdRng,
+}
+
+impl Patience {
+    /// Patience for `time` from now on.
+    pub fn lasting(time: Duration) -> Self {
+        // A time beyond what the clock can count is as good as a hundred years.
+        let deadline = Instant::now().checked_add(time).unwrap_or_else(|| Instant::now() + HUNDRED_YEARS);
+        Self { deadline, backoff: Backoff::default(), rng: StdRng::seed_from_u64(Uuid::new_v4().as_u64_pair().0) }
+    }
+
+    /// Waits, a little longer each time; `false` once patience has run out.
+    pub async fn wait(&mut self) -> bool {
+        if Instant::now() >= self.deadline {
+            return false;
+        }
+        sleep(self.backoff.failed(&mut self.rng).min(self.deadline - Instant::now())).await;
+        true
+    }
+}
+
+const HUNDRED_YEARS: Duration = Duration::from_secs(100 * 366 * 86_400);
+
+/// Sends a request through the link; when the node itself is the trouble the link moves on to the
+/// next one.
+pub(crate) async fn send<M: BridgeRequest>(link: &Link, message: &M) -> Result<M::Reply, Failure>
+where
+    Failure: From<CallError<M::Error>>,
+{
+    let client: Client = link.client().await?;
+    let answer = client.request(message).await.map_err(Failure::from);
+    if answer.as_ref().is_err_and(Failure::blames_the_node) {
+        link.leave(&client).await;
+    }
+    answer
+}
+
+/// Repeats `attempt` while its failures are of the kind that passes and there is time.
+pub(crate) async fn persist<T, F>(time: Duration, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    let mut patience = Patience::lasting(time);
+    loop {
+        match attempt().await {
+            Err(failure) if failure.is_transient() => {
+                if !patience.wait().await {
+                    return Err(failure);
+                }
+            }
+            settled => return settled,
+        }
+    }
+}

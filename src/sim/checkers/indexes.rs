@@ -1,0 +1,155 @@
+//! Once all is quiet, the index of the scribes' pages says what the pages say: on each disk, and to
+//! a client.
+//!
+//! ```text
+//!   records on a disk ──▶ their entries ──▶ all there
+//!   a query by index  ──▶ what a scan finds with the same value
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+use crate::actors::node::built_on;
+use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use crate::dynamo::key_range::KeyRange;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::expression::KeySpan;
+use crate::item::{AttributeValue, Item, KeyValue, TableSchema};
+use crate::messages::TraceId;
+use crate::messages::client::Scan;
+use crate::messages::index::QueryIndex;
+use crate::messages::replica::StoredRecord;
+use crate::sim::workloads::last_write_wins::{INDEX, SHELVES, TABLE, page_keys, shelf};
+use crate::sim::workloads::stage::Stage;
+use crate::sim::world::cluster::Cluster;
+use crate::storage::{MemoryStorage, ScanRange, Space, Storage as _};
+
+/// Looks at all disks, and asks a node.
+pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {
+    let known = stage.roster.newest();
+    let Some(table) = known.tables().iter().find(|table| table.name.as_str() == TABLE) else { return };
+    for at in stage.roster.serving() {
+        for (record, entry) in missing(cluster, at, table) {
+            stage.report(format!("n{at} holds {record:?}, and its index lacks {}", entry.escape_ascii()));
+        }
+    }
+    let node = stage.roster.serving().first().copied().unwrap_or_default();
+    let Some(scanned) = scan(stage, node, rng).await else { return };
+    for number in 0..SHELVES {
+        let of_shelf = scanned.get(&shelf(number)).cloned().unwrap_or_default();
+        let Some(found) = query(stage, node, rng, &shelf(number)).await else { return };
+        if found != of_shelf {
+            let what = format!("the index finds {found:?} on shelf {number} through n{node}, a scan {of_shelf:?}");
+            stage.report(what);
+        }
+    }
+}
+
+/// Entries that a node lacks, of records of its partitions that can be read.
+fn missing(cluster: &Cluster, at: usize, table: &TableSchema) -> Vec<(RecordKey, Bytes)> {
+    let disk = &cluster.disk(at).storage;
+    let Ok(page) = disk.scan(Space::Records, ScanRange::all(), usize::MAX) else { return Vec::new() };
+    let of_table = |key: &RecordKey| key.table() == table.storage_name();
+    let keys = page.entries.into_iter().filter_map(|(key, _)| RecordKey::try_from(key).ok()).filter(of_table);
+    let held = keys.filter(|key| cluster.holders(key.partition()).contains(&at));
+    held.flat_map(|key| lacking(disk, table, &key, |_| true).into_iter().map(move |entry| (key.clone(), entry)))
+        .collect()
+}
+
+/// Entries that a disk lacks of a record that lies there.
+fn lacking(
+    disk: &MemoryStorage,
+    table: &TableSchema,
+    key: &RecordKey,
+    is_built: impl Fn(&IndexOwner) -> bool,
+) -> Vec<Bytes> {
+    let stored = disk.get(Space::Records, key.as_bytes()).ok().flatten();
+    let Some(record) = stored.and_then(|bytes| StoredRecord::from_bytes(&bytes)) else { return Vec::new() };
+    let mut lacking = Vec::new();
+    for keys in table.keys_of_indexes() {
+        let owner = IndexOwner { table: table.id.0, index: keys.id().0 };
+        if !is_built(&owner) {
+            continue;
+        }
+        let values = record.siblings.versions().iter().filter_map(|version| version.value.as_ref());
+        let entries = values.flat_map(|value| keys.of_stored(value));
+        let entries = entries.map(|of_index| owner.stored(EntryPlace::new(&of_index, key).as_bytes()));
+        lacking.extend(entries.filter(|entry| matches!(disk.get(Space::Indexes, entry), Ok(None))));
+    }
+    lacking
+}
+
+/// What a disk lacks of the indexes that it says are built. Its node may die at any instant, so
+/// this is nothing at each of them.
+pub(crate) fn lacking_now(cluster: &Cluster, at: usize, workers: usize) -> Option<(RecordKey, Bytes)> {
+    let disk = &cluster.disk(at).storage;
+    let built = built_on(disk, workers).ok().filter(|built| !built.is_empty())?;
+    let known = cluster.roster().newest();
+    let table = known.tables().iter().find(|table| table.name.as_str() == TABLE)?;
+    page_keys().find_map(|key| {
+        let key = RecordKey::new(cluster.partition_of(&key), &table.storage_name(), &key.to_bytes());
+        let lacking = lacking(disk, table, &key, |owner| built.contains(owner)).into_iter().next();
+        lacking.filter(|_| cluster.holders(key.partition()).contains(&at)).map(|entry| (key, entry))
+    })
+}
+
+/// The pages that are there, by their shelves.
+async fn scan(stage: &Stage, node: usize, rng: &mut StdRng) -> Option<BTreeMap<String, BTreeSet<String>>> {
+    let (mut shelves, mut cursor) = (BTreeMap::<String, BTreeSet<String>>::new(), None);
+    loop {
+        let (trace, table) = (TraceId(rng.random()), TABLE.to_owned());
+        let scan = Scan { trace, table, cursor, until: None, limit: 100, r: None, timeout_ms: None };
+        let reply = stage.ask("librarian", node, rng.random(), &scan).await?.ok()?;
+        for item in reply.items.into_iter().filter_map(page) {
+            if let (Some(AttributeValue::S(shelf)), Some(AttributeValue::S(key))) = (item.get("shelf"), item.get("key"))
+            {
+                shelves.entry(shelf.clone()).or_default().insert(key.clone());
+            }
+        }
+        cursor = reply.next;
+        if cursor.is_none() {
+            return Some(shelves);
+        }
+    }
+}
+
+async fn query(stage: &Stage, node: usize, rng: &mut StdRng, shelf: &str) -> Option<BTreeSet<String>> {
+    let KeySpan { prefix, from, to } = KeySpan::new([&KeyValue::S(shelf.to_owned())], None);
+    let (mut found, mut range) = (BTreeSet::new(), KeyRange { prefix, from, to, descends: rng.random() });
+    loop {
+        let query = QueryIndex {
+            trace: TraceId(rng.random()),
+            table: TABLE.to_owned(),
+            index: INDEX.to_owned(),
+            partitions: None,
+            range: range.clone(),
+            limit: rng.random_range(1..5),
+            r: None,
+            timeout_ms: None,
+        };
+        let reply = match stage.ask("librarian", node, rng.random(), &query).await? {
+            Ok(reply) => reply,
+            Err(error) => {
+                stage.report(format!("the index cannot be read through n{node} in the end: {error}"));
+                return None;
+            }
+        };
+        for item in reply.items.into_iter().filter_map(|item| page(item.versions)) {
+            if let Some(AttributeValue::S(key)) = item.get("key") {
+                found.insert(key.clone());
+            }
+        }
+        match reply.next {
+            Some(last) => range = range.after(last),
+            None => return Some(found),
+        }
+    }
+}
+
+fn page(versions: Vec<Version>) -> Option<Item> {
+    Item::from_bytes(versions.first()?.value.as_ref()?).ok()
+}

@@ -1,0 +1,5 @@
+//! Checks that need more than the history of a key: disks, indexes and linearizability.
+
+pub(super) mod disk_checker;
+pub(super) mod indexes;
+pub(super) mod linearizability;

@@ -1,0 +1,243 @@
+//! Clients of the DynamoDB API that race for a few items, through any node, while faults strike.
+//!
+//! They mix plain and conditional puts and deletes, additions, transactions and consistent reads.
+//! In the end the history of each item must be linearizable.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::api_request::{Answer, ItemRequest, TABLE, table_schema};
+use super::stage::Stage;
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::TableChange;
+use crate::sim::checkers::linearizability::{
+    self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State,
+};
+use crate::sim::world::api_port::{ApiPort, ApiPorts};
+use crate::sim::world::cluster::part_of;
+use crate::sim::world::swarm::Plan;
+
+const CLIENTS: usize = 3;
+
+/// How many items are in use at a time.
+const SLOTS: usize = 3;
+
+/// In each round all clients turn to the same item, so that their requests overlap.
+const ROUND_MS: u64 = 2_000;
+
+/// The most requests that a client sends in a round.
+const BURST_MAX: usize = 3;
+
+/// A client waits this long for an answer.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// An item is replaced by a new one after so many operations. That leaves room in its history for
+/// the bursts under way and for the last read.
+const ITEM_OPERATIONS: usize = OPERATIONS_MAX - CLIENTS * BURST_MAX - 1;
+
+/// An item is also replaced after so many writes of unknown outcome, because each of them excuses
+/// more histories and makes the check slower.
+const ITEM_UNKNOWN_WRITES: usize = 5;
+
+/// After everything is healed, each item can be read within this time.
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
+
+/// The pause before a request that must succeed is sent again.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// What has been done to one item.
+#[derive(Default)]
+struct ItemHistory {
+    id: String,
+    /// How many requests were sent.
+    requests: Cell<usize>,
+    /// Counts calls and returns, which orders them also within one virtual millisecond.
+    clock: Cell<u64>,
+    operations: RefCell<Vec<Operation>>,
+    /// The state after the operation that returned last. Conditions ask for it.
+    likely_state: Cell<State>,
+}
+
+impl ItemHistory {
+    fn tick(&self) -> u64 {
+        self.clock.replace(self.clock.get() + 1)
+    }
+
+    fn record(&self, operation: Operation) {
+        if operation.returned.is_some() {
+            let before = match operation.precondition {
+                Precondition::Is(state) => state,
+                Precondition::Any => self.likely_state.get(),
+            };
+            self.likely_state.set(operation.applied_to(before));
+        }
+        self.operations.borrow_mut().push(operation);
+    }
+
+    fn is_full(&self) -> bool {
+        let operations = self.operations.borrow();
+        let unknown_writes = operations.iter().filter(|one| one.returned.is_none()).count();
+        operations.len() >= ITEM_OPERATIONS || unknown_writes >= ITEM_UNKNOWN_WRITES
+    }
+}
+
+/// All clients of the DynamoDB API in a run.
+pub(crate) struct ApiClients {
+    stage: Stage,
+    ports: ApiPorts,
+    workers: usize,
+    /// Each request is delayed by up to this, in ms, so that it meets others at any of their steps.
+    delay_max_ms: u64,
+    rng: StdRng,
+    /// The first [`SLOTS`] items are in use, the others are full.
+    items: RefCell<Vec<Rc<ItemHistory>>>,
+}
+
+impl ApiClients {
+    pub(crate) fn new(stage: Stage, ports: ApiPorts, plan: &Plan, rng: StdRng) -> Self {
+        let delay_max_ms = plan.delay.max_ms + plan.disk.latency_max_ms;
+        Self { stage, ports, workers: plan.workers, delay_max_ms, rng, items: RefCell::default() }
+    }
+
+    /// Creates the table, and runs the clients until it is time to leave.
+    pub(crate) async fn work(mut self) -> Self {
+        let mut rng = part_of(&mut self.rng);
+        // `CreateTable` would give the table a random UUID, and the run would not repeat.
+        let Some(schema) = table_schema() else { return self };
+        let create = ChangeTables { change: TableChange::Create(schema) };
+        while !self.has_table() {
+            if self.stage.over.get() {
+                return self;
+            }
+            // The metadata tell whether it was done.
+            let node = rng.random_range(0..self.stage.addresses.len());
+            self.stage.ask("api-client", node, rng.random(), &create).await;
+            sleep(RETRY_PAUSE).await;
+        }
+        self.items.replace((0..SLOTS).map(new_item).collect());
+        join_all((0..CLIENTS).map(|_| self.run_client(part_of(&mut rng)))).await;
+        self
+    }
+
+    fn has_table(&self) -> bool {
+        self.stage.roster.newest().tables().iter().any(|table| table.name.as_str() == TABLE)
+    }
+
+    async fn run_client(&self, mut rng: StdRng) {
+        // After a failure the client only reads until it is served again. Otherwise an outage would
+        // fill the items with unknown writes, and none would be in use both before and after it.
+        let mut is_served = true;
+        while !self.stage.over.get() {
+            let now_ms = self.stage.trace.now_ms();
+            sleep(Duration::from_millis(ROUND_MS - now_ms % ROUND_MS)).await;
+            let item = self.item_in((now_ms / ROUND_MS) as usize % SLOTS);
+            for _ in 0..rng.random_range(1..=BURST_MAX) {
+                sleep(Duration::from_millis(rng.random_range(0..=self.delay_max_ms))).await;
+                let request =
+                    if is_served { draw_request(item.likely_state.get(), &mut rng) } else { ItemRequest::READ };
+                let Some(operation) = self.send(&item, request, &mut rng).await else { continue };
+                is_served = operation.returned.is_some();
+                if is_served || operation.effect != Effect::Keep {
+                    item.record(operation);
+                }
+            }
+        }
+    }
+
+    /// The item that is in use in a slot.
+    fn item_in(&self, slot: usize) -> Rc<ItemHistory> {
+        let mut items = self.items.borrow_mut();
+        if items[slot].is_full() {
+            let last = items.len();
+            items.push(new_item(last));
+            items.swap(slot, last);
+        }
+        Rc::clone(&items[slot])
+    }
+
+    /// Any worker of any node, if that node runs.
+    fn connect(&self, rng: &mut StdRng) -> Option<(usize, ApiPort)> {
+        let node = rng.random_range(0..self.stage.addresses.len());
+        Some((node, self.ports.connect(node, rng.random_range(0..self.workers))?))
+    }
+
+    /// Sends a request through any node. Returns `None` if it certainly had no effect.
+    async fn send(&self, item: &ItemHistory, request: ItemRequest, rng: &mut StdRng) -> Option<Operation> {
+        let (node, port) = self.connect(rng).filter(|(_, port)| port.knows(TABLE))?;
+        let (number, called) = (item.requests.replace(item.requests.get() + 1), item.tick());
+        self.stage.trace.tell(Some(&item.id), format!("#{number} {request} through n{node}"));
+        let body = request.body(&item.id, number).to_string();
+        let response = timeout(PATIENCE, port.call(request.operation(), body)).await.ok().flatten();
+        let answer = response.as_ref().map_or(Answer::Unknown, |response| request.answer(response));
+        let error = response.and_then(Result::err).filter(|_| matches!(answer, Answer::Refused | Answer::Unknown));
+        let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
+        self.stage.trace.tell(Some(&item.id), format!("#{number}: {answer}{reason}"));
+        let (returned, precondition, effect) = match answer {
+            Answer::Done(met) => (Some(item.tick()), met, request.effect),
+            Answer::ConditionFailed(found) => (Some(item.tick()), Precondition::Is(found), Effect::Keep),
+            Answer::Refused => return None,
+            Answer::Unknown => (None, request.condition, request.effect),
+            Answer::Unexpected(_) => {
+                self.report(item, Some(number), format!("#{number} {request}: {answer}"));
+                (None, request.condition, request.effect)
+            }
+        };
+        Some(Operation { number, called, returned, precondition, effect })
+    }
+
+    /// After everything is healed: reads each item once more, and checks its history.
+    pub(crate) async fn conclude(mut self) {
+        let mut rng = part_of(&mut self.rng);
+        for item in self.items.take() {
+            let Some(last_read) = self.read_finally(&item, &mut rng).await else {
+                return self.report(&item, None, "the item cannot be read after the healing".to_owned());
+            };
+            let history = item.operations.take();
+            match linearizability::check(&history, last_read) {
+                Ok(()) => self.stage.trace.tell(Some(&item.id), format!("linearizable operations: {}", history.len())),
+                Err(NotLinearizable { stuck_at }) => {
+                    let what = format!("the history is not linearizable: no order explains #{stuck_at}");
+                    self.report(&item, Some(stuck_at), what);
+                }
+            }
+        }
+    }
+
+    async fn read_finally(&self, item: &ItemHistory, rng: &mut StdRng) -> Option<Operation> {
+        let deadline = Instant::now() + RECOVERY_MAX;
+        while Instant::now() < deadline {
+            let read = self.send(item, ItemRequest::READ, rng).await;
+            if read.is_some_and(|read| read.returned.is_some()) {
+                return read;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        None
+    }
+
+    fn report(&self, item: &ItemHistory, number: Option<usize>, what: String) {
+        let operation = number.map(|number| format!("#{number}"));
+        self.stage.history.borrow_mut().report(Some(&item.id), operation.as_deref(), what);
+    }
+}
+
+fn new_item(number: usize) -> Rc<ItemHistory> {
+    Rc::new(ItemHistory { id: format!("item{number}"), ..ItemHistory::default() })
+}
+
+fn draw_request(likely_state: State, rng: &mut StdRng) -> ItemRequest {
+    const EFFECTS: [Effect; 7] =
+        [Effect::Keep, Effect::Keep, Effect::Put, Effect::Put, Effect::Put, Effect::Delete, Effect::Add];
+    let effect = EFFECTS.choose(rng).copied().unwrap_or(Effect::Keep);
+    let in_transaction = rng.random_ratio(1, 5);
+    let is_conditional = if effect == Effect::Keep { in_transaction } else { rng.random_bool(0.5) };
+    let condition = if is_conditional { Precondition::Is(likely_state) } else { Precondition::Any };
+    ItemRequest { effect, condition, in_transaction }
+}

@@ -1,0 +1,190 @@
+//! Requests of the DynamoDB API on one item: their JSON, and what their answers say about the item.
+//!
+//! Every write stores its own number in the item, and every request that can return the item asks
+//! for it. So most answers name the exact state that the request met.
+
+use std::fmt;
+
+use serde_json::{Value as Json, json};
+
+use crate::http::dynamodb::{ApiError, Operation, Reply};
+use crate::item::{Conflict, KeyAttribute, KeyKind, TableName, TableSchema};
+use crate::sim::checkers::linearizability::{Effect, Precondition, State, Value};
+
+/// The table of the items.
+pub(crate) const TABLE: &str = "registers";
+
+/// The schema of [`TABLE`]: the last write wins, and the key is the string `id`.
+pub(crate) fn table_schema() -> Option<TableSchema> {
+    let (name, partition_key) = (TableName::new(TABLE).ok()?, KeyAttribute { name: "id".to_owned(), kind: KeyKind::S });
+    Some(TableSchema { name, partition_key, conflict: Conflict::Lww, ..TableSchema::kv() })
+}
+
+/// A request on one item.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ItemRequest {
+    pub(crate) effect: Effect,
+    pub(crate) condition: Precondition,
+    /// Whether it is the only action of a `TransactWriteItems`. There, [`Effect::Keep`] is a
+    /// `ConditionCheck`; elsewhere it is a consistent `GetItem`.
+    pub(crate) in_transaction: bool,
+}
+
+/// What an answer says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    /// The request took effect, in a state that meets this precondition.
+    Done(Precondition),
+    /// The condition failed, because the item was in this state.
+    ConditionFailed(State),
+    /// The request did not take effect, and may be sent again.
+    Refused,
+    /// The request may take effect, now or later.
+    Unknown,
+    /// The API must not answer this request like that.
+    Unexpected(String),
+}
+
+impl ItemRequest {
+    pub(crate) const READ: Self = Self { effect: Effect::Keep, condition: Precondition::Any, in_transaction: false };
+
+    pub(crate) fn operation(self) -> Operation {
+        match self.effect {
+            _ if self.in_transaction => Operation::TransactWriteItems,
+            Effect::Keep => Operation::GetItem,
+            Effect::Put => Operation::PutItem,
+            Effect::Delete => Operation::DeleteItem,
+            Effect::Add => Operation::UpdateItem,
+        }
+    }
+
+    /// The name of the request as an action of a transaction.
+    fn action(self) -> &'static str {
+        match self.effect {
+            Effect::Keep => "ConditionCheck",
+            Effect::Put => "Put",
+            Effect::Delete => "Delete",
+            Effect::Add => "Update",
+        }
+    }
+
+    /// The body of the request for the item `id`, as the operation with this number.
+    pub(crate) fn body(self, id: &str, number: usize) -> Json {
+        let mut body = json!({ "TableName": TABLE });
+        match self.effect {
+            Effect::Put => body["Item"] = json!({ "id": { "S": id }, "writer": n(number), "additions": n(0) }),
+            Effect::Keep | Effect::Delete | Effect::Add => body["Key"] = json!({ "id": { "S": id } }),
+        }
+        if self.effect == Effect::Add {
+            body["UpdateExpression"] = json!("SET writer = :number ADD additions :one");
+            body["ExpressionAttributeValues"] = json!({ ":number": n(number), ":one": n(1) });
+        }
+        if let Precondition::Is(state) = self.condition {
+            add_condition(&mut body, state);
+        }
+        match self.operation() {
+            Operation::TransactWriteItems => return json!({ "TransactItems": [{ self.action(): body }] }),
+            Operation::GetItem => body["ConsistentRead"] = json!(true),
+            Operation::UpdateItem => body["ReturnValues"] = json!("ALL_OLD"),
+            // Puts and deletes ask for nothing, because that might change the path that they take.
+            _ => {}
+        }
+        body
+    }
+
+    /// Reads the answer from its JSON, as a client does.
+    pub(crate) fn answer(self, response: &Result<Reply, ApiError>) -> Answer {
+        let bytes = response.as_ref().map_or_else(ApiError::to_json, |reply| reply.as_bytes().to_vec());
+        let understood = serde_json::from_slice(&bytes).ok().and_then(|body| match response {
+            Ok(_) => self.success(&body),
+            Err(error) => self.failure(error, &body),
+        });
+        understood.unwrap_or_else(|| Answer::Unexpected(String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    fn success(self, body: &Json) -> Option<Answer> {
+        let met = match self.operation() {
+            Operation::GetItem => Precondition::Is(state(&body["Item"])?),
+            Operation::UpdateItem => Precondition::Is(state(&body["Attributes"])?),
+            _ => self.condition,
+        };
+        [Precondition::Any, met].contains(&self.condition).then_some(Answer::Done(met))
+    }
+
+    fn failure(self, error: &ApiError, body: &Json) -> Option<Answer> {
+        let reason = &body["CancellationReasons"][0];
+        match error {
+            ApiError::ConditionalCheckFailed { .. } => self.condition_failed(&body["Item"]),
+            ApiError::TransactionCanceled { .. } => match reason["Code"].as_str()? {
+                "ConditionalCheckFailed" => self.condition_failed(&reason["Item"]),
+                "TransactionConflict" | "ThrottlingError" => Some(Answer::Refused),
+                _ => None,
+            },
+            ApiError::TransactionConflict | ApiError::Throttling { .. } => Some(Answer::Refused),
+            ApiError::InternalServerError { .. } | ApiError::ServiceUnavailable { .. } => Some(Answer::Unknown),
+            _ => None,
+        }
+    }
+
+    /// Returns `None` if the item that came with the refusal meets the condition.
+    fn condition_failed(self, item: &Json) -> Option<Answer> {
+        let found = state(item)?;
+        let is_met = [Precondition::Any, Precondition::Is(found)].contains(&self.condition);
+        (!is_met).then_some(Answer::ConditionFailed(found))
+    }
+}
+
+fn add_condition(body: &mut Json, state: State) {
+    body["ReturnValuesOnConditionCheckFailure"] = json!("ALL_OLD");
+    let Some(Value { writer, count }) = state else {
+        body["ConditionExpression"] = json!("attribute_not_exists(id)");
+        return;
+    };
+    body["ConditionExpression"] = json!("writer = :writer AND additions = :additions");
+    body["ExpressionAttributeValues"][":writer"] = n(writer);
+    body["ExpressionAttributeValues"][":additions"] = n(count);
+}
+
+/// An attribute value of the type `N`.
+fn n(number: impl ToString) -> Json {
+    json!({ "N": number.to_string() })
+}
+
+/// The state that an item in a reply stands for. Returns `None` if no request writes such an item.
+fn state(item: &Json) -> Option<State> {
+    if item.is_null() {
+        return Some(None);
+    }
+    let digits = |name: &str| item[name]["N"].as_str();
+    Some(Some(Value { writer: digits("writer")?.parse().ok()?, count: digits("additions")?.parse().ok()? }))
+}
+
+fn describe(state: State) -> String {
+    state.map_or_else(|| "no item".to_owned(), |Value { writer, count }| format!("(#{writer}, count {count})"))
+}
+
+impl fmt::Display for ItemRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.operation().name())?;
+        if self.in_transaction {
+            write!(f, " {}", self.action())?;
+        }
+        match self.condition {
+            Precondition::Any => Ok(()),
+            Precondition::Is(state) => write!(f, " if {}", describe(state)),
+        }
+    }
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done(Precondition::Any) => f.write_str("done"),
+            Self::Done(Precondition::Is(state)) => write!(f, "done, found {}", describe(*state)),
+            Self::ConditionFailed(state) => write!(f, "the condition failed, found {}", describe(*state)),
+            Self::Refused => f.write_str("refused"),
+            Self::Unknown => f.write_str("outcome unknown"),
+            Self::Unexpected(body) => write!(f, "unexpected answer {body}"),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Has a node work with backups or archives, and reads what came of it.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::time::{Instant, sleep};
+
+use super::stage::Stage;
+use crate::backup::{Entries, Entry, FolderError};
+use crate::item::Item;
+use crate::messages::TraceId;
+use crate::messages::backup::{BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
+use crate::messages::client::Scan;
+
+/// A task that has not come to an end by then never will: its node is gone.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// What came of a task; `None`: that is not known.
+pub(crate) async fn carry_out(
+    stage: &Stage,
+    rng: &mut StdRng,
+    node: usize,
+    task: BackupTask,
+) -> Option<Result<BackupSummary, String>> {
+    let (number, began) = (rng.random(), Instant::now());
+    stage.ask("archivist", node, rng.random(), &StartBackupTask { number, task }).await?.ok()?;
+    while began.elapsed() < PATIENCE {
+        sleep(Duration::from_millis(200)).await;
+        match stage.ask("archivist", node, rng.random(), &DescribeBackupTask { number }).await {
+            Some(Ok(Some(BackupProgress { ended: Some(outcome), .. }))) => return Some(outcome),
+            // It has begun anew, and knows nothing of it.
+            Some(Ok(None)) => return None,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The items of the table that a restore makes in a healed cluster. A failure is reported.
+pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, table: &str) -> Option<Vec<Item>> {
+    let node = stage.roster.serving().first().copied().unwrap_or_default();
+    let read = async {
+        carry_out(stage, rng, node, task).await.ok_or("the task has no end")??;
+        let (mut items, mut cursor, began) = (Vec::new(), None, Instant::now());
+        loop {
+            let (trace, table) = (TraceId::default(), table.to_owned());
+            let scan =
+                Scan { trace, table, cursor: cursor.clone(), until: None, limit: 1_000, r: None, timeout_ms: None };
+            let reply = stage.ask("archivist", node, rng.random(), &scan).await.ok_or("the node is gone")?;
+            // Now and then a message takes too long in a healed network, too.
+            if reply.is_err() && began.elapsed() < PATIENCE {
+                sleep(Duration::from_millis(200)).await;
+                continue;
+            }
+            let reply = reply.map_err(|error| error.to_string())?;
+            items.extend(
+                reply.items.iter().flatten().filter_map(|version| Item::from_bytes(version.value.as_ref()?).ok()),
+            );
+            cursor = reply.next;
+            if cursor.is_none() {
+                return Ok::<_, String>(items);
+            }
+        }
+    };
+    read.await.map_err(|why| stage.report(format!("{table} cannot be restored after the healing: {why}"))).ok()
+}
+
+/// The items that a restore would put.
+pub(crate) fn items_of(mut entries: impl Entries) -> Result<Vec<Item>, FolderError> {
+    let mut items = Vec::new();
+    while let Some(next) = entries.next_entries()? {
+        items.extend(next.iter().flat_map(Entry::values).filter_map(|value| Item::from_bytes(&value.item).ok()));
+    }
+    Ok(items)
+}

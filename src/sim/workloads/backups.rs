@@ -1,0 +1,179 @@
+//! Archivists take backups through any node while things go wrong. Money moves between accounts by
+//! transactions at the same time, so a backup that is not of one instant holds another sum.
+//!
+//! ```text
+//!   every backup        each account that it has counts for what all began with, and a mark that
+//!                       was written before is in it
+//!                       the chronicle is as the model was
+//!   everything healed   one can be taken soon, and the cluster restores any of them
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use tokio::time::{Instant, sleep};
+
+use super::backup_tasks::{carry_out, items_of, restored};
+use super::bank;
+use super::stage::Stage;
+use super::table_model::{self, Chronicle};
+use crate::backup::{BackupName, Folder, FolderError, TableReader, check};
+use crate::item::{AttributeValue, Item};
+use crate::messages::TraceId;
+use crate::messages::backup::BackupTask;
+use crate::messages::client::Put;
+use crate::sim::world::swarm::Plan;
+
+/// The time between two backups, in ms.
+const PAUSE_MS: std::ops::Range<u64> = 1_000..15_000;
+
+/// After everything is healed, a backup can be taken within this time.
+const RECOVERY_MAX: Duration = Duration::from_secs(120);
+
+/// The key of what is written before each backup.
+const MARK: &str = "archivists-mark";
+
+/// All who take backups.
+pub(crate) struct Archivists {
+    stage: Stage,
+    rng: StdRng,
+    folder: PathBuf,
+    chronicle: Chronicle,
+    /// A disk may be made to forget what was acknowledged.
+    may_forget: bool,
+    taken: u64,
+    /// The backups that have the chronicle, and between which times their instants lie.
+    instants: Vec<(String, [u64; 2])>,
+    /// All copies of an item are damaged. Until it is written anew no backup can be taken.
+    is_rotten: bool,
+}
+
+impl Archivists {
+    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, chronicle: Chronicle, rng: StdRng) -> Self {
+        let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
+        Self { stage, rng, folder, chronicle, instants: Vec::new(), may_forget, taken: 0, is_rotten: false }
+    }
+
+    /// Works until it is time to leave.
+    pub(crate) async fn work(mut self) -> Self {
+        while !self.stage.over.get() {
+            sleep(Duration::from_millis(self.rng.random_range(PAUSE_MS))).await;
+            let node = self.rng.random_range(0..self.stage.addresses.len());
+            self.back_up(node).await;
+        }
+        self
+    }
+
+    /// After everything is healed.
+    pub(crate) async fn conclude(mut self) {
+        let healed = Instant::now();
+        // A member that waits for its replacement is missing at the instant.
+        while !self.stage.roster.lacks_a_member() {
+            let node = self.stage.roster.serving().first().copied().unwrap_or_default();
+            if self.back_up(node).await || self.is_rotten {
+                return self.restore_one().await;
+            }
+            if healed.elapsed() > RECOVERY_MAX {
+                return self.stage.report("no backup can be taken after the healing".to_owned());
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Whether there is a backup now.
+    async fn back_up(&mut self, node: usize) -> bool {
+        self.taken += 1;
+        let (name, mark) = (format!("backup-{}", self.taken), self.taken);
+        let is_marked = self.mark(node, mark).await;
+        let task = BackupTask::Create { name: name.clone(), tables: Vec::new(), title: String::new() };
+        let began_ms = self.stage.trace.now_ms();
+        match carry_out(&self.stage, &mut self.rng, node, task).await {
+            Some(Ok(_)) => {
+                self.look_at(&name, is_marked.then_some(mark), [began_ms, self.stage.trace.now_ms()]);
+                true
+            }
+            Some(Err(why)) => {
+                self.is_rotten = why.contains("no replica can read an item");
+                self.stage.trace.tell(None, format!("archivist: no {name} through n{node}: {why}"));
+                false
+            }
+            None => false,
+        }
+    }
+
+    async fn restore_one(&mut self) {
+        let Some((name, instant)) = self.instants.choose(&mut self.rng).cloned() else { return };
+        let tables = vec![[table_model::TABLE.to_owned(), "restored".to_owned()]];
+        let task = BackupTask::Restore { name: name.clone(), tables, settings: None };
+        if let Some(items) = restored(&self.stage, &mut self.rng, task, "restored").await {
+            self.compare(&format!("the restored {name}"), &items, instant);
+        }
+    }
+
+    fn compare(&self, name: &str, items: &[Item], instant: [u64; 2]) {
+        match self.chronicle.compare(items, instant) {
+            Ok(keys) => self.stage.trace.tell(None, format!("archivist: {name} equals the model in {keys} keys")),
+            Err(difference) => self.stage.report(format!("the chronicle of {name} {difference}")),
+        }
+    }
+
+    /// Whether it is acknowledged.
+    async fn mark(&mut self, node: usize, mark: u64) -> bool {
+        let key = AttributeValue::S(format!("{MARK}-{mark}"));
+        let item = Item::from_iter([("key", key)]).to_bytes();
+        let (trace, table) = (TraceId(self.rng.random()), "kv".to_owned());
+        let put = Put { trace, table, item, context: None, ttl_ms: None, w: None, timeout_ms: None };
+        let nonce = self.rng.random();
+        matches!(self.stage.ask("archivist", node, nonce, &put).await, Some(Ok(_)))
+    }
+
+    fn look_at(&mut self, name: &str, mark: Option<u64>, instant: [u64; 2]) {
+        let contents = match read(&self.folder, name) {
+            Ok(contents) => contents,
+            Err(error) => return self.stage.report(format!("{name} cannot be read: {error}")),
+        };
+        let accounts = contents.get(bank::TABLE).map(Vec::as_slice).unwrap_or_default();
+        let balances: Vec<i64> = accounts.iter().filter_map(bank::balance_of).collect();
+        let expected = i64::try_from(balances.len()).unwrap_or(0) * bank::BALANCE;
+        self.stage.trace.tell(None, format!("archivist: {name} has {balances:?}"));
+        if self.may_forget {
+            return;
+        }
+        if balances.iter().sum::<i64>() != expected {
+            self.stage.report(format!("the money in {name} is no longer {expected}: {balances:?}"));
+        }
+        if let Some(items) = contents.get(table_model::TABLE) {
+            self.compare(name, items, instant);
+            self.instants.push((name.to_owned(), instant));
+        }
+        let wanted = mark.map(|mark| AttributeValue::S(format!("{MARK}-{mark}")));
+        let is_there = |wanted: &AttributeValue| {
+            contents.get("kv").is_some_and(|items| items.iter().any(|item| item.get("key") == Some(wanted)))
+        };
+        if wanted.is_some_and(|wanted| !is_there(&wanted)) {
+            self.stage.report(format!("{name} lacks a write that was acknowledged before"));
+        }
+    }
+}
+
+/// The items of each table of a backup.
+fn read(folder: &Path, name: &str) -> Result<BTreeMap<String, Vec<Item>>, String> {
+    let name: BackupName = name.parse().map_err(|_| "its name".to_owned())?;
+    let text = |error: FolderError| error.to_string();
+    let folder = Folder::open(folder).map_err(text)?;
+    let checked = check(&folder, &name).map_err(text)?;
+    if let Some(problem) = checked.problems.first() {
+        return Err(problem.clone());
+    }
+    let (manifest, folder) = (Arc::new(folder.manifest(&name).map_err(text)?), Arc::new(folder));
+    let tables = manifest.tables.iter().enumerate().map(|(at, table)| {
+        let items = items_of(TableReader::new(Arc::clone(&folder), Arc::clone(&manifest), at));
+        Ok((table.schema.name.to_string(), items.map_err(text)?))
+    });
+    tables.collect()
+}

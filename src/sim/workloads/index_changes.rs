@@ -1,0 +1,51 @@
+//! The librarian: a second index of the scribes' pages comes and goes while they write.
+//!
+//! ```text
+//!   add ──▶ each node enters the pages that it holds, while others are put ──▶ drop ──▶ entries go
+//! ```
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::time::sleep;
+
+use super::stage::Stage;
+use crate::client::CallError;
+use crate::item::{Billing, IndexSchema, KeyAttribute, KeyKind, Projected, SettingChange, TableName};
+use crate::messages::metadata::{ChangeError, ChangeTables};
+use crate::metadata::TableChange;
+
+/// No write changes the entry of a page.
+const INDEX: &str = "by-key";
+
+/// The time between two changes, in ms.
+const PAUSE_MS: std::ops::Range<u64> = 2_000..20_000;
+
+/// Adds and drops it until everything is healed.
+pub(crate) async fn arrange(stage: Stage, table: TableName, mut rng: StdRng) {
+    let mut is_there = false;
+    while !stage.at_rest.get() {
+        sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;
+        let change = if is_there { SettingChange::DropIndex(INDEX.to_owned()) } else { addition() };
+        let change = ChangeTables { change: TableChange::Configure { table: table.clone(), changes: vec![change] } };
+        let node = rng.random_range(0..stage.addresses.len());
+        // What is refused has been done before: by a change whose answer was lost.
+        if let Some(Ok(_) | Err(CallError::Refused(ChangeError::Refused(_)))) =
+            stage.ask("librarian", node, rng.random(), &change).await
+        {
+            is_there = !is_there;
+        }
+    }
+}
+
+fn addition() -> SettingChange {
+    let index = IndexSchema {
+        name: INDEX.to_owned(),
+        partition_key: "key".to_owned(),
+        sort_key: None,
+        projection: Projected::KeysOnly,
+        billing: Billing::PayPerRequest,
+    };
+    SettingChange::AddIndex(index, vec![KeyAttribute { name: "key".to_owned(), kind: KeyKind::S }])
+}

@@ -1,0 +1,166 @@
+//! Historians have the chronicle and the accounts archived while things go wrong, and look back in
+//! the end.
+//!
+//! ```text
+//!   any time that an archive holds    the chronicle is as the model was, and all the money is
+//!                                     there
+//!   everything healed                 the archives reach the present soon, and the cluster
+//!                                     restores from them
+//! ```
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::time::{Instant, sleep};
+
+use super::backup_tasks::{carry_out, items_of, restored};
+use super::bank;
+use super::stage::Stage;
+use super::table_model::{self, Chronicle};
+use crate::backup::archive::{Chain, Replay};
+use crate::backup::{Folder, FolderError};
+use crate::item::{Item, TableSchema};
+use crate::messages::archive::ListArchives;
+use crate::messages::backup::BackupTask;
+use crate::sim::world::clock::BEGINNING_MS;
+use crate::sim::world::swarm::Plan;
+
+/// So many times of each span of an archive are looked at.
+const TIMES: usize = 10;
+
+/// Clocks that are not broken are no further from the true time, in ms.
+const CLOCK_ERROR_MS: u64 = 300;
+
+/// After everything is healed, an archive reaches the present within this time.
+const RECOVERY_MAX: Duration = Duration::from_secs(120);
+
+/// All who look back.
+pub(crate) struct Historians {
+    stage: Stage,
+    rng: StdRng,
+    folder: PathBuf,
+    chronicle: Chronicle,
+    /// A disk may be made to forget what was acknowledged.
+    may_forget: bool,
+    /// Clocks may be so wrong that a time of an archive is no time of the model.
+    breaks_clocks: bool,
+}
+
+impl Historians {
+    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, chronicle: Chronicle, rng: StdRng) -> Self {
+        let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
+        let breaks_clocks = plan.faults.iter().any(|fault| fault.breaks_clocks());
+        Self { stage, rng, folder, chronicle, may_forget, breaks_clocks }
+    }
+
+    /// Works until it is time to leave.
+    pub(crate) async fn work(mut self) -> Self {
+        let writing =
+            self.chronicle.clone().write(self.stage.clone(), crate::sim::world::cluster::part_of(&mut self.rng));
+        tokio::join!(writing, self.turn_archives_on());
+        self
+    }
+
+    async fn turn_archives_on(&mut self) {
+        while !self.stage.over.get() {
+            sleep(Duration::from_millis(self.rng.random_range(500..4_000))).await;
+            for name in [table_model::TABLE, bank::TABLE] {
+                if self.table(name).is_some_and(|table| table.archive_id().is_none()) {
+                    let node = self.rng.random_range(0..self.stage.addresses.len());
+                    let task = BackupTask::Archive { table: name.to_owned(), days: Some(1) };
+                    carry_out(&self.stage, &mut self.rng, node, task).await;
+                }
+            }
+        }
+    }
+
+    fn table(&self, name: &str) -> Option<TableSchema> {
+        self.stage.roster.newest().tables().iter().find(|table| table.name.as_str() == name).cloned()
+    }
+
+    /// After everything is healed.
+    pub(crate) async fn conclude(mut self) {
+        sleep(Duration::from_millis(2 * CLOCK_ERROR_MS)).await;
+        for name in [table_model::TABLE, bank::TABLE] {
+            let Some(id) = self.table(name).and_then(|table| table.archive_id()) else { continue };
+            let present = self.reach_the_present(name).await;
+            if let Err(error) = self.look_back(name, id) {
+                self.stage.report(format!("the archive of {name} cannot be read: {error}"));
+            }
+            if let Some([from_ms, until_ms]) = present.filter(|_| name == table_model::TABLE && !self.may_forget) {
+                let at_ms = (!self.breaks_clocks).then(|| self.rng.random_range(from_ms..=until_ms));
+                let task = BackupTask::RestoreTime {
+                    table: name.to_owned(),
+                    at_ms,
+                    target: "then".to_owned(),
+                    settings: None,
+                };
+                if let Some(items) = restored(&self.stage, &mut self.rng, task, "then").await {
+                    self.compare("restored", &items, at_ms.unwrap_or(until_ms));
+                }
+            }
+        }
+    }
+
+    /// The span that has the present in it.
+    async fn reach_the_present(&mut self, name: &str) -> Option<[u64; 2]> {
+        let healed = Instant::now();
+        while !self.stage.roster.lacks_a_member() {
+            let now_ms = BEGINNING_MS.unsigned_abs() + self.stage.trace.now_ms();
+            let asked = ListArchives { table: Some(name.to_owned()), up_to_ms: Some(now_ms) };
+            let node = self.stage.roster.serving().first().copied().unwrap_or_default();
+            let listed = self.stage.ask("historian", node, self.rng.random(), &asked).await;
+            let archive = listed.and_then(|listed| listed.ok()?.ok()?.pop());
+            let span = archive.as_ref().and_then(|archive| archive.spans.last().copied());
+            if span.is_some_and(|[_, until_ms]| (now_ms..now_ms + 5_000).contains(&until_ms)) {
+                return span;
+            }
+            if self.may_forget {
+                break;
+            }
+            if healed.elapsed() > RECOVERY_MAX {
+                let problem = archive.and_then(|archive| archive.problem);
+                self.stage.report(format!("the archive of {name} stays at {span:?} after the healing: {problem:?}"));
+                break;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        None
+    }
+
+    fn look_back(&mut self, name: &str, id: u64) -> Result<(), FolderError> {
+        let chain = Chain::open(&Folder::open(&self.folder)?, id)?;
+        let Some(head) = chain.head(None)? else { return Ok(()) };
+        for [from_ms, until_ms] in head.heading.timeline.spans().repeat(TIMES) {
+            let at_ms = self.rng.random_range(from_ms..=until_ms);
+            let items = items_of(Replay::of(&chain, &head, at_ms, &self.folder)?)?;
+            let until_ms = at_ms.saturating_sub(BEGINNING_MS.unsigned_abs()) + CLOCK_ERROR_MS;
+            if name == table_model::TABLE && !self.breaks_clocks && !self.chronicle.had_written(&items, until_ms) {
+                self.stage.report(format!("the archived chronicle has at {at_ms} what was not written by then"));
+            }
+            if self.may_forget {
+                continue;
+            }
+            let balances: Vec<i64> = items.iter().filter_map(bank::balance_of).collect();
+            if name == bank::TABLE && balances.iter().map(|balance| balance - bank::BALANCE).sum::<i64>() != 0 {
+                self.stage.report(format!("the money in the archive is not all there at {at_ms}: {balances:?}"));
+            }
+            if name == table_model::TABLE && !self.breaks_clocks {
+                self.compare("archived", &items, at_ms);
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&self, which: &str, items: &[Item], at_ms: u64) {
+        let at_ms = at_ms.saturating_sub(BEGINNING_MS.unsigned_abs());
+        match self.chronicle.compare(items, [at_ms.saturating_sub(CLOCK_ERROR_MS), at_ms + CLOCK_ERROR_MS]) {
+            Ok(keys) => {
+                self.stage.trace.tell(None, format!("historian: the {which} chronicle equals the model in {keys} keys"))
+            }
+            Err(difference) => self.stage.report(format!("the {which} chronicle {difference}")),
+        }
+    }
+}

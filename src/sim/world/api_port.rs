@@ -1,0 +1,132 @@
+//! The DynamoDB API of simulated nodes: the real operations on a real [`Store`], without HTTP.
+//!
+//! A request runs as a task of the node's process. So it waits while the process is paused, and it
+//! ends without an answer when the process crashes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::{oneshot, watch};
+
+use super::defect::Defect;
+use crate::actors::assembly::WorkerDoors;
+use crate::actors::blueprint::Blueprint;
+use crate::http::dynamodb::requests::PutItem;
+use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
+use crate::http::gathering::Gathering;
+use crate::http::item_counts::Census;
+use crate::http::store::{Store, Traces};
+use crate::messages::TraceId;
+use crate::messages::client::Put;
+use crate::messages::cluster::View;
+
+/// The ports of all workers of all nodes. Clones share them.
+#[derive(Clone)]
+pub(crate) struct ApiPorts {
+    /// By node and worker. A port stays here after its process has ended, and is closed then.
+    ports: Rc<RefCell<BTreeMap<(usize, usize), ApiPort>>>,
+    defect: Option<Defect>,
+}
+
+impl ApiPorts {
+    pub(crate) fn new(defect: Option<Defect>) -> Self {
+        Self { ports: Rc::default(), defect }
+    }
+
+    /// Serves the API of a worker for as long as the calling process lives.
+    pub(crate) fn open(&self, node: usize, worker: usize, store: Store) {
+        let (calls, mut incoming) = unbounded_channel();
+        self.ports.borrow_mut().insert((node, worker), ApiPort { calls, views: store.views.clone() });
+        let (store, defect) = (Rc::new(store), self.defect);
+        actix::spawn(async move {
+            while let Some(Call { operation, body, answer }) = incoming.recv().await {
+                let store = Rc::clone(&store);
+                actix::spawn(async move {
+                    // The client may have given up.
+                    let _ = answer.send(serve(&store, operation, &body, defect).await);
+                });
+            }
+        });
+    }
+
+    /// The port of a worker, if its process runs.
+    pub(crate) fn connect(&self, node: usize, worker: usize) -> Option<ApiPort> {
+        self.ports.borrow().get(&(node, worker)).filter(|port| !port.calls.is_closed()).cloned()
+    }
+}
+
+/// The API of one worker.
+#[derive(Clone)]
+pub(crate) struct ApiPort {
+    calls: UnboundedSender<Call>,
+    views: watch::Receiver<Arc<View>>,
+}
+
+struct Call {
+    operation: Operation,
+    body: String,
+    answer: oneshot::Sender<Result<Reply, ApiError>>,
+}
+
+impl ApiPort {
+    /// Whether the worker has heard of this table.
+    ///
+    /// Clients ask this first. Requests for an unknown table wait on a `watch` channel, which wakes
+    /// them in a random order, and then the seed would no longer decide the run.
+    pub(crate) fn knows(&self, table: &str) -> bool {
+        self.views.borrow().table(table).is_some()
+    }
+
+    /// Sends a request with this JSON body. Returns `None` if the process ends before it answers.
+    pub(crate) async fn call(&self, operation: Operation, body: String) -> Option<Result<Reply, ApiError>> {
+        let (answer, answered) = oneshot::channel();
+        self.calls.send(Call { operation, body, answer }).ok()?;
+        answered.await.ok()
+    }
+}
+
+/// Connects the API to the actors of a worker, as `slipring-node` does.
+pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64) -> Store {
+    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, views, .. } = doors;
+    Store {
+        put: Gathering::new(clients.put),
+        get: Gathering::new(clients.get),
+        get_from_primaries: Gathering::new(get_from_primaries),
+        delete: clients.delete,
+        query: clients.query,
+        query_index: clients.query_index,
+        indexes,
+        backups,
+        scan: clients.scan,
+        modify: clients.modify,
+        surely,
+        transact_write: clients.transact_write,
+        transact_get: clients.transact_get,
+        change_tables: clients.change_tables,
+        views,
+        wall: Arc::clone(&blueprint.wall),
+        traces: Traces::from(first_trace),
+        census: Census::default(),
+    }
+}
+
+async fn serve(store: &Store, operation: Operation, body: &str, defect: Option<Defect>) -> Result<Reply, ApiError> {
+    let bypasses = defect == Some(Defect::PlainPutBypassesSequencer);
+    match Request::read(operation, body.as_bytes())? {
+        Request::PutItem(put) if bypasses && put.condition_expression.is_none() => put_by_quorum(store, *put).await,
+        request => store.run(request, &Caller::default()).await,
+    }
+}
+
+/// A defect: the put goes straight to the replicas.
+async fn put_by_quorum(store: &Store, put: PutItem) -> Result<Reply, ApiError> {
+    let (table, item) = (put.table_name, put.item.to_bytes());
+    let put = Put { trace: TraceId(0), table, item, context: None, ttl_ms: None, w: None, timeout_ms: None };
+    match store.put.ask(put).await {
+        Ok(Ok(_)) => Ok(Reply::empty()),
+        Ok(Err(_)) | Err(_) => Err(ApiError::ServiceUnavailable { message: "the put was not acknowledged".into() }),
+    }
+}

@@ -1,0 +1,65 @@
+//! A copy of a node's machine, started beside it.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rand::RngExt as _;
+
+use super::Cluster;
+use crate::dynamo::versions::version::ReplicaId;
+use crate::sim::world::disk::Disk;
+use crate::sim::world::process::{Birth, Process};
+
+/// A copy that has been started.
+pub(super) struct Beside {
+    process: Process,
+    disk: Disk,
+}
+
+impl Cluster {
+    /// Starts a copy of a node's machine as it is now: the same disk, name and advertised address,
+    /// at an address of its own, which is returned.
+    pub fn start_beside(&mut self, at: usize) -> String {
+        let mut disk = Disk::empty(self.plan.disk, self.plan.defect);
+        let node = &self.nodes[at];
+        disk.replace(node.disk.storage.copy());
+        let address = format!("copy-{}-of-{}", self.beside.len(), node.member.address);
+        self.trace.tell(None, format!("a copy of n{at} starts at {address}"));
+        let (commit, writer) = disk.open(self.rng.random());
+        let storage = disk.reader();
+        let epoch = ((node.life + 1) << 32) | u64::from(self.rng.random::<u32>());
+        let replica = ReplicaId { directory: node.directory, epoch };
+        let local = self.identity(at);
+        let blueprint = self.blueprint(node, local.clone(), replica, Arc::clone(&storage), Arc::new(commit));
+        let birth = Birth {
+            at,
+            runs_at: address.clone(),
+            local,
+            cluster_file: Rc::new(RefCell::new(node.cluster_file.borrow().clone())),
+            network: self.network.clone(),
+            roster: None,
+            api_ports: None,
+            seed: self.rng.random(),
+        };
+        self.beside.push(Beside { process: Process::start(birth, blueprint, &storage, writer), disk });
+        address
+    }
+
+    /// Why the copy with this number has ended by itself, if it has.
+    #[must_use]
+    pub fn end_of_beside(&self, number: usize) -> Option<String> {
+        self.beside.get(number).and_then(|copy| copy.process.failure())
+    }
+
+    /// Ends all copies.
+    pub(super) async fn end_beside(&mut self) {
+        for Beside { process, disk } in std::mem::take(&mut self.beside) {
+            process.kill();
+            if let Err(reason) = process.gone().await {
+                self.broken.push(format!("a copy: {reason}"));
+            }
+            disk.crash(&mut self.rng);
+        }
+    }
+}

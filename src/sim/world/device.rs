@@ -1,0 +1,105 @@
+//! A disk as a process reads it: with errors while it ails, and with the defects that a run has
+//! built in.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use super::defect::Defect;
+use crate::backup::archive::log_entry;
+use crate::storage::{
+    Batch, CommitError, MemoryStorage, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage,
+};
+
+/// The reading end of a disk.
+pub(crate) struct Device {
+    pub(crate) storage: MemoryStorage,
+    pub(crate) ailments: Arc<Ailments>,
+    pub(crate) defect: Option<Defect>,
+}
+
+impl Device {
+    fn refuse_if_unreadable(&self, space: Space) -> Result<(), ReadError> {
+        if self.ailments.is_unreadable() {
+            return Err(ReadError::Io { space, source: Arc::new(io::Error::other("simulated read error")) });
+        }
+        Ok(())
+    }
+
+    /// A hint that has been read is gone.
+    fn forget(&self, key: &[u8]) {
+        let mut forgotten = Batch::default();
+        forgotten.delete(Space::Hints, Bytes::copy_from_slice(key));
+        // A disk that refuses this keeps the hint, which is no harm.
+        let _ = self.storage.commit(&forgotten, Persist::Sync);
+    }
+}
+
+impl Storage for Device {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.refuse_if_unreadable(space)?;
+        let found = self.storage.get(space, key)?;
+        let forgets = self.defect == Some(Defect::HintGoneBeforeItsAcknowledgement) && space == Space::Hints;
+        if forgets && found.is_some() {
+            self.forget(key);
+        }
+        Ok(found)
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.refuse_if_unreadable(space)?;
+        let mut page = self.storage.scan(space, range, limit)?;
+        if self.defect == Some(Defect::PartitionsNotArchived) && space == Space::Meta {
+            page.entries.retain(|(key, value)| {
+                log_entry::change(key, value).is_none_or(|change| change.key.partition().0 % 2 == 0)
+            });
+        }
+        if self.defect == Some(Defect::ClockNotPersisted) && space == Space::Meta {
+            page.entries.retain(|(key, _)| !key.starts_with(b"hlc_ceiling/"));
+        }
+        Ok(page)
+    }
+
+    fn hold(&self, number: u64) -> Result<(), ReadError> {
+        if self.defect == Some(Defect::InstantOfEachNode) { Ok(()) } else { self.storage.hold(number) }
+    }
+
+    fn scan_held(&self, number: u64, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.refuse_if_unreadable(space)?;
+        if self.defect == Some(Defect::InstantOfEachNode) {
+            return self.storage.scan(space, range, limit);
+        }
+        self.storage.scan_held(number, space, range, limit)
+    }
+
+    fn release(&self, number: u64) {
+        self.storage.release(number);
+    }
+
+    fn commit(&self, batch: &Batch, persist: Persist) -> Result<(), CommitError> {
+        self.storage.commit(batch, persist)
+    }
+
+    fn sync(&self) -> Result<(), CommitError> {
+        self.storage.sync()
+    }
+
+    fn usage(&self) -> Usage {
+        self.storage.usage()
+    }
+}
+
+/// What is wrong with a disk for a while.
+#[derive(Default)]
+pub(crate) struct Ailments {
+    pub(crate) slow: AtomicBool,
+    pub(crate) unreadable: AtomicBool,
+}
+
+impl Ailments {
+    pub(crate) fn is_unreadable(&self) -> bool {
+        self.unreadable.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,19 @@
+//! The simulated world: processes, their disks and clocks, the network between them, and the faults
+//! that a seed picks for them.
+
+pub(super) mod api_port;
+pub(super) mod clock;
+pub(super) mod cluster;
+pub(super) mod defect;
+pub(super) mod delay;
+pub(super) mod device;
+pub(super) mod disk;
+pub(super) mod fault;
+pub(super) mod frames;
+pub(super) mod network;
+pub(super) mod process;
+pub(super) mod roster;
+pub(super) mod stream;
+pub(super) mod swarm;
+pub(super) mod trace;
+pub(super) mod trees;

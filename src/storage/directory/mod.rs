@@ -1,0 +1,6 @@
+//! A node's data directory: its lock, identity and small state files.
+
+pub(super) mod atomic_file;
+pub(super) mod data_directory;
+pub(super) mod identity;
+pub(super) mod permissions;

@@ -1,0 +1,123 @@
+//! One opening of fjall: its keyspaces, and the threads that look after them.
+//!
+//! ```text
+//! open: nothing left half created ─ journals whole ─ fjall recovers ─ options of today ─ Reclaimer
+//! ```
+//!
+//! An error can end fjall's threads for good: a flush that meets a full device does. `FjallStorage`
+//! then drops this value and opens another one in its place.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use fjall::{AbstractTree, Database, Keyspace, PersistMode};
+
+use super::errors::{EngineOpenError, open_error};
+use super::journal_tail::{self, Rot};
+use super::options::keyspace_options;
+use super::reclaimer::Reclaimer;
+use super::snapshot::Snapshot;
+use super::{half_created, stored_options};
+use crate::storage::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
+
+/// The engine while it is open. Dropping it stops its threads; unsynced commits reach the operating
+/// system.
+pub(crate) struct Engine {
+    /// The first field, so that it is dropped first: its threads work with the others.
+    pub(crate) reclaimer: Reclaimer,
+    /// Before the database, too, which they belong to.
+    held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
+    pub(crate) database: Database,
+    records: Keyspace,
+    hints: Keyspace,
+    meta: Keyspace,
+    indexes: Keyspace,
+}
+
+impl Engine {
+    /// Opens the engine in the folder `path`, or creates it.
+    pub(crate) fn open(path: &Path, options: &EngineOptions, probe: &Arc<SpaceProbe>) -> Result<Self, EngineOpenError> {
+        let (database, keyspaces) = match open_keyspaces(path, options)? {
+            (database, keyspaces) if stored_options::are_current(&keyspaces) => (database, keyspaces),
+            outdated => {
+                // fjall goes by the options that it has read, and it must not have the files open
+                // while they change.
+                drop(outdated);
+                stored_options::renew(path);
+                open_keyspaces(path, options)?
+            }
+        };
+        let reclaimer =
+            Reclaimer::new(database.clone(), keyspaces.clone(), Arc::clone(probe), path, options.journal_bytes)
+                .map_err(|error| open_error(path, error.into()))?;
+        let [records, hints, meta, indexes] = keyspaces;
+        Ok(Self { reclaimer, held: Mutex::default(), database, records, hints, meta, indexes })
+    }
+
+    pub(crate) const fn keyspace(&self, space: Space) -> &Keyspace {
+        match space {
+            Space::Records => &self.records,
+            Space::Hints => &self.hints,
+            Space::Meta => &self.meta,
+            Space::Indexes => &self.indexes,
+        }
+    }
+
+    /// States of the database that are kept, by their numbers.
+    pub(crate) fn held(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Snapshot>>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Applies the batch whole.
+    pub(crate) fn write(&self, batch: &Batch, mode: PersistMode) -> fjall::Result<()> {
+        let mut engine_batch =
+            fjall::OwnedWriteBatch::with_capacity(self.database.clone(), batch.len()).durability(Some(mode));
+        let mut framed = Vec::new();
+        for write in batch.writes() {
+            let keyspace = self.keyspace(write.space());
+            match write {
+                Write::Put { space, key, value } => {
+                    frame::seal_into(&mut framed, *space, key, value);
+                    engine_batch.insert(keyspace, &key[..], &framed[..]);
+                }
+                Write::Delete { key, .. } => engine_batch.remove(keyspace, &key[..]),
+            }
+        }
+        engine_batch.commit()
+    }
+
+    /// Turns write buffers into tables, so that their journals can go and garbage is compacted
+    /// away.
+    pub(crate) fn flush_what_waits(&self) -> fjall::Result<()> {
+        for space in Space::ALL {
+            let keyspace = self.keyspace(space);
+            if keyspace.tree.sealed_memtable_count() == 0 && keyspace.tree.active_memtable().size() > 0 {
+                keyspace.rotate_memtable()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Bytes of all tables and files of values.
+    pub(crate) fn table_bytes(&self) -> u64 {
+        Space::ALL.iter().map(|space| self.keyspace(*space).disk_space()).sum()
+    }
+}
+
+fn open_keyspaces(path: &Path, options: &EngineOptions) -> Result<(Database, [Keyspace; 4]), EngineOpenError> {
+    half_created::remove(path)?;
+    match journal_tail::repair(path, options.cut_rotten_tail) {
+        Ok(None) => {}
+        Ok(Some(Rot { journal, offset })) => {
+            return Err(EngineOpenError::RottenJournal { journal, offset });
+        }
+        Err(error) => return Err(open_error(path, error.into())),
+    }
+    let failed = |error| open_error(path, error);
+    let database = options.database(path).open().map_err(failed)?;
+    let keyspace = |space: Space| database.keyspace(space.name(), || keyspace_options(space)).map_err(failed);
+    let keyspaces =
+        [keyspace(Space::Records)?, keyspace(Space::Hints)?, keyspace(Space::Meta)?, keyspace(Space::Indexes)?];
+    Ok((database, keyspaces))
+}

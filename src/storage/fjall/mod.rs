@@ -1,0 +1,18 @@
+//! The storage engine on disk: fjall, with our compaction of garbage and our checks of its journal.
+
+pub(super) mod engine;
+pub(super) mod errors;
+pub(super) mod garbage;
+pub(super) mod half_created;
+pub(super) mod journal_tail;
+pub(super) mod machine_memory;
+pub(super) mod merge_down;
+pub(super) mod options;
+pub(super) mod reclaim;
+pub(super) mod reclaimer;
+pub(super) mod snapshot;
+pub(super) mod storage;
+pub(super) mod stored_options;
+#[cfg(test)]
+mod tests;
+pub(super) mod write_buffer_size;

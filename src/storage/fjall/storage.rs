@@ -1,0 +1,432 @@
+//! The engine on a disk: fjall, an LSM tree with values kept apart from their keys.
+//!
+//! ```text
+//! commit ─ check ─ SpaceGate ─ make_room ─ journal append, fdatasync ─ visible to reads
+//!            │         │           │
+//!         KeySize   DiskFull    Stalled            (nothing applied in any of these)
+//! ```
+//!
+//! It owns the files below its path. It does not decide who commits (`GroupCommit`), nor who may
+//! open the path (`DataDirectory`).
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use fjall::{AbstractTree, Keyspace, PersistMode, Slice};
+use lsm_tree::Guard as _;
+
+use super::engine::Engine;
+use super::errors::{EngineOpenError, commit_error, is_damage, is_out_of_room, read_error};
+use super::journal_tail::{self, journal_bytes};
+use super::options::MAX_SEALED_BUFFERS;
+use super::snapshot::Snapshot;
+use super::write_buffer_size::WriteBufferSize;
+use crate::calendar::millis;
+use crate::storage::space_gate::{SpaceGate, SpaceRequest};
+use crate::storage::traits::{KeyBounds, PageBuilder};
+use crate::storage::{
+    Batch, CommitError, EngineOptions, MAX_KEY_BYTES, Persist, ReadError, ScanPage, ScanRange, Space, SpaceProbe,
+    SpaceReading, Storage, Usage, frame,
+};
+
+/// ... and while fewer than this many runs wait in level 0: from 20 on fjall slows commits down, at
+/// 30 it stops them.
+const MAX_LEVEL_ZERO_RUNS: usize = 20;
+
+/// How often a commit that waits for a flush looks again.
+const STALL_STEP: Duration = Duration::from_millis(1);
+
+/// Values up to this many bytes are copied out of the engine's 4 KiB blocks, so that a small value
+/// held by a caller does not keep a whole block in memory.
+const COPY_BYTES: usize = 4096;
+
+/// A refused commit flushes write buffers, so that their journals can go, only while this much room
+/// would be left: a flush that meets a full device ends fjall's threads.
+const FLUSH_MARGIN_BYTES: u64 = 2 * 1024 * 1024;
+
+/// The engine is opened anew twice in this time at most: once while the device is still full, and
+/// once when it is not. If its threads fail more often, something else is wrong, and the node must
+/// stop.
+const REOPENING_PAUSE: Duration = Duration::from_secs(5);
+
+/// The fjall engine. Dropping it stops its threads; unsynced commits reach the operating system.
+pub struct FjallStorage {
+    /// `None` only when it could not be opened anew: the node is stopping then.
+    engine: RwLock<Option<Engine>>,
+    path: PathBuf,
+    options: EngineOptions,
+    gate: Mutex<SpaceGate>,
+    probe: Arc<SpaceProbe>,
+    opened_at: Instant,
+    revival: Mutex<Revival>,
+    buffer_size: WriteBufferSize,
+}
+
+/// What is known of engines that were given up.
+#[derive(Debug, Default)]
+struct Revival {
+    /// The number of a commit that met a full device: its remains must not come back.
+    refused: Option<u64>,
+    /// When the last two were replaced, the older one first.
+    replaced: [Option<Instant>; 2],
+    count: u64,
+}
+
+impl FjallStorage {
+    /// Opens the engine in the folder `path`, or creates it. Replays what was committed but not yet
+    /// in tables.
+    ///
+    /// # Errors
+    ///
+    /// See [`EngineOpenError`].
+    pub fn open(path: &Path, options: EngineOptions) -> Result<Self, EngineOpenError> {
+        let probed = path.to_path_buf();
+        Self::open_with_probe(path, options, Box::new(move || probe_device(&probed)))
+    }
+
+    /// Like [`open`](Self::open), with another way to learn how much room there is.
+    ///
+    /// # Errors
+    ///
+    /// See [`EngineOpenError`].
+    pub fn open_with_probe(path: &Path, options: EngineOptions, probe: SpaceProbe) -> Result<Self, EngineOpenError> {
+        let probe = Arc::new(probe);
+        let engine = Engine::open(path, &options, &probe)?;
+        Ok(Self {
+            engine: RwLock::new(Some(engine)),
+            path: path.to_path_buf(),
+            gate: Mutex::new(SpaceGate::new(options.reserve_bytes)),
+            buffer_size: WriteBufferSize::new(options.write_buffer_bytes),
+            options,
+            probe,
+            opened_at: Instant::now(),
+            revival: Mutex::default(),
+        })
+    }
+
+    /// The engine's own view of a space.
+    #[cfg(test)]
+    pub(crate) fn keyspace(&self, space: Space) -> Keyspace {
+        self.engine().as_ref().unwrap().keyspace(space).clone()
+    }
+
+    fn engine(&self) -> RwLockReadGuard<'_, Option<Engine>> {
+        self.engine.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn admit(&self, engine: &Engine, batch: &Batch) -> Result<(), CommitError> {
+        let framed = batch.bytes() + batch.len() * frame::FRAME_BYTES;
+        let request = SpaceRequest {
+            batch_bytes: framed as u64,
+            may_use_reserve: batch.may_use_reserve(),
+            pending_bytes: engine.database.write_buffer_size() + engine.reclaimer.claimed_bytes(),
+        };
+        self.gate.lock().unwrap_or_else(PoisonError::into_inner).admit(self.opened_at.elapsed(), request, &**self.probe)
+    }
+
+    /// Makes room, if there is any to work in: turns write buffers into tables, so that their
+    /// journals can go and garbage is compacted away. With nothing left to flush the engine does no
+    /// more by itself: a reclaim does. Returns whether a reclaim has begun.
+    fn relieve(&self, engine: &Engine) -> fjall::Result<bool> {
+        let free_bytes = (self.probe)()?.free_bytes;
+        if free_bytes < engine.database.write_buffer_size() + FLUSH_MARGIN_BYTES {
+            return Ok(false);
+        }
+        engine.flush_what_waits()?;
+        Ok(engine.reclaimer.start())
+    }
+
+    /// Seals the write buffers that have grown too large, once the flushes have caught up.
+    fn make_room(&self, engine: &Engine) -> Result<(), Refusal> {
+        for space in Space::ALL {
+            let keyspace = engine.keyspace(space);
+            if self.buffer_size.is_exceeded_by(keyspace.tree.active_memtable().size()) {
+                self.wait_for_flushes(engine, keyspace)?;
+                keyspace.rotate_memtable()?;
+                self.buffer_size.draw();
+            }
+        }
+        Ok(())
+    }
+
+    fn wait_for_flushes(&self, engine: &Engine, keyspace: &Keyspace) -> Result<(), Refusal> {
+        let waiting_since = Instant::now();
+        while keyspace.tree.sealed_memtable_count() >= MAX_SEALED_BUFFERS
+            || keyspace.tree.l0_run_count() >= MAX_LEVEL_ZERO_RUNS
+        {
+            // Notices workers that have failed: they will not flush any more.
+            engine.database.persist(PersistMode::Buffer)?;
+            let waited = waiting_since.elapsed();
+            if waited >= self.options.stall_limit {
+                return Err(Refusal::Final(CommitError::Stalled {
+                    write_buffer_bytes: engine.database.write_buffer_size(),
+                    waited_ms: millis(waited),
+                }));
+            }
+            std::thread::sleep(STALL_STEP);
+        }
+        Ok(())
+    }
+
+    /// One try. The engine is as it was after every refusal but `Final(Io)`.
+    fn try_commit(&self, batch: &Batch, mode: PersistMode) -> Result<(), Refusal> {
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or(CommitError::ReadOnly)?;
+        if let Err(refused) = self.admit(engine, batch) {
+            return match self.relieve(engine) {
+                // There is no room yet to open the engine anew.
+                Ok(_) | Err(fjall::Error::Poisoned) => Err(refused.into()),
+                Err(error) => Err(error.into()),
+            };
+        }
+        self.make_room(engine)?;
+        let number = engine.database.seqno();
+        engine
+            .write(batch, mode)
+            .map_err(|error| if is_out_of_room(&error) { self.take_back(number, error) } else { Refusal::from(error) })
+    }
+
+    /// Another program has taken the room between the look at the device and the write. What has
+    /// got into the journal is cut off at once, so that no later start finds it.
+    fn take_back(&self, number: u64, error: fjall::Error) -> Refusal {
+        self.revival.lock().unwrap_or_else(PoisonError::into_inner).refused = Some(number);
+        match journal_tail::take_back(&self.path, number) {
+            Ok(()) => Refusal::Final(CommitError::DiskFull { free_bytes: 0, reserve_bytes: self.reserve_bytes() }),
+            Err(cause) => {
+                tracing::error!(%cause, "a refused write could not be taken back");
+                Refusal::from(error)
+            }
+        }
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        self.options.reserve_bytes.unwrap_or_default()
+    }
+
+    /// Opens the engine anew after one of its threads has failed. All that was committed is in its
+    /// journals and tables, so nothing is lost; reads wait meanwhile, for as long as a start takes.
+    fn reopen(&self) -> Result<(), CommitError> {
+        let mut revival = self.revival.lock().unwrap_or_else(PoisonError::into_inner);
+        if revival.replaced[0].is_some_and(|at| at.elapsed() < REOPENING_PAUSE) {
+            return Err(CommitError::ReadOnly);
+        }
+        tracing::warn!("a thread of the storage engine has failed: reopening the engine");
+        let mut engine = self.engine.write().unwrap_or_else(PoisonError::into_inner);
+        // Its lock and its threads must be gone first.
+        drop(engine.take());
+        if let Some(refused) = revival.refused.take() {
+            journal_tail::take_back(&self.path, refused).map_err(CommitError::io)?;
+        }
+        let opened = Engine::open(&self.path, &self.options, &self.probe);
+        *engine = Some(opened.map_err(|error| CommitError::io(io::Error::other(error)))?);
+        revival.replaced = [revival.replaced[1], Some(Instant::now())];
+        revival.count += 1;
+        Ok(())
+    }
+}
+
+impl Drop for FjallStorage {
+    fn drop(&mut self) {
+        // Closing a journal writes what its buffer still holds of a refused commit.
+        drop(self.engine.get_mut().unwrap_or_else(PoisonError::into_inner).take());
+        let refused = self.revival.get_mut().unwrap_or_else(PoisonError::into_inner).refused;
+        if let Some(Err(error)) = refused.map(|refused| journal_tail::take_back(&self.path, refused)) {
+            tracing::error!(%error, "a refused write could not be taken back: the next start may find it");
+        }
+    }
+}
+
+/// Why a try to commit came to nothing.
+enum Refusal {
+    /// A thread of the engine has failed before: nothing was written.
+    Poisoned,
+    Final(CommitError),
+}
+
+impl From<fjall::Error> for Refusal {
+    fn from(error: fjall::Error) -> Self {
+        match error {
+            fjall::Error::Poisoned => Self::Poisoned,
+            other => Self::Final(commit_error(other)),
+        }
+    }
+}
+
+impl From<CommitError> for Refusal {
+    fn from(error: CommitError) -> Self {
+        Self::Final(error)
+    }
+}
+
+impl Storage for FjallStorage {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        // No such key can be stored; fjall panics when it is asked for a longer one.
+        if key.is_empty() || key.len() > MAX_KEY_BYTES {
+            return Ok(None);
+        }
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or_else(|| closed(space))?;
+        engine
+            .keyspace(space)
+            .get(key)
+            .map_err(|error| read_error(space, key, error))?
+            .map(|stored| frame::open(space, key, &to_bytes(stored)))
+            .transpose()
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        let engine = self.engine();
+        let keyspace = engine.as_ref().ok_or_else(|| closed(space))?.keyspace(space);
+        let entries = |bounds: KeyBounds| Ok(keyspace.range(bounds));
+        scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
+    }
+
+    fn hold(&self, number: u64) -> Result<(), ReadError> {
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or_else(|| closed(Space::Records))?;
+        let snapshot = Snapshot::take(&engine.database, |space| engine.keyspace(space));
+        engine.held().insert(number, Arc::new(snapshot));
+        Ok(())
+    }
+
+    fn scan_held(&self, number: u64, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or_else(|| closed(space))?;
+        let held = engine.held().get(&number).cloned().ok_or(ReadError::NotHeld)?;
+        let entries = |bounds: KeyBounds| Ok(held.range(space, bounds, &self.path)?);
+        scan_entries(space, range, limit, entries, |entry: lsm_tree::IterGuardImpl, on_key| {
+            Ok(entry.into_inner_if(on_key)?)
+        })
+    }
+
+    fn release(&self, number: u64) {
+        if let Some(engine) = &*self.engine() {
+            engine.held().remove(&number);
+        }
+    }
+
+    fn commit(&self, batch: &Batch, persist: Persist) -> Result<(), CommitError> {
+        batch.check()?;
+        if batch.is_empty() {
+            return match persist {
+                Persist::Sync => self.sync(),
+                Persist::Buffer => Ok(()),
+            };
+        }
+        let mode = match persist {
+            Persist::Sync => PersistMode::SyncData,
+            Persist::Buffer => PersistMode::Buffer,
+        };
+        for _ in 0..3 {
+            match self.try_commit(batch, mode) {
+                Ok(()) => return Ok(()),
+                Err(Refusal::Final(error)) => return Err(error),
+                // The gate has let the batch in, so there is room to work in.
+                Err(Refusal::Poisoned) => self.reopen()?,
+            }
+        }
+        Err(CommitError::ReadOnly)
+    }
+
+    fn sync(&self) -> Result<(), CommitError> {
+        let engine = self.engine();
+        let synced = engine.as_ref().ok_or(CommitError::ReadOnly)?.database.persist(PersistMode::SyncData);
+        match synced {
+            // It writes no more, but what it has written is in its journals.
+            Err(fjall::Error::Poisoned) => journal_tail::sync(&self.path).map_err(CommitError::io),
+            other => other.map_err(commit_error),
+        }
+    }
+
+    fn collect_garbage(&self) -> bool {
+        let engine = self.engine();
+        engine.as_ref().is_some_and(|engine| {
+            self.relieve(engine).unwrap_or_else(|error| {
+                tracing::warn!(%error, "disk space of deleted data cannot be reclaimed now");
+                false
+            })
+        })
+    }
+
+    fn usage(&self) -> Usage {
+        let (table_bytes, write_buffer_bytes) =
+            self.engine().as_ref().map_or((0, 0), |engine| (engine.table_bytes(), engine.database.write_buffer_size()));
+        let journal_bytes = journal_bytes(&self.path);
+        let reading = (self.probe)().ok();
+        let gate = self.gate.lock().unwrap_or_else(PoisonError::into_inner);
+        Usage {
+            used_bytes: table_bytes + journal_bytes,
+            free_bytes: reading.map_or(u64::MAX, |reading| reading.free_bytes),
+            write_buffer_bytes,
+            refuses_puts: reading.is_some_and(|reading| gate.refuses_puts(reading, write_buffer_bytes)),
+            journal_bytes,
+            reopenings: self.revival.lock().unwrap_or_else(PoisonError::into_inner).count,
+        }
+    }
+}
+
+fn closed(space: Space) -> ReadError {
+    ReadError::Io { space, source: Arc::new(io::Error::other("the storage engine is closed")) }
+}
+
+/// Reads an entry of a scan, and shows its key to a function before it reads the value.
+type ReadEntry<E> = fn(E, &dyn Fn(&Slice) -> bool) -> fjall::Result<(Slice, Option<Slice>)>;
+
+fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
+    space: Space,
+    range: ScanRange<'_>,
+    limit: usize,
+    entries: impl FnOnce(KeyBounds) -> fjall::Result<I>,
+    read: ReadEntry<E>,
+) -> Result<ScanPage, ReadError> {
+    let mut page = PageBuilder::new(limit);
+    let Some(bounds) = range.bounds() else {
+        return Ok(page.finish());
+    };
+    let mut entries = entries(bounds).map_err(|error| read_error(space, &[], error))?;
+    while let Some(entry) = if range.descends() { entries.next_back() } else { entries.next() } {
+        if page.is_full() {
+            return Ok(page.finish_full());
+        }
+        let (key, value) = open_entry(space, entry, read).map_err(|error| read_error(space, page.last_key(), error))?;
+        page.record(key, value);
+    }
+    Ok(page.finish())
+}
+
+/// Key and verified value of a scanned entry; no value when it is damaged.
+fn open_entry<E>(space: Space, entry: E, read: ReadEntry<E>) -> fjall::Result<(Bytes, Option<Bytes>)> {
+    // An entry whose separated value is unreadable still has a readable key; this is the only way
+    // to it.
+    let seen = std::cell::RefCell::new(None);
+    let read = read(entry, &|key| {
+        *seen.borrow_mut() = Some(Bytes::copy_from_slice(key));
+        true
+    });
+    let value = match (read, seen.into_inner()) {
+        (Ok((key, Some(stored))), _) => {
+            let key = Bytes::copy_from_slice(&key);
+            let value = frame::open(space, &key, &to_bytes(stored)).ok();
+            return Ok((key, value));
+        }
+        (Ok((key, None)), _) => (Bytes::copy_from_slice(&key), None),
+        (Err(error), Some(key)) if is_damage(&error) => (key, None),
+        (Err(error), _) => return Err(error),
+    };
+    Ok(value)
+}
+
+fn to_bytes(stored: fjall::Slice) -> Bytes {
+    if stored.len() <= COPY_BYTES { Bytes::copy_from_slice(&stored) } else { Bytes::from_owner(stored) }
+}
+
+fn probe_device(path: &Path) -> io::Result<SpaceReading> {
+    let found = rustix::fs::statvfs(path)?;
+    Ok(SpaceReading {
+        free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
+        device_bytes: found.f_blocks.saturating_mul(found.f_frsize),
+    })
+}
