@@ -28,9 +28,9 @@
 //! # Example
 //!
 //! ```no_run
+//! use slipring::client::requests::{PutError, WriteOutcome};
 //! use slipring::client::{RouteError, Router, RouterOptions, requests};
 //! use slipring::item::{AttributeValue, Item, TableSchema};
-//! use slipring::messages::client::{PutError, WriteOutcome};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,8 +1,13 @@
-//! Requests with everything at its default; set what you need.
+//! Requests and their replies. The functions make requests with default options, whose fields you
+//! can then set.
 
 use crate::item::{Item, Key};
 use crate::messages::TraceId;
-use crate::messages::client::{Delete, Get, Put};
+#[doc(inline)]
+pub use crate::messages::client::{
+    Delete, Get, GetError, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanCursor, ScanReply,
+    WriteOutcome,
+};
 
 /// A write of `item` that has seen nothing of its key. Hand back the `context` of a get or of the
 /// last put to replace what it covers.

@@ -38,6 +38,8 @@ use crate::metrics::Metrics;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 pub use hosts::Hosts;
+// The released name.
+pub use item_counts as census;
 use kv::KvEndpoint;
 pub use origins::Origins;
 pub use pages::Pages;

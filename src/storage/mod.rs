@@ -17,11 +17,17 @@
 //! process owns the folder and that no two lives of a node share a generation.
 
 mod batch;
+mod directory;
 mod errors;
+mod fjall;
 pub mod frame;
 mod group_commit;
+mod memory;
 mod space;
 mod space_gate;
+#[cfg(test)]
+mod tests;
+mod traits;
 
 pub use batch::{Batch, MAX_KEY_BYTES, MAX_VALUE_BYTES, Persist, Write};
 pub use directory::atomic_file::atomic_write;
@@ -36,10 +42,3 @@ pub use memory::storage::MemoryStorage;
 pub use space::Space;
 pub use space_gate::{SpaceProbe, SpaceReading};
 pub use traits::{SCAN_PAGE_BYTES, ScanPage, ScanRange, Storage, Usage};
-
-mod directory;
-mod fjall;
-mod memory;
-#[cfg(test)]
-mod tests;
-mod traits;

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use source::{Source, listed_modules, read_all, word};
 
-/// The layer of each top-level module: the table in `src/lib.rs`, and the programs on top.
+/// The layer of each top-level module: the code map of `ARCHITECTURE.md`.
 const LAYERS: &[(&str, u8)] = &[
     ("dynamo", 0),
     ("item", 0),
@@ -166,23 +166,15 @@ fn the_architecture_is_as_documented() {
     assert!(complaints.is_empty(), "{} complaint(s):\n\n  {}\n", complaints.len(), complaints.join("\n\n  "));
 }
 
-/// The table that a reader of the crate sees first is the one that is checked.
+/// The code map that a reader sees is the one that is checked.
 #[test]
-fn the_table_in_lib_rs_is_the_one_that_is_checked() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(root.join("src/lib.rs")).expect("src/lib.rs");
-    let mut in_table = 0;
-    for line in text.lines() {
-        let Some(row) = line.strip_prefix("//! | ").filter(|row| row.starts_with(|c: char| c.is_ascii_digit())) else {
-            continue;
-        };
-        let (layer, rest) = row.split_once(" | [`").expect("a row: layer | [`module`] | what it is");
-        let (module, _) = rest.split_once("`]").expect("a module's name");
-        assert_eq!(layer_of(module).map(|layer| layer.to_string()).as_deref(), Some(layer), "src/lib.rs: {module}");
-        in_table += 1;
+fn the_code_map_has_every_module_in_its_layer() {
+    let page = include_str!("../../../ARCHITECTURE.md");
+    for (module, layer) in LAYERS {
+        let names_it = |row: &str| row.split('|').nth(2).is_some_and(|cell| cell.contains(&format!("`{module}`")));
+        let is_there = page.lines().any(|row| row.starts_with(&format!("| {layer} |")) && names_it(row));
+        assert!(is_there, "ARCHITECTURE.md lacks `{module}` in layer {layer}");
     }
-    let modules = text.lines().filter(|line| line.starts_with("pub mod ")).count();
-    assert_eq!(in_table, modules, "src/lib.rs: every module has a row in the table of layers");
 }
 
 fn violations(sources: &[Source]) -> Vec<Violation> {
@@ -228,7 +220,7 @@ fn layers(source: &Source, report: &mut Report<'_>) {
         return;
     }
     let Some(own_layer) = layer_of(own) else {
-        let remedy = "give the module a row in LAYERS (tests/formats/layers.rs) and in the table of src/lib.rs";
+        let remedy = "give the module a row in LAYERS (tests/formats/layers) and in ARCHITECTURE.md";
         return report.at_line(1, format!("the module `{own}` has no layer"), remedy);
     };
     let prefix = if own == "bin" { "slipring::" } else { "crate::" };
@@ -491,7 +483,7 @@ mod the_rules_can_fail {
             let (folder, file) = path.rsplit_once('/').expect("a folder");
             source(&format!("{folder}/mod.rs"), &format!("mod {};", file.trim_end_matches(".rs")))
         };
-        let actor = source("src/actors/node.rs", "impl Actor for Node {}");
+        let actor = source("src/actors/node/mod.rs", "impl Actor for Node {}");
         let modules = [parent(path), source("src/lib.rs", "mod actors; mod wire;"), actor];
         let all: Vec<Source> = modules.into_iter().chain([source(path, code)]).collect();
         let mut rules: Vec<Rule> =
