@@ -1,4 +1,4 @@
-//! `slipring-admin`: looks after a cluster. See `docs/admin.md`.
+//! `slipring-admin`: administers a cluster. See `docs/admin.md`.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! `slipring-sim`: runs simulated clusters, seed after seed, and shows what led to a violation;
-//! runs experiments.
+//! `slipring-sim`: runs simulated clusters over many seeds and explains any violation. It also runs
+//! experiments.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use slipring::sim::{Cast, Defect, Delay, SimError, measure_detection, run, sweep
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What the program returns when an invariant was violated.
+/// The exit code for a violated invariant.
 const VIOLATED: u8 = 9;
 
-/// What the program returns when it was called wrongly, or an experiment file is wrong.
+/// The exit code for wrong arguments or an invalid experiment file.
 const USAGE: u8 = 2;
 
 /// The real actors of a whole cluster on one thread in virtual time. The same seed gives the same
@@ -121,7 +121,7 @@ fn named(defect: Option<&str>) -> Option<Defect> {
     Defect::ALL.into_iter().find(|known| Some(known.name()) == defect)
 }
 
-/// Runs the experiment of a file.
+/// Runs the experiment that a file describes.
 fn experiment(file: &Path, seed: u64, json: bool, plot: Option<&Path>, requests_max: Option<usize>) -> ExitCode {
     let experiment = match Experiment::load(file) {
         Ok(experiment) => experiment,
@@ -166,7 +166,7 @@ struct Fuzz {
 }
 
 impl Fuzz {
-    /// Whether every invariant held.
+    /// Runs the seeds, and returns whether every invariant held.
     fn run(&self) -> Result<bool, SimError> {
         let (mut run, mut violated) = (0_u64, 0_u64);
         let (mut writes, mut acknowledged, mut reads, mut simulated_ms) = (0, 0, 0, 0);

@@ -1,4 +1,4 @@
-//! The bodies of requests, of all surfaces: read within bounds of size and time, and unpacked.
+//! Reads and decompresses request bodies for all APIs, within limits of size and time.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -16,38 +16,33 @@ use bytes::{Bytes, BytesMut};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use futures_util::{StreamExt, poll};
 
-/// No body is larger, as sent or unpacked.
+/// The size limit of a body, both as sent and after decompression.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A body does not take longer to arrive, unless a surface says otherwise.
+/// The default timeout for receiving a body.
 pub(super) const BODY_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Why there is no body. Nothing was done.
+/// Why a body could not be read. The request was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BodyError {
-    /// It has more than 16 MiB, as sent or unpacked.
+    /// The body exceeds 16 MiB, as sent or after decompression.
     TooLarge,
-    /// It did not arrive in time.
+    /// The body did not arrive in time.
     TooSlow,
-    /// It breaks off, or is not packed as it says.
+    /// The body is truncated, or does not match its `Content-Encoding`.
     Broken,
-    /// It is packed in a way that is not known.
+    /// The `Content-Encoding` is not supported.
     UnknownEncoding,
 }
 
-/// Reads the whole body.
-///
-/// # Errors
-///
-/// [`BodyError::TooLarge`], [`BodyError::TooSlow`], and [`BodyError::Broken`] for one that breaks
-/// off.
+/// Reads the whole body, without decompressing it.
 pub(super) async fn read(request: &HttpRequest, payload: &mut Payload, deadline: Duration) -> Result<Bytes, BodyError> {
     let declared = request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     if declared.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(BodyError::TooLarge);
     }
     let mut body = pin!(collect(payload));
-    // Most bodies are here already, and need no timer.
+    // Most bodies have already arrived and need no timer.
     if let Poll::Ready(body) = poll!(&mut body) {
         return body;
     }
@@ -90,19 +85,14 @@ fn broken(error: PayloadError) -> BodyError {
     }
 }
 
-/// The type of the body without its parameters.
+/// Returns the `Content-Type` without its parameters.
 pub(super) fn content_type(request: &HttpRequest) -> &[u8] {
     let value = request.headers().get(CONTENT_TYPE).map(|value| value.as_bytes()).unwrap_or_default();
     let end = value.iter().position(|byte| *byte == b';').unwrap_or(value.len());
     value[..end].trim_ascii()
 }
 
-/// The body without its compression.
-///
-/// # Errors
-///
-/// [`BodyError::TooLarge`] when more would come out than a body may have, [`BodyError::Broken`]
-/// when it is not packed as it says, [`BodyError::UnknownEncoding`].
+/// Decompresses the body according to its `Content-Encoding`, up to the size limit.
 pub(super) fn unpacked<'a>(request: &HttpRequest, body: &'a Bytes) -> Result<Cow<'a, [u8]>, BodyError> {
     let encoding = request.headers().get(CONTENT_ENCODING).map(|value| value.as_bytes().trim_ascii());
     match encoding {
@@ -120,7 +110,7 @@ pub(super) fn unpacked<'a>(request: &HttpRequest, body: &'a Bytes) -> Result<Cow
 
 fn unpack(packed: impl Read) -> Result<Vec<u8>, BodyError> {
     let mut unpacked = Vec::new();
-    // One byte more than allowed proves that there are more.
+    // Read one byte past the limit to detect an oversized body.
     let mut bounded = packed.take(BODY_BYTES_MAX as u64 + 1);
     bounded.read_to_end(&mut unpacked).map_err(|_| BodyError::Broken)?;
     match unpacked.len() {
@@ -129,10 +119,10 @@ fn unpack(packed: impl Read) -> Result<Vec<u8>, BodyError> {
     }
 }
 
-/// The body of a reply to a request that has not been read to its end.
+/// The body of a reply to a request that was not read to its end.
 ///
-/// It holds on to the rest of the request: of one in chunks the server would otherwise read and
-/// drop whatever comes, for as long as it comes, before it closes the connection.
+/// It keeps the request's payload alive. Otherwise the server would read and discard a chunked
+/// request for as long as the client keeps sending, before it closes the connection.
 pub(super) struct Unread {
     body: Option<Bytes>,
     _payload: Payload,

@@ -1,4 +1,4 @@
-//! Who sends a request: whose signature it has. All surfaces ask here, where keys are configured.
+//! Authenticates a request by its signature. All APIs use this when access keys are configured.
 
 use std::time::SystemTime;
 
@@ -7,12 +7,7 @@ use actix_web::HttpRequest;
 use super::dynamodb::ApiError;
 use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 
-/// Checks the signature of a request, which is about all of it: method, path, query, the headers
-/// that matter, body.
-///
-/// # Errors
-///
-/// Those of [`verify`].
+/// Verifies the signature of a request. It covers the method, path, query, signed headers and body.
 pub(super) fn identify(
     request: &HttpRequest,
     body: &[u8],

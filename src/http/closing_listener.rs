@@ -1,22 +1,22 @@
-//! Ends listening without breaking off a connection that a client has just made.
+//! Closes a listener without resetting a connection that a client has just opened.
 //!
-//! The system resets what waits at a listener that is closed, and what comes between the last look
-//! and the close. So it is told first to ignore new attempts: a client repeats its own after a
-//! second, is refused, and knows that nothing was done.
+//! Closing a listener resets the connections in its backlog, including those that arrive between
+//! the last `accept` and the close. So the kernel is first told to ignore new connection attempts.
+//! A client retries after a second, is refused, and knows that its request was not executed.
 
 use std::io;
 use std::net::TcpListener;
 
-/// From here on no new connection begins. Those that have begun are there to be accepted. Other
-/// systems than Linux have no such means.
+/// Makes the kernel drop new connection attempts. Connections that have already begun can still be
+/// accepted. Only Linux supports this.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(super) fn ignore_attempts(listener: &TcpListener) -> io::Result<()> {
     use socket2::{SockFilter, SockRef};
 
-    /// Where a TCP header has its flags.
+    /// The offset of the flags in a TCP header.
     const FLAGS_AT: u32 = 13;
     const SYN: u32 = 0x02;
-    // What the kernel's documentation calls "classic BPF".
+    // A classic BPF program that drops packets with the SYN flag.
     let load_byte = SockFilter::new(0x30, 0, 0, FLAGS_AT);
     let skip_one_unless_set = SockFilter::new(0x45, 0, 1, SYN);
     let [ignore, take] = [0, u32::MAX].map(|bytes| SockFilter::new(0x06, 0, 0, bytes));

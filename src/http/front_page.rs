@@ -1,9 +1,9 @@
-//! What a person sees who opens a node's address in a browser: what there is, and how to go on.
+//! The page that a browser shows for a node's address, with the node's state and example commands.
 
 use std::fmt::Write as _;
 
-/// The page. `host` is the address by which it was asked for; `held_up` says why the node does not
-/// serve.
+/// Renders the page. `host` is the address that the client used. `held_up` is the reason why the
+/// node is not serving, if any.
 pub(super) fn front_page(host: &str, held_up: Option<&str>) -> String {
     let host = escaped(host);
     let state = match held_up {
@@ -48,7 +48,7 @@ mod tests {
     use super::front_page;
 
     #[test]
-    fn it_says_whether_the_node_serves_and_how_it_is_asked() {
+    fn the_page_shows_the_state_and_example_commands() {
         let page = front_page("db.local:8000", None);
         assert!(page.contains("It serves.") && page.contains("curl http://db.local:8000/kv/kv/greeting"), "{page}");
         let page = front_page("a", Some("waiting for b"));
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_text_and_nothing_else() {
+    fn the_host_is_html_escaped() {
         let page = front_page("<script>alert(1)</script>", None);
         assert!(!page.contains("<script>"), "{page}");
     }

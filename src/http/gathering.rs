@@ -1,16 +1,16 @@
-//! Requests of one kind that come over different connections in one turn of a worker's loop, and go
-//! on together.
+//! Batches requests of one kind that arrive on different connections in one turn of a worker's
+//! event loop.
 //!
 //! ```text
 //!   connection ── ask ──┐
-//!   connection ── ask ──┤ waiting ── the turn is over ──▶ Together ──▶ coordinator
+//!   connection ── ask ──┤ waiting ── end of the turn ──▶ Together ──▶ coordinator
 //!   connection ── ask ──┘
 //! ```
 //!
-//! A client of HTTP has one request on a connection at a time, so what comes over many connections
-//! would reach the coordinator one by one, and each would pay for an envelope, a task and a timer.
-//! The first to ask spawns a task, which runs after all connections that are ready now: nothing
-//! ever waits for a group to fill.
+//! An HTTP connection has only one request in flight. Without batching, requests would reach the
+//! coordinator one by one, and each would pay for an envelope, a task and a timer. The first
+//! request of a batch spawns a task, which runs after all connections that are ready now. So no
+//! request waits for a batch to fill.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -20,7 +20,7 @@ use tokio::sync::oneshot::error::RecvError;
 
 use crate::messages::together::{Answers, Together};
 
-/// Where the requests of one kind go, on one worker.
+/// Batches the requests of one kind on one worker.
 pub struct Gathering<M: Message + Send>(Arc<Waiting<M>>)
 where
     M::Result: Send;
@@ -30,10 +30,10 @@ where
     M::Result: Send,
 {
     to: Recipient<Together<M>>,
-    requests: Mutex<Vec<Asked<M>>>,
+    requests: Mutex<Vec<QueuedRequest<M>>>,
 }
 
-struct Asked<M: Message> {
+struct QueuedRequest<M: Message> {
     request: M,
     answered: oneshot::Sender<M::Result>,
 }
@@ -43,19 +43,19 @@ where
     M: Message + Send + 'static,
     M::Result: Send + 'static,
 {
-    /// Requests for this receiver.
+    /// Creates a batcher that sends to `to`.
     pub fn new(to: Recipient<Together<M>>) -> Self {
         Self(Arc::new(Waiting { to, requests: Mutex::default() }))
     }
 
-    /// Sends a request with those that others make in this turn, and waits for its own answer.
+    /// Sends a request in the batch of this turn, and waits for its reply.
     ///
     /// # Errors
     ///
     /// The receiver has stopped.
     pub async fn ask(&self, request: M) -> Result<M::Result, RecvError> {
         let (answered, answer) = oneshot::channel();
-        if self.0.add(Asked { request, answered }) {
+        if self.0.add(QueuedRequest { request, answered }) {
             let waiting = Arc::clone(&self.0);
             actix::spawn(async move { waiting.send_on() });
         }
@@ -68,8 +68,8 @@ where
     M: Message + Send + 'static,
     M::Result: Send + 'static,
 {
-    /// Whether it is the first of its turn.
-    fn add(&self, asked: Asked<M>) -> bool {
+    /// Queues a request, and returns whether it is the first of its batch.
+    fn add(&self, asked: QueuedRequest<M>) -> bool {
         let mut requests = self.requests();
         requests.push(asked);
         requests.len() == 1
@@ -90,7 +90,7 @@ where
         self.to.do_send(Together { requests, answers });
     }
 
-    fn requests(&self) -> MutexGuard<'_, Vec<Asked<M>>> {
+    fn requests(&self) -> MutexGuard<'_, Vec<QueuedRequest<M>>> {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -107,7 +107,8 @@ mod tests {
     #[rtype(result = "(usize, usize)")]
     struct Number(usize);
 
-    /// Answers with the number and how many came with it, the last one first; stops at number 99.
+    /// Replies to each request with its number and the batch size, in reverse order. Ignores number
+    /// 99.
     struct Counter;
 
     impl Actor for Counter {
@@ -126,17 +127,17 @@ mod tests {
     }
 
     #[actix::test]
-    async fn what_is_asked_in_one_turn_travels_together_and_each_gets_his_own_answer() {
+    async fn requests_of_one_turn_are_batched_and_each_gets_its_own_reply() {
         let gathering = Gathering::new(Counter.start().recipient());
         let all = join_all((0..5).map(|number| gathering.ask(Number(number)))).await;
         let expected: Vec<_> = (0..5).map(|number| Ok((number, 5))).collect();
         assert_eq!(all, expected);
-        // The next turn begins anew.
+        // The next turn starts a new batch.
         assert_eq!(gathering.ask(Number(7)).await, Ok((7, 1)));
     }
 
     #[actix::test]
-    async fn whoever_gets_no_answer_learns_that() {
+    async fn an_unanswered_request_gets_an_error() {
         let gathering = Gathering::new(Counter.start().recipient());
         let all = join_all([1, 99, 2].map(|number| gathering.ask(Number(number)))).await;
         assert_eq!((all[0].as_ref(), all[2].as_ref()), (Ok(&(1, 3)), Ok(&(2, 3))));

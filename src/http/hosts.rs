@@ -1,37 +1,37 @@
-//! By which host names this server may be called where requests are not signed.
+//! The host names that are accepted when requests are not signed.
 //!
 //! ```text
-//!   page.example:8000 ── first its own address, so that the browser loads the page
-//!                     └─ then 127.0.0.1: the page now asks this server, and the browser
-//!                        takes the two for one site (DNS rebinding)
+//!   page.example:8000 ── first resolves to its own address, so the browser loads the page
+//!                     └─ then to 127.0.0.1: the page now calls this server, and the browser
+//!                        treats the two as one site (DNS rebinding)
 //! ```
 //!
-//! A page that does so has no foreign origin, and only `Host` gives it away: it is the name that
-//! the page was loaded by. So names are refused that a stranger could own, unless the configuration
-//! knows them. Addresses, and names that no public DNS server answers for, cannot be taken by a
-//! stranger.
+//! Such a request is not cross-origin. Only its `Host` header reveals it, because that is the name
+//! from which the page was loaded. So the server refuses names that an attacker could own, unless
+//! the configuration lists them. An attacker cannot own an IP address, or a name that no public DNS
+//! server resolves.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::config::Config;
 
-/// Ends of names that are never given away in the public DNS: reserved (RFC 2606, 6761, 6762, 8375,
-/// the root's `internal`), or in wide use in private networks and containers.
+/// Suffixes that the public DNS never assigns. They are reserved (RFC 2606, 6761, 6762, 8375, and
+/// `internal`), or widely used in private networks and containers.
 const PRIVATE_ENDS: [&str; 8] = ["localhost", "local", "internal", "test", "home.arpa", "lan", "localdomain", "svc"];
 
-/// Public names that this server may be called by.
+/// The public host names that this server accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hosts(Vec<String>);
 
 impl Hosts {
-    /// These, in any case; `*.example.com` is every name below `example.com`.
+    /// Accepts these names, ignoring case. `*.example.com` matches every name below `example.com`.
     #[must_use]
     pub fn of<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> Self {
         Self(names.into_iter().map(|name| name.as_ref().to_ascii_lowercase()).collect())
     }
 
-    /// Those that the configuration knows: `http.hosts`, where pages come from that may use the
-    /// server, and the addresses of the cluster.
+    /// Accepts the names in the configuration: `http.hosts`, the hosts of the CORS origins, and the
+    /// addresses of the cluster.
     #[must_use]
     pub fn known_to(config: &Config) -> Self {
         let (http, cluster) = (&config.http, &config.cluster);
@@ -41,10 +41,10 @@ impl Hosts {
         Self::of(http.hosts.iter().map(String::as_str).chain(hosts))
     }
 
-    /// Whether requests may come by this `Host`, which may have a port.
+    /// Returns whether this `Host` header, which may include a port, is accepted.
     #[must_use]
     pub fn admit(&self, host: &[u8]) -> bool {
-        // Most requests come by an IPv4 address. The steps below admit it, too, but more slowly.
+        // A fast path for IPv4 addresses, which most requests use. The code below accepts them too.
         if host.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b':')) {
             return true;
         }
@@ -55,7 +55,7 @@ impl Hosts {
     }
 }
 
-/// The host of `host:port`, of an origin, or of a host alone.
+/// Returns the host part of `host:port`, of an origin, or of a bare host.
 fn without_port(host: &str) -> &str {
     let host = host.split_once("://").map_or(host, |(_, host)| host);
     let after_address = host.strip_prefix('[').and_then(|rest| rest.split_once(']'));
@@ -67,7 +67,7 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-/// As browsers see it: whatever ends in a number is an IPv4 address, however it is written.
+/// Follows browsers, which treat any name whose last label is a number as an IPv4 address.
 fn is_address(name: &str) -> bool {
     let inside = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let is_number = |label: &str| {

@@ -1,8 +1,8 @@
-//! About how many items a table has, for clients that look before they open it.
+//! Estimates the number of items in a table, for `DescribeTable`.
 //!
-//! A table is counted in the background when it is described, and not again soon. Of a large one a
-//! part is counted: its items are spread over the partitions by chance, so that a part says what
-//! the whole is like.
+//! Describing a table starts a count in the background, unless a recent one exists. A large table
+//! is only sampled. Items are spread randomly over the partitions, so the first partitions are
+//! representative.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,32 +16,32 @@ use crate::item::{TableId, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanReply};
 
-/// What was counted lately is told again.
-const KEPT: Duration = Duration::from_secs(10);
+/// How long a count is reused before the table is counted again.
+const COUNT_MAX_AGE: Duration = Duration::from_secs(10);
 
-/// No more items than this are looked at, and no more bytes.
+/// Sampling stops at this many items or bytes.
 const ITEMS_MAX: u64 = 2_000;
 const BYTES_MAX: u64 = 8 << 20;
 
-/// How many items one request asks for.
+/// The number of items in one scan request.
 const SLICE_ITEMS: u32 = 500;
 
-/// What was counted, by all workers.
+/// The cached counts of all tables, shared by all workers.
 #[derive(Clone, Default)]
 pub struct Census(Arc<Mutex<BTreeMap<TableId, Entry>>>);
 
-/// What is in a table.
+/// The number and total size of the items in a table or index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Count {
     pub(super) items: u64,
     pub(super) bytes: u64,
 }
 
-/// What is in a table and in its indexes.
+/// The counts of a table and its indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) table: Count,
-    /// By name.
+    /// By index name.
     pub(super) indexes: BTreeMap<String, Count>,
 }
 
@@ -51,17 +51,17 @@ struct Entry {
 }
 
 impl Census {
-    /// What is known of the table. It is counted anew where that is old.
+    /// Returns the cached counts of a table, and starts a new count if they are stale.
     pub(super) fn look(&self, table: &TableSchema, partitions: u32, scan: &Recipient<Scan>, trace: TraceId) -> Counts {
         let mut entries = self.entries();
         let known = entries.get(&table.id);
-        let is_old = known.is_none_or(|known| known.begun.elapsed() > KEPT);
+        let is_old = known.is_none_or(|known| known.begun.elapsed() > COUNT_MAX_AGE);
         let counts = known.map(|known| known.counts.clone()).unwrap_or_default();
         if is_old {
             entries.insert(table.id, Entry { counts: counts.clone(), begun: Instant::now() });
             let (census, table, scan) = (self.clone(), table.clone(), scan.clone());
             actix::spawn(async move {
-                // Where it cannot be read now, what was known stays.
+                // If the scan fails, the old counts stay.
                 if let Some(counts) = count_items(&table, partitions, &scan, trace).await {
                     census.entries().entry(table.id).and_modify(|known| known.counts = counts);
                 }
@@ -108,7 +108,7 @@ impl Count {
         self.bytes += value.len() as u64;
     }
 
-    /// The whole, where all before this partition was counted.
+    /// Extrapolates to the whole table from a count of the partitions before `reached`.
     fn of_all(self, reached: PartitionId, partitions: u32) -> Self {
         let of_all = |part: u64| part * u64::from(partitions) / u64::from(reached.0.max(1));
         Self { items: of_all(self.items), bytes: of_all(self.bytes) }
@@ -120,7 +120,7 @@ mod tests {
     use super::{Count, PartitionId};
 
     #[test]
-    fn a_part_stands_for_the_whole() {
+    fn a_sample_is_extrapolated_to_the_whole_table() {
         let part = Count { items: 2_000, bytes: 4_000 };
         assert_eq!(part.of_all(PartitionId(64), 256), Count { items: 8_000, bytes: 16_000 });
         assert_eq!(part.of_all(PartitionId(0), 256).items, 512_000, "no partition has been gone through yet");

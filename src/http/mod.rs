@@ -1,11 +1,12 @@
-//! LAYER 4. The HTTP port: the DynamoDB API at `/`, the KV API at `/kv`, `/health` and `/metrics`.
-//! Its worker threads also host the shards of the hot-path actors.
+//! The HTTP port: the DynamoDB API at `/`, the KV API at `/kv`, `/health` and `/metrics`. Its
+//! worker threads also host the shards of the hot-path actors.
 //!
 //! The APIs read every request's body, because an unread body closes the connection. `/health` and
 //! `/metrics` read none, so they never wait for a client.
 //!
-//! Both APIs share the recipients of their worker (`store`), the bounds of bodies (`body`), who may
-//! ask (`caller`) and which web pages may (`pages`), and what they are to the server (`surface`).
+//! Both APIs share the recipients of their worker (`store`), the limits on bodies (`body`),
+//! authentication (`caller`), the checks against foreign web pages (`pages`), and their
+//! registration with the server (`surface`).
 
 mod body;
 mod caller;
@@ -38,7 +39,7 @@ use crate::metrics::Metrics;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 pub use hosts::Hosts;
-// The released name.
+// `census` is the module's released name.
 pub use item_counts as census;
 use kv::KvEndpoint;
 pub use origins::Origins;
@@ -46,14 +47,14 @@ pub use pages::Pages;
 pub use server::Server;
 use store::Store;
 
-/// What the configuration has for `limits.connections` by default.
+/// The default of `limits.connections`.
 const CONNECTIONS_MAX: usize = 1024;
 
 /// A connection is closed if the head of its next request is not complete after this time. It may
-/// be idle for half of it.
+/// be idle for half of that time.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Whether the node serves, and if not, what it waits for.
+/// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]
 pub struct Health {
     waiting_for: Arc<Mutex<Option<String>>>,
@@ -62,34 +63,34 @@ pub struct Health {
 }
 
 impl Health {
-    /// A node that does not serve yet.
+    /// Returns the state of a node that is not serving yet.
     pub fn starting() -> Self {
         let health = Self::default();
         health.wait_for("starting");
         health
     }
 
-    /// It waits for something.
+    /// Marks the node as not ready, because it is waiting for `what`.
     pub fn wait_for(&self, what: &str) {
         *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = Some(what.to_owned());
     }
 
-    /// It serves.
+    /// Marks the node as ready.
     pub fn ready(&self) {
         *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// It serves on for a moment, and shall be asked no more.
+    /// Marks the node as stopping. It keeps serving briefly, but load balancers should avoid it.
     pub fn stopping(&self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Whether `/health` has been asked for within this time, as load balancers do.
+    /// Returns whether `/health` was requested within this time, which suggests a load balancer.
     pub fn was_asked_within(&self, time: Duration) -> bool {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|asked| asked.elapsed() < time)
     }
 
-    /// Why the node does not serve, if it does not.
+    /// Returns why the node is not serving, or `None` if it is.
     fn held_up(&self) -> Option<String> {
         match self.stopping.load(Ordering::Relaxed) {
             true => Some("it is stopping".to_owned()),
@@ -102,28 +103,27 @@ impl Health {
     }
 }
 
-/// A thread of the server: actors can be started there, and its API has a store once the door is
-/// opened.
+/// A worker thread of the server. Actors can be started on it, and it serves requests once its
+/// [`Door`] is opened.
 pub struct Worker {
-    /// The thread.
     pub arbiter: ArbiterHandle,
-    /// Where its requests go.
+    /// Connects the worker's HTTP handlers to its actors.
     pub door: Door,
 }
 
-/// Where the requests of a worker go, once its actors run.
+/// Gives a worker's HTTP handlers access to its [`Store`], once its actors are running.
 #[derive(Clone, Default)]
 pub struct Door {
     store: Arc<OnceLock<Store>>,
-    /// The limit that keeps all requests out.
+    /// If set, every request is refused with this limit.
     full: Option<Overloaded>,
-    /// The server takes no new connections: nothing shall wait for long.
+    /// Set once the server stops accepting connections, so that long polls end early.
     closing: Arc<AtomicBool>,
 }
 
-/// Why a request finds no store. Nothing was done.
+/// Why a request cannot reach the store. The request was not executed.
 enum Closed {
-    /// The worker's actors do not run yet.
+    /// The worker's actors are not running yet.
     NotServing,
     /// A limit is reached.
     Full(Overloaded),
@@ -134,12 +134,12 @@ impl Door {
         Self { closing: Arc::clone(closing), ..Self::default() }
     }
 
-    /// A door that never opens.
+    /// Returns a door that refuses every request with `limit`.
     fn full(limit: Overloaded) -> Self {
         Self { full: Some(limit), ..Self::default() }
     }
 
-    /// Lets requests in. A door that is open stays as it is.
+    /// Starts serving requests from `store`. Later calls have no effect.
     pub fn open(&self, store: Store) {
         // It is opened once, when the worker's actors have started.
         let _ = self.store.set(store);
@@ -156,24 +156,24 @@ impl Door {
         self.store.get()
     }
 
-    /// The time that the node goes by, which may be known better than its clock shows it.
+    /// Returns the node's time, which may be more accurate than its system clock.
     fn time(&self) -> SystemTime {
         self.store().map_or_else(SystemTime::now, Store::time)
     }
 }
 
-/// Who may ask, and how many may wait.
+/// The server's access control and concurrency limits.
 #[derive(Clone, Debug)]
 pub struct Admission {
-    /// Requests of both APIs must be signed with one of these, unless there is none.
+    /// Requests to both APIs must be signed with one of these keys, unless the list is empty.
     pub keys: Vec<AccessKey>,
     /// Web pages of these origins may use both APIs.
     pub origins: Origins,
-    /// Unsigned requests may come by these host names.
+    /// The host names that unsigned requests may use.
     pub hosts: Hosts,
-    /// So many connections are served at once.
+    /// The maximum number of connections that are served at once.
     pub connections_max: usize,
-    /// So many reads of the KV API may wait for news at once, on each worker.
+    /// The maximum number of concurrent long polls of the KV API on each worker.
     pub long_polls_max: usize,
 }
 
@@ -205,7 +205,7 @@ impl Api for Door {
     }
 }
 
-/// Starts the server with `workers` threads and reports each of them.
+/// Starts the server with `workers` threads, and sends each [`Worker`] to `started`.
 pub fn serve(
     listener: TcpListener,
     workers: usize,
@@ -217,7 +217,7 @@ pub fn serve(
     server::start(listener, workers, &Site { health, metrics, admission, client_timeout: CLIENT_TIMEOUT }, &started)
 }
 
-/// What the applications of all workers have in common.
+/// The state that the applications of all workers share.
 #[derive(Clone)]
 struct Site {
     health: Health,
@@ -227,8 +227,9 @@ struct Site {
 }
 
 impl Site {
-    /// Paths are tried in this order. The DynamoDB API has one and most of the requests; to try
-    /// those of the KV API takes regular expressions.
+    /// Registers all routes. They are tried in this order. The DynamoDB API comes first, because it
+    /// has a single path and most of the requests, while the KV API's paths need regular
+    /// expressions.
     fn register(&self, config: &mut web::ServiceConfig, door: Door) {
         let Admission { keys, origins, hosts, long_polls_max, .. } = self.admission.clone();
         let pages = Pages { origins, hosts, refused: self.metrics.process.http_refused_pages.clone() };

@@ -1,28 +1,28 @@
-//! Which web pages may use this server from a browser, for all surfaces.
+//! CORS: the web pages that may use this server from a browser, for both APIs.
 //!
-//! A browser lets any page send requests to any address that it can reach, also to one that only
-//! this machine can; what stops it is that the server does not name the page's origin.
+//! A browser lets any page send requests to any address that it can reach, including local ones. It
+//! stops the page only if the server's reply does not name the page's origin.
 
 use actix_web::http::header::{self, HeaderValue};
 use actix_web::{HttpRequest, HttpResponseBuilder};
 
-/// How long a browser remembers what it may do, in seconds: two days, as with the service of AWS.
+/// How long a browser may cache a preflight reply, in seconds. DynamoDB also uses two days.
 const PREFLIGHT_MAX_AGE: &str = "172800";
 
-/// The pages of which web sites may use this server.
+/// The origins whose web pages may use this server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Origins {
-    /// None.
+    /// No origin.
     #[default]
     None,
-    /// All, as DynamoDB has it. Safe only where every request must be signed.
+    /// Every origin, as in DynamoDB. This is safe only if every request must be signed.
     Any,
-    /// These, such as `http://localhost:8001`; `http://localhost:*` is any port of that host.
+    /// The listed origins, such as `http://localhost:8001`. `http://localhost:*` matches any port.
     These(Vec<String>),
 }
 
 impl Origins {
-    /// As `http.cors_origins` lists them.
+    /// Parses the setting `http.cors_origins`.
     #[must_use]
     pub fn of(listed: &[String]) -> Self {
         match listed {
@@ -42,8 +42,8 @@ impl Origins {
         }
     }
 
-    /// Names the page's origin in the reply if it may use the server, with the headers that its
-    /// scripts may see.
+    /// Adds the CORS headers to a reply if the request's origin is allowed, and returns whether it
+    /// is. `exposed` lists the headers that scripts may read.
     pub(super) fn name_in(&self, response: &mut HttpResponseBuilder, request: &HttpRequest, exposed: &str) -> bool {
         let Some(origin) = request.headers().get(header::ORIGIN).filter(|origin| self.admit(origin.as_bytes())) else {
             return false;
@@ -51,13 +51,13 @@ impl Origins {
         let allowed = if *self == Self::Any { HeaderValue::from_static("*") } else { origin.clone() };
         response.insert_header((header::ACCESS_CONTROL_ALLOW_ORIGIN, allowed));
         response.insert_header((header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed));
-        // What a cache has for one page is not for another.
+        // A cache must not serve this reply to another origin.
         response.append_header((header::VARY, "Origin"));
         true
     }
 }
 
-/// Any port of a host includes the one that an origin leaves out.
+/// The wildcard port also matches an origin that has no port.
 fn matches(listed: &str, origin: &[u8]) -> bool {
     let Some(host) = listed.strip_suffix(":*") else { return listed.as_bytes() == origin };
     match origin.strip_prefix(host.as_bytes()) {
@@ -67,8 +67,8 @@ fn matches(listed: &str, origin: &[u8]) -> bool {
     }
 }
 
-/// A preflight may do what it asks for.
-pub(super) fn allow_what_is_asked(request: &HttpRequest, response: &mut HttpResponseBuilder) {
+/// Grants the headers and the method that a preflight request asks for.
+pub(super) fn grant_preflight(request: &HttpRequest, response: &mut HttpResponseBuilder) {
     let pairs = [
         (header::ACCESS_CONTROL_REQUEST_HEADERS, header::ACCESS_CONTROL_ALLOW_HEADERS),
         (header::ACCESS_CONTROL_REQUEST_METHOD, header::ACCESS_CONTROL_ALLOW_METHODS),

@@ -1,7 +1,6 @@
-//! Keeps foreign web pages out where requests are not signed: by the origin that they name, and by
-//! the host name that they came by.
+//! Refuses unsigned requests from foreign web pages, by their `Origin` and `Host` headers.
 //!
-//! Where keys are configured neither matters. A page cannot sign unless it was given a key.
+//! Neither check is needed if access keys are configured, because a page cannot sign without a key.
 
 use actix_web::HttpRequest;
 use actix_web::http::header;
@@ -10,28 +9,28 @@ use prometheus_client::metrics::counter::Counter;
 use super::hosts::Hosts;
 use super::origins::Origins;
 
-/// Which pages may use this server.
+/// The web pages that may use this server.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
-    /// Pages of these origins.
+    /// The allowed origins.
     pub origins: Origins,
-    /// Requests by these names, and by those that only this network knows.
+    /// The allowed public host names. Private names are always allowed.
     pub hosts: Hosts,
-    /// Counts those that may not.
+    /// Counts the refused requests.
     pub refused: Counter,
 }
 
-/// Why a request is taken for one of a foreign page. Nothing was done.
+/// Why a request appears to come from a foreign page. The request was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ForeignPage {
-    /// It names an origin that may not use this server.
+    /// The request's origin is not allowed.
     Origin,
-    /// It came by a name that a stranger could own.
+    /// The request uses a host name that an attacker could own.
     Host,
 }
 
 impl ForeignPage {
-    /// The text for people.
+    /// Returns the error message for the client.
     pub(super) const fn message(self) -> &'static str {
         match self {
             Self::Origin => "pages of this origin may not use this node: see http.cors_origins in its configuration",
@@ -44,7 +43,7 @@ impl ForeignPage {
 }
 
 impl Pages {
-    /// Looks at a request that needs no signature.
+    /// Checks a request that needs no signature.
     pub(super) fn check(&self, request: &HttpRequest) -> Result<(), ForeignPage> {
         let headers = request.headers();
         let verdict = if !headers.get_all(header::ORIGIN).all(|origin| self.origins.admit(origin.as_bytes())) {

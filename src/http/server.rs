@@ -1,17 +1,18 @@
-//! Accepts connections, deals them out to the workers, and ends without losing a request.
+//! Accepts connections, distributes them to the workers, and shuts down without losing a request.
 //!
 //! ```text
 //!   listener ──▶ acceptor ──▶ the worker with the fewest connections ──▶ actix-http ──▶ the APIs
-//!                   ├─ as many are open as may be: the APIs answer "overloaded", /health and
-//!                   │  /metrics answer as ever, and the connection is closed
-//!                   └─ and as many of these as may be: closed at once
+//!                   ├─ over the connection limit: the APIs answer "overloaded", /health and
+//!                   │  /metrics answer as usual, and the connection is closed
+//!                   └─ the spare connections are in use too: closed at once
 //!
-//!   open ── close ──▶ no new connection; each answer is the last of its connection
-//!        ── drain ──▶ connections that ask nothing are closed
+//!   open ── close ──▶ no new connections; each reply is the last on its connection
+//!        ── drain ──▶ idle connections are closed
 //! ```
 //!
-//! The server of actix-web does not fit here: it refuses no connection, it cannot stop listening
-//! while its workers go on, and its workers host actors that others still need.
+//! actix-web's own server does not fit here. It cannot refuse connections, it cannot stop listening
+//! while its workers keep running, and the workers host actors that are still needed after HTTP
+//! stops.
 
 use std::future::{Future, IntoFuture};
 use std::io::{self, ErrorKind};
@@ -41,28 +42,26 @@ use super::{Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
 
-/// A connection on which nothing is asked for this long is closed. Client libraries keep theirs for
-/// a while; the sooner a server closes them, the more often a request meets one that is just being
-/// closed.
+/// An idle connection is closed after this time. Client libraries keep idle connections for a
+/// while. The shorter this timeout, the more often a request races with the close.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// A client that does not read the end of its answer is not waited for any longer.
+/// How long a closing connection waits for the client to read the end of its reply.
 const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// So many connections beyond the limit are told that there are too many.
+/// How many connections beyond the limit are accepted, to tell their clients about the overload.
 const SPARES: usize = 32;
 
-/// One of these lasts no longer.
+/// The maximum lifetime of a spare connection.
 const SPARE_MAX: Duration = Duration::from_secs(5);
 
-/// A connection that has begun when the server closes is there after this time: some round trips of
-/// a local network.
+/// How long a closing server waits for TCP handshakes in progress: a few local round trips.
 const HANDSHAKE_MAX: Duration = Duration::from_millis(10);
 
-/// The wait after the system has refused a connection (too many open files, say).
+/// The pause after `accept` fails, for example because too many files are open.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// How a server stands.
+/// The shutdown phase of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Open,
@@ -70,46 +69,46 @@ enum Phase {
     Draining,
 }
 
-/// What the acceptor, all workers and all connections share.
+/// The state that the acceptor, the workers and the connections share.
 struct Traffic {
     phase: watch::Sender<Phase>,
     closing: Arc<AtomicBool>,
     open: AtomicUsize,
     max: usize,
     emptied: Notify,
-    /// Whether connections may still wait at the listener.
+    /// Whether the listener's backlog may still hold connections.
     accepting: watch::Sender<bool>,
     metrics: ProcessMetrics,
 }
 
-/// A running server. Clones are the same one. As a future it ends once the server has been closed
-/// and its last connection has ended.
+/// A handle to a running server. As a future, it completes once the server has been closed and its
+/// last connection has ended.
 #[derive(Clone)]
 pub struct Server(Arc<Traffic>);
 
 impl Server {
-    /// Takes no new connection, and closes each that is open behind its next answer.
+    /// Stops accepting connections, and closes each open connection after its next reply.
     ///
-    /// A connection that rests is not closed yet: a request may be on its way, and would be lost.
+    /// Idle connections stay open, because a request may be in transit and would be lost.
     pub fn close(&self) {
         self.0.closing.store(true, Ordering::Relaxed);
         self.0.phase.send_if_modified(|phase| std::mem::replace(phase, Phase::Closing.max(*phase)) < Phase::Closing);
     }
 
-    /// Closes the connections that rest, and waits no longer for requests of the others.
+    /// Closes the idle connections, and stops waiting for further requests on the others.
     pub fn drain(&self) {
         self.close();
         self.0.phase.send_replace(Phase::Draining);
     }
 
-    /// Returns once the server is closed and no connection is open. One that waits at the listener
-    /// counts as open, because its client may have asked already.
+    /// Returns once the server is closed and no connection is open. A connection in the backlog
+    /// counts as open, because its client may already have sent a request.
     pub async fn emptied(&self) {
-        // It fails only once the sender is gone, which is here.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.0.accepting.subscribe().wait_for(|accepting| !accepting).await;
         loop {
             let mut emptied = pin!(self.0.emptied.notified());
-            // Before the look, or an end between the look and the wait would be waited for in vain.
+            // Register before checking the count, so that a close in between is not missed.
             emptied.as_mut().enable();
             if self.0.open.load(Ordering::Acquire) == 0 {
                 return;
@@ -134,33 +133,33 @@ impl IntoFuture for Server {
 
 impl Traffic {
     async fn reaches(&self, wanted: Phase) {
-        // It fails only once the sender is gone, which is here.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.phase.subscribe().wait_for(|phase| *phase >= wanted).await;
     }
 
-    /// A place for one more connection; `None`: not even one to say that there is none.
-    fn enter(self: &Arc<Self>, worker: &WorkerQueue) -> Option<Place> {
+    /// Takes a slot for a new connection. Returns `None` if even the spare slots are in use.
+    fn enter(self: &Arc<Self>, worker: &WorkerQueue) -> Option<ConnectionSlot> {
         let number = self.open.fetch_add(1, Ordering::Relaxed) + 1;
         self.metrics.http_connections.inc();
         worker.open.fetch_add(1, Ordering::Relaxed);
         let is_spare = number > self.max;
-        // Dropped where it is refused, so that it is counted down again.
-        let place = Place { traffic: Arc::clone(self), at_worker: Arc::clone(&worker.open), is_spare };
+        // If the connection is refused, dropping the slot decrements the counts again.
+        let slot = ConnectionSlot { traffic: Arc::clone(self), at_worker: Arc::clone(&worker.open), is_spare };
         if is_spare {
             self.metrics.http_refused_connections.inc();
         }
-        (number <= self.max + SPARES).then_some(place)
+        (number <= self.max + SPARES).then_some(slot)
     }
 }
 
-/// One of the open connections, as long as it is open.
-struct Place {
+/// Counts one connection as open until it is dropped.
+struct ConnectionSlot {
     traffic: Arc<Traffic>,
     at_worker: Arc<AtomicUsize>,
     is_spare: bool,
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.at_worker.fetch_sub(1, Ordering::Relaxed);
         self.traffic.metrics.http_connections.dec();
@@ -173,7 +172,7 @@ impl Drop for Place {
 /// A connection on its way to a worker.
 struct Arrival {
     stream: StdStream,
-    place: Place,
+    slot: ConnectionSlot,
 }
 
 /// A worker, as the acceptor sees it.
@@ -182,7 +181,7 @@ struct WorkerQueue {
     arrivals: UnboundedSender<Arrival>,
 }
 
-/// Starts the workers' threads and the acceptor's, and reports each worker.
+/// Starts the worker threads and the acceptor thread, and sends each [`Worker`] to `started`.
 pub(super) fn start(
     listener: TcpListener,
     workers: usize,
@@ -246,9 +245,9 @@ impl Acceptor {
                     is_failing = false;
                     self.deal(stream);
                 }
-                Err(error) if is_the_clients(&error) => {}
+                Err(error) if is_client_abort(&error) => {}
                 Err(error) => {
-                    // It fails again and again until there is a file free, and is worth one line.
+                    // The error repeats until a file descriptor is free, so log it only once.
                     if !std::mem::replace(&mut is_failing, true) {
                         warn!(%error, "an HTTP connection could not be accepted");
                     }
@@ -261,29 +260,30 @@ impl Acceptor {
                 warn!(%error, "HTTP connections that arrive during shutdown may be reset");
             }
             sleep(HANDSHAKE_MAX).await;
-            // The system has accepted these, and their clients may have asked already.
+            // The kernel has accepted these connections, and their clients may already have sent
+            // requests.
             while let Ok((stream, _)) = listener.accept() {
                 self.deal(stream);
             }
         }
     }
 
-    /// To the worker with the fewest connections, in turn where several have as few.
+    /// Sends a connection to the worker with the fewest connections. Ties are broken round-robin.
     fn deal(&mut self, stream: StdStream) {
         let count = self.workers.len();
         let in_turn = (0..count).map(|at| (self.next + at) % count);
         let Some(at) = in_turn.min_by_key(|at| self.workers[*at].open.load(Ordering::Relaxed)) else { return };
         self.next = at + 1;
         let worker = &self.workers[at];
-        if let Some(place) = self.traffic.enter(worker) {
+        if let Some(slot) = self.traffic.enter(worker) {
             // A worker is gone only when the process is ending.
-            let _ = worker.arrivals.send(Arrival { stream, place });
+            let _ = worker.arrivals.send(Arrival { stream, slot });
         }
     }
 }
 
-/// The client has given up before it was accepted.
-fn is_the_clients(error: &io::Error) -> bool {
+/// Returns whether the client gave up before its connection was accepted.
+fn is_client_abort(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted)
 }
 
@@ -296,12 +296,12 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
         return error!("an HTTP worker did not start");
     };
     let (served, refused, client_timeout) = (Rc::new(served), Rc::new(refused), site.client_timeout);
-    while let Some(Arrival { stream, place }) = arriving.recv().await {
-        let service = Rc::clone(if place.is_spare { &refused } else { &served });
+    while let Some(Arrival { stream, slot }) = arriving.recv().await {
+        let service = Rc::clone(if slot.is_spare { &refused } else { &served });
         actix_rt::spawn(async move {
-            let Some(stream) = begun(stream, &place).await else { return };
+            let Some(stream) = begun(stream, &slot).await else { return };
             let serving = serve_with_deadline(client_timeout, service.call(stream));
-            match place.is_spare {
+            match slot.is_spare {
                 true => drop(timeout(SPARE_MAX, serving).await),
                 false => serving.await,
             }
@@ -309,21 +309,22 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     }
 }
 
-/// The connection, once something is asked on it. One that rests from the start is closed without a
-/// word: an answer that was not asked for confuses clients.
-async fn begun(stream: StdStream, place: &Place) -> Option<TcpStream> {
+/// Waits for the first bytes of a connection. One that stays idle is closed silently, because an
+/// unsolicited response confuses clients.
+async fn begun(stream: StdStream, slot: &ConnectionSlot) -> Option<TcpStream> {
     stream.set_nonblocking(true).ok()?;
     let stream = TcpStream::from_std(stream).ok()?;
-    let patience = if place.is_spare { SPARE_MAX } else { IDLE_MAX };
+    let idle_timeout = if slot.is_spare { SPARE_MAX } else { IDLE_MAX };
     let is_begun = tokio::select! {
         biased;
-        asked = timeout(patience, stream.readable()) => matches!(asked, Ok(Ok(()))),
-        () = place.traffic.reaches(Phase::Draining) => false,
+        asked = timeout(idle_timeout, stream.readable()) => matches!(asked, Ok(Ok(()))),
+        () = slot.traffic.reaches(Phase::Draining) => false,
     };
     is_begun.then_some(stream)
 }
 
-/// What reads requests from connections, and has the surfaces behind `door` answer them.
+/// Builds the service that reads requests from connections and passes them to the APIs behind
+/// `door`.
 async fn dispatcher(
     site: &Site,
     door: Door,
@@ -343,8 +344,7 @@ async fn dispatcher(
         .keep_alive(keep_alive)
         .client_request_timeout(IDLE_MAX)
         .client_disconnect_timeout(DISCONNECT_MAX)
-        // A client that has gone is not waited for: what still ran for it is dropped, above all
-        // reads that wait for news.
+        // When a client disconnects, drop its running handler. This matters most for long polls.
         .h1_allow_half_closed(false)
         .graceful_shutdown_signal(move || {
             let draining = Arc::clone(&draining);
@@ -353,8 +353,7 @@ async fn dispatcher(
     http.finish(map_config(surfaces, |()| AppConfig::default())).tcp().new_service(()).await
 }
 
-/// Real connections to a server without actors: which it lets in, what it says to the others, and
-/// how it ends.
+/// Tests admission and shutdown with real connections to a server without actors.
 #[cfg(test)]
 mod tests {
     use std::io::{Read as _, Write as _};
@@ -367,7 +366,7 @@ mod tests {
     use crate::http::{Admission, CLIENT_TIMEOUT, Health, Server, Site};
     use crate::metrics::Metrics;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// A server on a thread of its own, which ends with the server.
     struct Running {
@@ -402,12 +401,12 @@ mod tests {
     impl Running {
         fn connect(&self) -> TcpStream {
             let stream = TcpStream::connect(self.address).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
             stream
         }
     }
 
-    /// Asks, and reads the whole answer.
+    /// Sends a GET request, and reads the whole response.
     fn ask(stream: &mut TcpStream, path: &str) -> String {
         write!(stream, "GET {path} HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
         let (mut answer, mut byte) = (Vec::new(), [0]);
@@ -422,15 +421,16 @@ mod tests {
         head + &String::from_utf8(body).unwrap()
     }
 
-    /// Whether the other side closes without another word.
+    /// Returns whether the server closes the connection without sending more.
     fn is_closed(stream: &mut TcpStream) -> bool {
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).map_or(true, |_| rest.is_empty())
     }
 
-    /// Client libraries do so: five seconds, which are usual in servers, are too few.
+    /// Client libraries leave connections idle for longer than the five seconds that servers
+    /// usually allow.
     #[test]
-    fn a_connection_may_rest_before_its_first_request_and_after_it() {
+    fn a_connection_may_idle_before_and_after_its_first_request() {
         let running = start(10);
         let mut stream = running.connect();
         for _ in 0..2 {
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn one_connection_too_many_is_told_so_and_an_operator_still_sees_how_it_is() {
+    fn a_connection_over_the_limit_gets_429_but_health_still_answers() {
         let running = start(2);
         let mut served = [running.connect(), running.connect()];
         for stream in &mut served {
@@ -478,7 +478,7 @@ mod tests {
         drop(gone);
         let begun = Instant::now();
         while !ask(&mut running.connect(), "/kv/kv/a").contains("not_serving") {
-            assert!(begun.elapsed() < PATIENCE, "there is room again");
+            assert!(begun.elapsed() < TIMEOUT, "there is room again");
         }
         assert!(ask(&mut stays, "/kv/kv/a").contains("not_serving"));
     }
@@ -489,7 +489,7 @@ mod tests {
         let many: Vec<TcpStream> = (0..60).map(|_| running.connect()).collect();
         let begun = Instant::now();
         while running.metrics.process.http_refused_connections.get() < 59 {
-            assert!(begun.elapsed() < PATIENCE, "all have arrived");
+            assert!(begun.elapsed() < TIMEOUT, "all have arrived");
             std::thread::sleep(Duration::from_millis(5));
         }
         let open = running.metrics.process.http_connections.get();
@@ -506,7 +506,7 @@ mod tests {
         running.server.close();
         let begun = Instant::now();
         while TcpStream::connect(running.address).is_ok() {
-            assert!(begun.elapsed() < PATIENCE, "it listens no more");
+            assert!(begun.elapsed() < TIMEOUT, "it listens no more");
         }
         assert!(ask(&mut asks, "/health").contains("connection: close"));
         assert!(is_closed(&mut asks));
@@ -516,7 +516,7 @@ mod tests {
         running.thread.join().unwrap();
     }
 
-    /// A node that ended now would break it off, although its client has asked.
+    /// Exiting now would reset the connection, although its client has sent a request.
     #[test]
     fn a_connection_that_waits_at_the_listener_counts_as_open() {
         for _ in 0..10 {
@@ -524,7 +524,7 @@ mod tests {
             let mut early = running.connect();
             write!(early, "GET /health HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
             running.server.close();
-            // One that was accepted just before the close stays open behind its answer.
+            // A connection that was accepted just before the close stays open after its reply.
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
                 let _ = tokio::time::timeout(Duration::from_secs(1), running.server.emptied()).await;

@@ -1,7 +1,6 @@
-//! Where the requests of a worker's HTTP surfaces go: the recipients of its actors, and the cluster
-//! as it is.
+//! The link from a worker's HTTP APIs to its actors and to the current cluster view.
 //!
-//! The DynamoDB API and the KV API send their messages through it. It decides nothing, and knows
+//! The DynamoDB API and the KV API send their messages through it. It makes no decisions, and knows
 //! nothing of replication.
 
 use std::sync::Arc;
@@ -23,59 +22,59 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
-/// How long a node waits to hear of a table that it does not know: another one may have created it
-/// a moment ago.
-const HEARSAY: Duration = Duration::from_millis(200);
+/// How long a request waits for an unknown table to appear, because another node may have just
+/// created it.
+const TABLE_PROPAGATION_WAIT: Duration = Duration::from_millis(200);
 
-/// How long a worker waits to hear of a table that its node has just created: that comes from
-/// another thread, which may be slow.
-pub(super) const CREATED: Duration = Duration::from_secs(5);
+/// How long a worker waits to see a metadata change that its own node has just made. The update
+/// comes from another thread, which may be slow.
+pub(super) const LOCAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where requests go, on one worker.
+/// The recipients of one worker's requests.
 pub struct Store {
-    /// Puts by quorum.
+    /// Quorum puts.
     pub put: Gathering<Put>,
-    /// Gets.
+    /// Quorum gets.
     pub get: Gathering<Get>,
-    /// Gets that no stand-in answers.
+    /// Gets that only primaries answer, never fallbacks.
     pub get_from_primaries: Gathering<GetFromPrimaries>,
-    /// Deletes by quorum.
+    /// Quorum deletes.
     pub delete: Recipient<Delete>,
-    /// Gets that no acknowledged write is missing from.
+    /// Consistent gets, which see every acknowledged write.
     pub surely: Recipient<ReadSurely>,
-    /// Items of one partition key.
+    /// Queries of one partition key.
     pub query: Recipient<Query>,
-    /// Items in the order of an index.
+    /// Queries of an index.
     pub query_index: Recipient<QueryIndex>,
-    /// How far indexes are.
+    /// Reports the build progress of indexes.
     pub indexes: Recipient<DescribeIndexes>,
-    /// Backups of this node.
+    /// The backup manager of this node.
     pub backups: BackupRecipients,
-    /// Slices of a table.
+    /// Scans of a table.
     pub scan: Recipient<Scan>,
-    /// Changes that depend on what an item is.
+    /// Writes that go through the item's sequencer.
     pub modify: Recipient<Modify>,
-    /// Changes of several items, all or none.
+    /// Write transactions.
     pub transact_write: Recipient<TransactWrite>,
-    /// Reads of several items at one time.
+    /// Read transactions.
     pub transact_get: Recipient<TransactGet>,
-    /// Changes of tables.
+    /// Creates, changes and drops tables.
     pub change_tables: Recipient<ChangeTables>,
-    /// The cluster as it is.
+    /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     /// The wall clock, in ms since the Unix epoch.
     pub wall: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// Names requests.
+    /// Generates the trace ids of requests.
     pub traces: Traces,
-    /// How many items tables have.
+    /// The estimated item counts of tables.
     pub census: Census,
 }
 
-/// Numbers for requests, different in each worker's life.
+/// Generates trace ids. Each worker starts from a different number at each process start.
 pub struct Traces(AtomicU64);
 
 impl Traces {
-    /// Numbers from here on.
+    /// Creates a generator whose first id is `first`.
     pub fn from(first: u64) -> Self {
         Self(AtomicU64::new(first))
     }
@@ -86,7 +85,7 @@ impl Traces {
 }
 
 impl Store {
-    /// The time that the node goes by.
+    /// Returns the node's wall-clock time.
     pub(super) fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis((self.wall)())
     }
@@ -95,35 +94,35 @@ impl Store {
         Arc::clone(&*self.views.borrow())
     }
 
-    /// The view, as soon as the table is in it. Other nodes may know a table that this one does not
-    /// know yet, so it waits a moment for that.
+    /// Returns the current view. If the view lacks the table, waits briefly first, because other
+    /// nodes may already know it.
     pub(super) async fn view_with(&self, table: &str) -> Arc<View> {
         let view = self.view();
         if view.table(table).is_none() && view.members.len() > 1 {
-            self.hear_of(table, HEARSAY).await;
+            self.wait_for_table(table, TABLE_PROPAGATION_WAIT).await;
         }
         self.view()
     }
 
-    /// The same for the end of a table's restore.
+    /// Returns the current view, after waiting briefly for the table's restore to end.
     pub(super) async fn view_with_restored(&self, table: &str) -> Arc<View> {
-        self.wait_for(HEARSAY, |view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await;
+        self.wait_for(TABLE_PROPAGATION_WAIT, |view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await;
         self.view()
     }
 
-    /// Waits until this worker knows a table of this name, and no longer than that.
-    pub(super) async fn hear_of(&self, table: &str, patience: Duration) {
-        self.wait_for(patience, |view| view.table(table).is_some()).await;
+    /// Waits until this worker knows the table, or until the timeout.
+    pub(super) async fn wait_for_table(&self, table: &str, max_wait: Duration) {
+        self.wait_for(max_wait, |view| view.table(table).is_some()).await;
     }
 
-    /// Waits until this worker knows of a change that has been made, and no longer than that takes.
+    /// Waits until this worker sees a committed metadata change, or until the timeout.
     pub(super) async fn wait_until(&self, is_so: impl Fn(&View) -> bool) {
-        self.wait_for(CREATED, is_so).await;
+        self.wait_for(LOCAL_UPDATE_TIMEOUT, is_so).await;
     }
 
-    async fn wait_for(&self, patience: Duration, is_so: impl Fn(&View) -> bool) {
+    async fn wait_for(&self, max_wait: Duration, is_so: impl Fn(&View) -> bool) {
         let mut views = self.views.clone();
-        // Nothing heard is an answer, too.
-        let _ = timeout(patience, views.wait_for(|view| is_so(view))).await;
+        // After a timeout, the caller uses the view as it is.
+        let _ = timeout(max_wait, views.wait_for(|view| is_so(view))).await;
     }
 }

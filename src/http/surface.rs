@@ -1,4 +1,4 @@
-//! What every surface is to actix-web: a service at its paths, which looks at methods itself.
+//! Registers an API with actix-web as one service, which dispatches on the method itself.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -6,14 +6,14 @@ use std::rc::Rc;
 use actix_web::dev::{Payload, ServiceRequest, ServiceResponse, WebService};
 use actix_web::{HttpRequest, HttpResponse, web};
 
-/// Answers every request at its paths.
+/// An HTTP API that handles every request at its paths.
 pub(super) trait Surface: 'static {
-    /// The answer, whatever is asked.
+    /// Handles a request of any method.
     fn serve(&self, request: &HttpRequest, payload: Payload) -> impl Future<Output = HttpResponse>;
 }
 
-/// Adds a surface to a worker's application. Not as a resource with routes: each of those layers
-/// costs an allocation per request.
+/// Adds an API to a worker's application. It is not a resource with routes, because each of those
+/// layers costs an allocation per request.
 pub(super) fn register(surface: impl Surface, at: WebService, config: &mut web::ServiceConfig) {
     let surface = Rc::new(surface);
     config.service(at.finish(move |request: ServiceRequest| {

@@ -1,5 +1,5 @@
-//! The disk's limit: durable puts straight into the commit thread, without network, actors or
-//! replication.
+//! Measures the disk's limit: durable puts sent straight to the commit thread, without network,
+//! actors or replication.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,28 +16,23 @@ use slipring::storage::{
 use super::failure::Failure;
 use super::tally::{Kind, Tally};
 
-/// How long an outcome may take to come.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long to wait for a commit.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One measurement of the commit thread.
 #[derive(Clone, Copy, Debug)]
 pub struct Ceiling {
-    /// Puts handed in and not acknowledged.
+    /// The number of puts that are submitted but not yet acknowledged.
     pub outstanding: usize,
-    /// How long to measure; a tenth of it goes uncounted before.
+    /// How long to measure. A warm-up of a tenth of this comes first.
     pub duration: Duration,
-    /// Bytes of each value.
     pub value_bytes: usize,
-    /// How many keys they go to.
+    /// The number of distinct keys.
     pub keys: usize,
 }
 
 impl Ceiling {
-    /// Measures in a new database at `folder`.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Disk`] when storage fails.
+    /// Runs the measurement in a new database at `folder`.
     pub fn measure(&self, folder: &Path) -> Result<(Tally, Duration), Failure> {
         let disk = |reason: String| Failure::Disk { reason };
         let storage = FjallStorage::open(folder, EngineOptions::default()).map_err(|error| disk(error.to_string()))?;
@@ -45,7 +40,7 @@ impl Ceiling {
             GroupCommit::start(Arc::new(storage), Durability::Always).map_err(|error| disk(error.to_string()))?;
         let (sink, outcomes) = mpsc::channel();
         let committer = commits.committer(Box::new(move |outcome: CommitOutcome| {
-            // The receiver is gone once the time is over.
+            // The receiver is dropped when the measurement ends.
             let _ = sink.send(outcome);
         }));
         let measured = self.keep_in_flight(&*committer, &outcomes);
@@ -74,7 +69,7 @@ impl Ceiling {
                 return Ok((tally, self.duration));
             }
             let outcome =
-                outcomes.recv_timeout(PATIENCE).map_err(|error| Failure::Disk { reason: error.to_string() })?;
+                outcomes.recv_timeout(COMMIT_TIMEOUT).map_err(|error| Failure::Disk { reason: error.to_string() })?;
             outcome.result.map_err(|error| Failure::Disk { reason: error.to_string() })?;
             let now = Instant::now();
             for ticket in outcome.first..=outcome.last {
@@ -87,7 +82,7 @@ impl Ceiling {
         }
     }
 
-    /// Keys spread over the whole space, as hashed keys are.
+    /// Builds a put. Its keys are spread over the whole key space, like hashed keys.
     fn put(&self, ticket: u64, value: &Bytes) -> Batch {
         let mut batch = Batch::default();
         let key = (ticket % self.keys as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
@@ -100,7 +95,7 @@ fn slot(ticket: u64, outstanding: usize) -> usize {
     (ticket % outstanding as u64) as usize
 }
 
-/// A value that no compressor makes smaller.
+/// Returns an incompressible value.
 fn value(bytes: usize) -> Bytes {
     let mut value = vec![0; bytes];
     StdRng::seed_from_u64(1).fill_bytes(&mut value);

@@ -1,15 +1,15 @@
-//! Arguments that each make sense and together do not.
+//! Validates combinations of arguments.
 
 use std::time::Duration;
 
 use super::args::{DynamoDb, Limits, Load, Mode, Peer};
 use super::failure::Failure;
 
-/// More would wait on each other: neither side reads while both write.
+/// More could deadlock, because neither side reads while both are writing.
 const OUTSTANDING_MAX: usize = 4096;
 
 impl Load {
-    /// Connections to open.
+    /// Returns the number of connections to open.
     pub fn connection_count(&self) -> usize {
         self.connections.unwrap_or(self.connect.len())
     }
@@ -22,11 +22,7 @@ impl Load {
         })
     }
 
-    /// Refuses what cannot be measured.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`] for the first contradiction.
+    /// Checks that the arguments are in range and consistent.
     pub fn check(&self) -> Result<(), Failure> {
         let (connections, outstanding) = (self.connection_count(), self.outstanding_per_connection());
         demand((1..=1024).contains(&connections), "--connections must be 1 to 1024")?;
@@ -46,11 +42,7 @@ impl Load {
 }
 
 impl Limits {
-    /// Refuses what cannot be measured.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`] for the first contradiction.
+    /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
         let sensible = self.outstanding.iter().all(|k| (1..=OUTSTANDING_MAX).contains(k));
         demand(sensible, "--outstanding must be 1 to 4096")?;
@@ -60,11 +52,7 @@ impl Limits {
 }
 
 impl DynamoDb {
-    /// Refuses what cannot be measured.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`] for the first contradiction.
+    /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
         self.peer.check()
@@ -72,11 +60,7 @@ impl DynamoDb {
 }
 
 impl Peer {
-    /// Refuses what cannot be measured.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`] for the first contradiction.
+    /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
         demand((1..=OUTSTANDING_MAX).contains(&self.outstanding), "--outstanding must be 1 to 4096")?;
         demand(self.keys > 0, "--keys must be positive")?;

@@ -1,9 +1,9 @@
-//! The limit of HTTP: actix-web with a handler that answers each request with the same bytes, with
-//! the headers that the DynamoDB API has.
+//! Measures the limit of HTTP: an actix-web server that answers every request with the same bytes
+//! and the headers of the DynamoDB API.
 //!
-//! With a file it is the limit of puts, too: what it is sent is on the disk before it answers. One
-//! thread appends all that came while it synced, with one write and one sync, and there is no
-//! store: no JSON, no versions, no tables.
+//! With a file, it also gives the limit of puts, because it syncs each request body before it
+//! replies. One thread appends all bodies that arrived during the previous sync, with one write and
+//! one sync. There is no JSON, no versioning and no tables.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -17,26 +17,22 @@ use tokio::sync::oneshot;
 
 use super::failure::Failure;
 
-/// What is to be on the disk, and who waits for it.
+/// A body to append, and the channel that reports when it is synced.
 type Append = (Bytes, oneshot::Sender<()>);
 
-/// What every worker knows.
+/// The state that all workers share.
 #[derive(Clone)]
-struct Answer {
+struct ServerState {
     body: Bytes,
-    /// `None`: nothing is kept.
+    /// `None` if bodies are not stored.
     appends: Option<Sender<Append>>,
 }
 
-/// Serves until the process is ended.
-///
-/// # Errors
-///
-/// When it cannot listen, or make the file.
+/// Serves until the process is killed.
 pub fn serve(listen: SocketAddr, workers: usize, body_bytes: usize, append_to: Option<&Path>) -> Result<(), Failure> {
     let appends = append_to.map(journal).transpose()?;
     let doing = format!("listening on {listen}");
-    let answer = Answer { body: Bytes::from(vec![b'x'; body_bytes]), appends };
+    let answer = ServerState { body: Bytes::from(vec![b'x'; body_bytes]), appends };
     let serving = async move {
         let app = move || App::new().app_data(web::Data::new(answer.clone())).route("/", web::post().to(respond));
         HttpServer::new(app).workers(workers).bind(listen)?.run().await
@@ -44,8 +40,8 @@ pub fn serve(listen: SocketAddr, workers: usize, body_bytes: usize, append_to: O
     actix_web::rt::System::new().block_on(serving).map_err(Failure::io(&doing))
 }
 
-/// A body that is not taken closes the connection.
-async fn respond(asked: web::Bytes, answer: web::Data<Answer>) -> HttpResponse {
+/// Always reads the body, because an unread body closes the connection.
+async fn respond(asked: web::Bytes, answer: web::Data<ServerState>) -> HttpResponse {
     if let Some(appends) = &answer.appends {
         let (written, is_written) = oneshot::channel();
         if appends.send((asked, written)).is_err() || is_written.await.is_err() {
@@ -71,8 +67,8 @@ fn journal(path: &Path) -> Result<Sender<Append>, Failure> {
     Ok(appends)
 }
 
-/// Ends when no request can come any more, or when something cannot be written: the closed
-/// connection tells the client.
+/// Appends and syncs bodies until no more can arrive or a write fails. After a failure, the dropped
+/// channels make the requests fail.
 fn append(mut file: File, asked: &Receiver<Append>) {
     let (mut bytes, mut waiting) = (Vec::new(), Vec::new());
     while let Ok(first) = asked.recv() {

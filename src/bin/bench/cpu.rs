@@ -1,13 +1,13 @@
-//! How much CPU time processes take, as the system counts it in `/proc/PID/stat`.
+//! Measures the CPU time of processes from `/proc/PID/stat`.
 
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// What a process takes between two instants.
-pub struct Watched(JoinHandle<Option<Duration>>);
+/// Measures the CPU time that a process uses between two instants.
+pub struct CpuWatch(JoinHandle<Option<Duration>>);
 
-impl Watched {
-    /// Watches a process, all of its threads together.
+impl CpuWatch {
+    /// Starts measuring a process, including all its threads.
     pub fn start(pid: u32, from: Instant, until: Instant) -> Self {
         Self(thread::spawn(move || {
             thread::sleep(from.saturating_duration_since(Instant::now()));
@@ -17,7 +17,7 @@ impl Watched {
         }))
     }
 
-    /// `None` where there is no such process.
+    /// Waits for the result, which is `None` if there is no such process.
     pub fn finish(self) -> Option<Duration> {
         self.0.join().ok().flatten()
     }
@@ -27,10 +27,10 @@ fn taken(pid: u32) -> Option<Duration> {
     of_stat(&std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
-/// `1 (name) S ...`: the fields 14 and 15 are what it took for itself and in the kernel, in
-/// hundredths of a second.
+/// Parses `1 (name) S ...`. Fields 14 and 15 are the user and system time, in hundredths of a
+/// second.
 fn of_stat(stat: &str) -> Option<Duration> {
-    // The name may have blanks and brackets.
+    // The name may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(')')?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
     let ticks = |at: usize| fields.get(at)?.parse::<u64>().ok();
@@ -41,7 +41,7 @@ fn of_stat(stat: &str) -> Option<Duration> {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{Watched, of_stat};
+    use super::{CpuWatch, of_stat};
 
     #[test]
     fn both_kinds_of_time_count() {
@@ -51,11 +51,11 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_works_is_seen_to() {
+    fn a_busy_process_shows_cpu_time() {
         let (from, until) = (Instant::now(), Instant::now() + Duration::from_millis(200));
-        let watched = Watched::start(std::process::id(), from, until);
+        let watched = CpuWatch::start(std::process::id(), from, until);
         while Instant::now() < until {}
         assert!(watched.finish().is_some_and(|taken| !taken.is_zero()));
-        assert_eq!(Watched::start(u32::MAX, from, from).finish(), None);
+        assert_eq!(CpuWatch::start(u32::MAX, from, from).finish(), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Which keys are asked for how often.
+//! The distribution of requests over keys.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,18 +6,18 @@ use std::str::FromStr;
 use rand::{Rng, RngExt};
 use thiserror::Error;
 
-/// A rule to draw keys by. Keys are numbers from 0.
+/// A distribution to draw keys from. Keys are numbered from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Distribution {
-    /// Every key equally often.
+    /// Every key is equally likely.
     #[default]
     Uniform,
     /// A share of the keys gets a share of the requests; the rest of the requests goes to the rest
     /// of the keys.
     Hotspot {
-        /// The hot share of the keys, in percent, 1 to 99. These are the first ones.
+        /// The percentage of keys that are hot, 1 to 99. They are the first keys.
         keys_percent: u8,
-        /// The share of the requests that goes there, in percent, 1 to 100.
+        /// The percentage of requests that go to hot keys, 1 to 100.
         requests_percent: u8,
     },
 }
@@ -28,7 +28,7 @@ pub enum Distribution {
 pub struct DistributionError;
 
 impl Distribution {
-    /// The number of a key below `keys`; 0 when there are none.
+    /// Draws a key number below `keys`. Returns 0 if there are no keys.
     pub fn sample(self, keys: usize, rng: &mut impl Rng) -> usize {
         if keys <= 1 {
             return 0;

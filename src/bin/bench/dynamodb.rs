@@ -1,5 +1,5 @@
-//! The DynamoDB API: PutItem and GetItem over HTTP/1.1, each connection kept open with one request
-//! on it at a time, as the clients of that API have it.
+//! Load on the DynamoDB API: PutItem and GetItem over HTTP/1.1. Like real clients, it keeps
+//! connections open and has one request in flight on each.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,15 +13,12 @@ use super::run::NEVER;
 use super::steady;
 use super::tally::{Kind, Tally};
 
-/// So often what a server hands back is sent again, and the pause before.
+/// How many times unprocessed items are resent, and the pause before each retry.
 const RETURNS_MAX: usize = 20;
 const RETURN_PAUSE: Duration = Duration::from_millis(500);
 
-/// Writes the keys, if they are to be read, measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
+/// Preloads the keys if they will be read, then measures and prints. Returns how many requests
+/// failed.
 pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
     let peer = &options.peer;
     options.check()?;
@@ -48,8 +45,7 @@ pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
     measure(peer, kind, 1, &connect(&peer.connect, peer.outstanding)?, &mut Requests::new(options, kind))
 }
 
-/// Writes or deletes all items. Those that the server hands back are sent again, as client
-/// libraries do.
+/// Writes or deletes all items. Unprocessed items are resent, as client libraries do.
 fn once_for_each_key(options: &DynamoDb) -> Result<Tally, Failure> {
     let mut requests = Requests::in_batches(options, None);
     let mut tally = send_all(&options.peer, &mut requests)?;

@@ -1,8 +1,8 @@
-//! The loopback's limit: frames that come back as they were sent.
+//! Measures the loopback's limit with a server that echoes frames.
 //!
-//! The server reads what is there, turns each whole frame into a reply in place, and writes all of
-//! them at once: no actor, no decoding, no storage. The client is the very worker that loads a
-//! node.
+//! The server reads all available bytes, turns each complete frame into a reply in place, and
+//! writes them all at once. It has no actors, decoding or storage. The client is the same worker
+//! that puts load on a node.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -18,26 +18,22 @@ use slipring::wire::handshake::{Welcome, accept};
 
 use super::failure::Failure;
 use super::frames::{FRAME_MAX_BYTES, success_marker};
-use super::requests::{Answer, Outcome, Requests};
+use super::requests::{ReplyEvent, Outcome, Requests};
 use super::tally::Kind;
 use super::target::{blocking, runtime};
 
-/// Listens until the process is ended, or also until the standard input ends; each connection has a
-/// thread.
-///
-/// # Errors
-///
-/// When it cannot listen.
+/// Serves each connection on its own thread until the process is killed or, with
+/// `until_input_ends`, until the standard input ends.
 pub fn serve(listen: SocketAddr, until_input_ends: bool) -> Result<(), Failure> {
     if until_input_ends {
         thread::spawn(|| {
-            // An error is an end, too.
+            // A read error also counts as the end of the input.
             let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
             std::process::exit(0);
         });
     }
     let listener = TcpListener::bind(listen).map_err(Failure::io(&format!("listening on {listen}")))?;
-    // A program that started this one with port 0 reads here where it listens.
+    // A parent process that passed port 0 reads the actual address from this line.
     let address = listener.local_addr().map_err(Failure::io("listening"))?;
     println!("{address}");
     for stream in listener.incoming() {
@@ -84,7 +80,7 @@ fn echo(mut stream: TcpStream) -> std::io::Result<()> {
     }
 }
 
-/// Marks every whole frame as a reply and returns where they end.
+/// Marks every complete frame as a reply, and returns the offset after the last one.
 fn turn_into_replies(bytes: &mut [u8]) -> usize {
     let mut at = 0;
     while let Some((prefix, rest)) = bytes[at..].split_first_chunk_mut::<4>() {
@@ -98,29 +94,28 @@ fn turn_into_replies(bytes: &mut [u8]) -> usize {
     at
 }
 
-/// Requests of one size that any echo answers.
+/// Fixed-size requests for the echo server.
 pub struct EchoRequests {
     frame: BytesMut,
     success: Vec<u8>,
 }
 
-/// Where a frame has its id.
+/// The offset of the id in a frame.
 const ID_AT: usize = 4 + 1 + 2;
 
 impl EchoRequests {
-    /// Each carries `value_bytes`, and looks like a success when it comes back.
+    /// Creates requests that carry `value_bytes`, and whose echo looks like a successful reply.
     pub fn new(value_bytes: usize) -> Self {
         let mut frame = BytesMut::new();
         let payload: Result<Bytes, ()> = Ok(vec![7; value_bytes].into());
-        // An empty frame, for a value beyond the bound, is never answered and so counted as timed
-        // out.
+        // If the value exceeds the frame limit, the frame stays empty and no request is sent.
         let _ = encode(&mut frame, FrameKind::Request, 0, 0, &payload, FRAME_MAX_BYTES);
         Self { frame, success: success_marker() }
     }
 }
 
 impl Requests for EchoRequests {
-    type Asked = ();
+    type InFlight = ();
 
     fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<()> {
         let start = out.len();
@@ -129,12 +124,12 @@ impl Requests for EchoRequests {
         Some(())
     }
 
-    fn take(&mut self, (): (), answer: Answer<'_>) -> Outcome {
+    fn take(&mut self, (): (), answer: ReplyEvent<'_>) -> Outcome {
         match answer {
-            Answer::Came(payload) if payload.starts_with(&self.success) => Outcome::Done,
-            Answer::Came(_) => Outcome::Failed("BadAnswer".to_owned()),
-            Answer::TimedOut => Outcome::Failed("TimedOut".to_owned()),
-            Answer::ConnectionLost => Outcome::Failed("ConnectionLost".to_owned()),
+            ReplyEvent::Received(payload) if payload.starts_with(&self.success) => Outcome::Done,
+            ReplyEvent::Received(_) => Outcome::Failed("BadAnswer".to_owned()),
+            ReplyEvent::TimedOut => Outcome::Failed("TimedOut".to_owned()),
+            ReplyEvent::ConnectionLost => Outcome::Failed("ConnectionLost".to_owned()),
         }
     }
 
@@ -151,7 +146,7 @@ mod tests {
     use bytes::BytesMut;
 
     use super::super::frames::Inbox;
-    use super::super::requests::{Answer, Outcome, Requests};
+    use super::super::requests::{ReplyEvent, Outcome, Requests};
     use super::{EchoRequests, turn_into_replies};
 
     #[test]
@@ -169,7 +164,7 @@ mod tests {
         for id in [5, 6] {
             let frame = inbox.next_frame().unwrap().unwrap();
             assert!(frame.is_reply && frame.id == id);
-            assert_eq!(requests.take((), Answer::Came(frame.payload)), Outcome::Done);
+            assert_eq!(requests.take((), ReplyEvent::Received(frame.payload)), Outcome::Done);
         }
     }
 }

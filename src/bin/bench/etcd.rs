@@ -1,4 +1,4 @@
-//! etcd: a put over its JSON gateway, on connections that stay open.
+//! Load on etcd: puts through its JSON gateway, over persistent connections.
 
 use std::io::Write;
 
@@ -11,7 +11,7 @@ use super::args::{Peer, Shape};
 use super::failure::Failure;
 use super::http::Response;
 use super::keys::name;
-use super::peers::{Answer, Dialect, connect, measure};
+use super::peers::{ParsedReply, Dialect, connect, measure};
 use super::tally::Kind;
 
 struct Etcd {
@@ -21,10 +21,6 @@ struct Etcd {
 }
 
 /// Measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn run(peer: &Peer) -> Result<u64, Failure> {
     peer.check()?;
     if peer.gets || peer.shape != Shape::Connections {
@@ -34,7 +30,7 @@ pub fn run(peer: &Peer) -> Result<u64, Failure> {
     measure(peer, Kind::Put, 1, &connect(&peer.connect, peer.outstanding)?, &mut etcd)
 }
 
-/// A value that no compressor makes smaller.
+/// Returns an incompressible value.
 pub fn value(bytes: usize) -> Vec<u8> {
     let mut value = vec![0; bytes];
     StdRng::seed_from_u64(1).fill_bytes(&mut value);
@@ -53,23 +49,23 @@ impl Dialect for Etcd {
         1
     }
 
-    fn answered(&mut self, bytes: &[u8]) -> Option<Answer> {
+    fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
         let response = Response::front_of(bytes)?;
         let outcome = if response.status == 200 { Ok(()) } else { Err(format!("Status{}", response.status)) };
-        Some(Answer { bytes: response.bytes, outcome, is_last: response.is_last })
+        Some(ParsedReply { bytes: response.bytes, outcome, is_last: response.is_last })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Dialect, Etcd};
+    use super::{ParsedReply, Dialect, Etcd};
 
     #[test]
-    fn what_is_not_200_has_failed() {
+    fn any_status_but_200_is_a_failure() {
         let mut etcd = Etcd { keys: 3, next: 0, value: String::new() };
         let plain = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP";
-        assert_eq!(etcd.answered(plain), Some(Answer::new(plain.len() - 4, Ok(()))));
+        assert_eq!(etcd.answered(plain), Some(ParsedReply::new(plain.len() - 4, Ok(()))));
         let chunked = b"HTTP/1.1 503 Unavailable\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
-        assert_eq!(etcd.answered(chunked), Some(Answer::new(chunked.len(), Err("Status503".to_owned()))));
+        assert_eq!(etcd.answered(chunked), Some(ParsedReply::new(chunked.len(), Err("Status503".to_owned()))));
     }
 }

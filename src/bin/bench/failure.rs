@@ -1,4 +1,4 @@
-//! How the program ends when it cannot measure.
+//! The errors that end the program, and their exit codes.
 
 use std::io;
 use std::process::ExitCode;
@@ -11,37 +11,33 @@ pub enum Failure {
     /// The arguments contradict each other.
     #[error("{reason}")]
     Usage {
-        /// Which, and what to do.
         reason: String,
     },
-    /// There is no connection to what is to be measured.
+    /// The target cannot be reached.
     #[error("cannot connect: {reason}")]
     NoConnection {
-        /// To whom, and why.
         reason: String,
     },
     /// The keys could not be read or written before the measurement.
     #[error("the keys could not be prepared: {refused} of {keys} requests failed, the first with {first}")]
     NotPrepared {
-        /// Requests that failed.
+        /// The number of failed requests.
         refused: u64,
-        /// Keys to prepare.
+        /// The number of keys to prepare.
         keys: u64,
-        /// One kind of failure.
+        /// The name of one of the errors.
         first: String,
     },
     /// The operating system reports an error.
     #[error("{doing}: {source}")]
     Io {
-        /// What was being done.
+        /// The action that failed.
         doing: String,
-        /// What the system said.
         source: io::Error,
     },
     /// The disk's limit could not be measured.
     #[error("the disk's limit was not measured: {reason}")]
     Disk {
-        /// What storage said.
         reason: String,
     },
 }
@@ -53,7 +49,7 @@ impl Failure {
         move |source| Self::Io { doing, source }
     }
 
-    /// What the shell is told.
+    /// Returns the exit code of the process.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Usage { .. } => ExitCode::from(2),

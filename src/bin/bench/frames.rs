@@ -1,7 +1,7 @@
-//! Answers, looked at where they were read: no copy and no allocation per frame.
+//! Parses reply frames in the read buffer, with no copy or allocation per frame.
 //!
-//! `wire::frame` hands out frames that own their bytes. An answer is dropped as soon as it is
-//! counted, so here it is only borrowed from the buffer. A test holds this against what
+//! `wire::frame` returns frames that own their bytes. Here a reply is dropped as soon as it is
+//! counted, so it only borrows from the buffer. A test checks this parser against what
 //! `wire::frame` writes.
 
 use std::io::{self, Read};
@@ -13,10 +13,10 @@ const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
 const START_BYTES: usize = 256 * 1024;
 
-/// No answer is longer, in bytes.
+/// The maximum size of a reply.
 pub const FRAME_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// What has been read and not been looked at.
+/// A buffer of bytes that have been read but not yet parsed.
 pub struct Inbox {
     bytes: Vec<u8>,
     unseen: Range<usize>,
@@ -25,26 +25,24 @@ pub struct Inbox {
 /// One frame in the inbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameView<'a> {
-    /// Whether it answers something.
     pub is_reply: bool,
-    /// What it answers.
+    /// The id of the request that the frame answers.
     pub id: u64,
     /// MessagePack.
     pub payload: &'a [u8],
 }
 
 impl Inbox {
-    /// An empty one.
     pub fn new() -> Self {
         Self { bytes: vec![0; START_BYTES], unseen: 0..0 }
     }
 
-    /// Forgets everything; the connection is a new one.
+    /// Discards the buffered bytes, for a new connection.
     pub fn clear(&mut self) {
         self.unseen = 0..0;
     }
 
-    /// Reads once. An end of the stream is an error.
+    /// Reads once from the stream. The end of the stream is an error.
     pub fn read_from(&mut self, stream: &mut impl Read) -> io::Result<()> {
         if self.unseen.is_empty() {
             self.unseen = 0..0;
@@ -86,12 +84,11 @@ impl Inbox {
     }
 }
 
-/// The bytes that an answer begins with when the request succeeded: those of `Ok`, before its
+/// Returns the bytes with which a successful reply begins: the encoding of `Ok`, without its
 /// content.
 pub fn success_marker() -> Vec<u8> {
     let mut marker = Vec::new();
-    // Writing into memory does not fail; an empty marker would only make every answer look like a
-    // success.
+    // Writing into memory cannot fail. An empty marker would only make every reply look successful.
     let _ = rmp_serde::encode::write(&mut marker, &Ok::<bool, bool>(true));
     marker.pop();
     marker

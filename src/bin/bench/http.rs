@@ -1,22 +1,22 @@
-//! Answers of HTTP/1.1, told apart on a connection.
+//! Splits the bytes of a connection into HTTP/1.1 responses.
 
 const HEADERS_MAX: usize = 32;
 
-/// The answer at the front of what came.
+/// The first response in a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// How many bytes it has, head and body.
+    /// The length of the head and the body together.
     pub bytes: usize,
     /// Such as 200, or 0 if the bytes are not HTTP.
     pub status: u16,
-    /// As sent: with the marks of chunks, where it came in chunks.
+    /// The body as sent, including any chunk framing.
     pub body: &'a [u8],
-    /// Whether it is the last on its connection.
+    /// Whether the server closes the connection after this response.
     pub is_last: bool,
 }
 
 impl<'a> Response<'a> {
-    /// `None`: not all of it is there.
+    /// Parses the first response. Returns `None` if it is incomplete.
     pub fn front_of(bytes: &'a [u8]) -> Option<Self> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut head = httparse::Response::new(&mut headers);
@@ -39,7 +39,7 @@ impl<'a> Response<'a> {
     }
 }
 
-/// Where `wanted` begins.
+/// Returns the offset of the first occurrence of `wanted`.
 pub fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
     bytes.windows(wanted.len()).position(|window| window == wanted)
 }
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_has_no_status() {
+    fn a_malformed_response_has_status_zero() {
         assert_eq!(Response::front_of(b"\r\n\r\n0\r\n\r\n").map(|response| response.status), Some(0));
     }
 }

@@ -1,46 +1,46 @@
-//! The requests of the DynamoDB API that are measured.
+//! Generates the measured requests of the DynamoDB API.
 //!
-//! They differ in twelve digits of their key, so each is a copy of one that was made before: what
-//! this program takes of the machine shall not depend on what it asks. They bear an `Authorization`
-//! header whose signature is not computed: the stores that want one do not check it, and a node of
-//! Slipring does so only where access keys are configured.
+//! Requests differ only in the twelve digits of their key, so each is a patched copy of a template.
+//! That keeps this program's CPU use independent of the request. The `Authorization` header has a
+//! dummy signature. Other stores that require the header do not verify it, and a Slipring node does
+//! so only if access keys are configured.
 
 use super::args::{DynamoDb, Peer};
 use super::http::{Response, find};
 use super::keys::name;
-use super::peers::{Answer, Dialect};
+use super::peers::{ParsedReply, Dialect};
 use super::tally::Kind;
 
 /// The name of the partition key.
 const KEY: &str = "id";
 
-/// The digits of a key's name.
+/// The number of digits in a key's name.
 const DIGITS: usize = 12;
 
-/// A prime number.
+/// The step between consecutive keys. It is prime, so that all keys are visited.
 const STRIDE: usize = 7919;
 
-/// The most items that the API writes or deletes in one request.
+/// The maximum number of items in a `BatchWriteItem`.
 const BATCH_MAX: usize = 25;
 
 /// Requests of one kind.
 pub struct Requests {
     kind: Kind,
     request: Vec<u8>,
-    /// Where the digits of each key are.
+    /// The offset of each key's digits in the request.
     digits_at: Vec<usize>,
     pub keys: usize,
-    /// Which they are; `None`: all.
+    /// The keys to use, or `None` for all keys.
     among: Option<Vec<usize>>,
     next: usize,
-    /// Keys whose writes the server has handed back.
+    /// The keys that the server returned as unprocessed.
     pub returned: Vec<usize>,
-    /// A get that found its item is no shorter.
+    /// A shorter reply to a get means that the item was not found.
     body_bytes_min: usize,
 }
 
 impl Requests {
-    /// Requests for all keys, in an order of their own.
+    /// Creates requests for all keys, in a scattered order.
     pub fn new(options: &DynamoDb, kind: Kind) -> Self {
         let (operation, body) = match kind {
             Kind::Put => ("PutItem", format!(r#"{{"TableName":"{}","Item":{}}}"#, options.table, item(options))),
@@ -50,8 +50,8 @@ impl Requests {
         Self { body_bytes_min, ..Self::of(options, kind, operation, &body) }
     }
 
-    /// Requests that write or delete several items each, as many as divide the keys evenly: all
-    /// keys, or these.
+    /// Creates batches that write or delete the keys in `among`, or all keys. The batch size is the
+    /// largest that divides the number of keys.
     pub fn in_batches(options: &DynamoDb, among: Option<Vec<usize>>) -> Self {
         let keys = among.as_ref().map_or(options.peer.keys, Vec::len);
         let size = (1..=BATCH_MAX).rev().find(|size| keys.is_multiple_of(*size)).unwrap_or(1);
@@ -70,13 +70,13 @@ impl Requests {
         Self { kind, request, digits_at, keys, among: None, next: 0, body_bytes_min: 0, returned: Vec::new() }
     }
 
-    /// The same from another key on.
+    /// Starts the sequence at another key.
     pub fn starting_at(self, key: usize) -> Self {
         Self { next: key, ..self }
     }
 }
 
-/// The keys that a body names: of an answer to a batch, those that were not written.
+/// Returns the keys in a body. In a reply to a batch, these are the unprocessed keys.
 fn keys_in(body: &[u8]) -> Vec<usize> {
     let (mut keys, mut rest, prefix) = (Vec::new(), body, &name(0)[..name(0).len() - DIGITS]);
     while let Some(at) = find(rest, prefix.as_bytes()) {
@@ -91,7 +91,7 @@ fn key() -> String {
     format!(r#"{{"{KEY}":{{"S":"{}"}}}}"#, name(0))
 }
 
-/// What a client library sends, less what no server looks at.
+/// Builds the request head that a client library sends, without the headers that no server reads.
 fn head(peer: &Peer, operation: &str, body_bytes: usize) -> String {
     let host = peer.connect.first().map_or("localhost", String::as_str);
     let scope = "bench/20260101/us-east-1/dynamodb/aws4_request";
@@ -112,9 +112,9 @@ fn head(peer: &Peer, operation: &str, body_bytes: usize) -> String {
     .join("\r\n")
 }
 
-/// The key and the value, the latter in so many attributes.
+/// Builds an item with the key, and the value split over `options.attributes` attributes.
 fn item(options: &DynamoDb) -> String {
-    // Letters and digits in no order that a compressor could use.
+    // Pseudo-random letters and digits, which compress poorly.
     let mut state = 1_u64;
     let mut letter = || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -134,7 +134,7 @@ fn item(options: &DynamoDb) -> String {
 impl Dialect for Requests {
     fn ask(&mut self, out: &mut Vec<u8>) {
         for at in &self.digits_at {
-            // A stride that visits every key and is not in order.
+            // The stride visits every key, out of order.
             let stride = if self.keys.is_multiple_of(STRIDE) { 1 } else { STRIDE };
             self.next = (self.next + stride) % self.keys;
             let mut rest = self.among.as_ref().map_or(self.next, |these| these[self.next]);
@@ -150,7 +150,7 @@ impl Dialect for Requests {
         self.digits_at.len() as u64
     }
 
-    fn answered(&mut self, bytes: &[u8]) -> Option<Answer> {
+    fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
         let response = Response::front_of(bytes)?;
         if self.kind == Kind::Put && response.status == 200 {
             self.returned.extend(keys_in(response.body));
@@ -160,7 +160,7 @@ impl Dialect for Requests {
             200 => Ok(()),
             status => Err(format!("Status{status}")),
         };
-        Some(Answer { bytes: response.bytes, outcome, is_last: response.is_last })
+        Some(ParsedReply { bytes: response.bytes, outcome, is_last: response.is_last })
     }
 }
 
@@ -173,7 +173,7 @@ mod tests {
     use super::super::args::{Arguments, Command, DynamoDb};
     use super::super::http::Response;
     use super::super::tally::Kind;
-    use super::{Answer, Dialect, Requests};
+    use super::{ParsedReply, Dialect, Requests};
 
     fn options_of(line: &str) -> DynamoDb {
         let line = format!("slipring-bench dynamodb --connect 127.0.0.1:8000 {line}");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     fn body_of(request: &[u8]) -> serde_json::Value {
-        // A request ends where an answer does.
+        // A request is framed like a response.
         let body = Response::front_of(request).unwrap();
         assert_eq!(body.bytes, request.len());
         serde_json::from_slice(body.body).unwrap()
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_handed_back_is_sent_again_and_nothing_else() {
+    fn only_unprocessed_items_are_resent() {
         let options = options_of("--keys 30");
         let mut batches = Requests::in_batches(&options, None);
         let left = r#"{"UnprocessedItems":{"bench":[{"PutRequest":{"Item":{"id":{"S":"bench-000000000007"}}}}]}}"#;
@@ -251,13 +251,13 @@ mod tests {
         assert_eq!(body_of(&request)["Key"]["id"]["S"], "bench-000000007919");
         assert_eq!(
             gets.answered(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"),
-            Some(Answer::new(40, Err("NotFound".to_owned())))
+            Some(ParsedReply::new(40, Err("NotFound".to_owned())))
         );
         let found = b"HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\n{\"Item\": 12}";
-        assert_eq!(gets.answered(found), Some(Answer::new(found.len(), Ok(()))));
+        assert_eq!(gets.answered(found), Some(ParsedReply::new(found.len(), Ok(()))));
         assert_eq!(
             gets.answered(b"HTTP/1.1 400 Bad\r\nContent-Length: 0\r\n\r\n"),
-            Some(Answer::new(39, Err("Status400".to_owned())))
+            Some(ParsedReply::new(39, Err("Status400".to_owned())))
         );
     }
 }

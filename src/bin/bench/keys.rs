@@ -1,9 +1,9 @@
-//! The keys, and what a worker has last seen of those that only it writes.
+//! The keys of a benchmark, and the last context of each key that a worker writes.
 //!
-//! A put hands back the context of the last answer for its key, so it replaces what is there. Two
-//! puts of one key at a time, or a put after one whose fate is unknown, would leave siblings: a key
-//! is busy until its put is answered, and is read again before it is written when its context
-//! cannot be trusted.
+//! A put sends the context of the last reply for its key, so it replaces the stored value. Two
+//! concurrent puts of one key, or a put after one with an unknown outcome, would create siblings.
+//! So a key is busy until its put is answered, and it is read again if its context cannot be
+//! trusted.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use slipring::dynamo::versions::context::Context;
 use slipring::item::{Key, KeyValue};
 
-/// Keys, as numbers and as the wire has them. Shared by the workers that ask for them.
+/// Keys as numbers and in their wire encoding, shared by the workers that use them.
 #[derive(Debug)]
 pub struct Keys {
     numbers: Vec<usize>,
@@ -27,11 +27,11 @@ pub struct OwnKeys {
 }
 
 enum State {
-    /// What the node holds is not known.
+    /// The key's context is unknown.
     Unread,
-    /// A put, or the get before one, is under way.
+    /// A put, or the get before it, is in flight.
     Busy,
-    /// The last answer said so.
+    /// The context of the last reply.
     Seen(Context),
 }
 
@@ -45,7 +45,7 @@ pub enum Next {
 }
 
 impl Keys {
-    /// The first `count` of all keys.
+    /// Creates the keys with the numbers below `count`.
     pub fn new(count: usize) -> Self {
         Self::of((0..count).collect())
     }
@@ -56,17 +56,16 @@ impl Keys {
         Self { encoded: numbers.iter().map(encode).collect(), numbers }
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.encoded.len()
     }
 
-    /// The number of one of them.
+    /// Returns the number of the key at this position.
     pub fn number(&self, at: usize) -> usize {
         self.numbers.get(at).copied().unwrap_or_default()
     }
 
-    /// One of them as `Key::to_bytes` writes it.
+    /// Returns the key at this position, encoded by `Key::to_bytes`.
     pub fn encoded(&self, at: usize) -> Bytes {
         self.encoded.get(at).cloned().unwrap_or_default()
     }
@@ -77,7 +76,7 @@ impl Keys {
     }
 }
 
-/// The text of the key with this number: all have the same length.
+/// Returns the text of the key with this number. All keys have the same length.
 pub fn name(number: usize) -> String {
     format!("bench-{number:012}")
 }
@@ -89,22 +88,21 @@ impl OwnKeys {
         Self { all, range, states }
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.states.len()
     }
 
-    /// Where an own key stands among all.
+    /// Returns the position of one of this worker's keys among all keys.
     pub fn position(&self, own: usize) -> usize {
         self.range.start + own
     }
 
-    /// All keys, own or not.
+    /// Returns all keys, including those of other workers.
     pub fn all(&self) -> &Keys {
         &self.all
     }
 
-    /// Makes `own`, or the next one that is not busy, busy. `None` when all are.
+    /// Marks `own`, or the next free key, as busy. Returns `None` if all keys are busy.
     pub fn take(&mut self, own: usize) -> Option<(usize, Next)> {
         let count = self.states.len();
         let free = (own..count).chain(0..own.min(count)).find(|at| !matches!(self.states[*at], State::Busy))?;
@@ -114,7 +112,7 @@ impl OwnKeys {
         }
     }
 
-    /// The answer for a busy key came; `None`: it does not say what the node holds now.
+    /// Releases a busy key. `seen` is `None` if the reply gave no reliable context.
     pub fn put_back(&mut self, own: usize, seen: Option<Context>) {
         if let Some(state) = self.states.get_mut(own) {
             *state = seen.map_or(State::Unread, State::Seen);
@@ -151,10 +149,10 @@ mod tests {
         assert_eq!(own.take(1), Some((1, Next::Read)));
         own.put_back(1, Some(context()));
         assert_eq!(own.take(1), Some((1, Next::Write(context()))));
-        // Busy: its neighbour is taken, and then there is none.
+        // Key 1 is busy, so its neighbour is taken. Then no key is free.
         assert_eq!(own.take(1), Some((0, Next::Read)));
         assert_eq!(own.take(1), None);
-        // Its fate is unknown: it must be read again.
+        // After an unknown outcome, the key must be read again.
         own.put_back(1, None);
         assert_eq!(own.take(0), Some((1, Next::Read)));
     }

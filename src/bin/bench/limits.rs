@@ -1,4 +1,4 @@
-//! `slipring-bench limits`: what the machine allows, beside each other in one run.
+//! `slipring-bench limits`: measures the limits of the loopback and the disk in one run.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -27,10 +27,6 @@ struct LimitsReport {
 }
 
 /// Measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn run(limits: &Limits) -> Result<u64, Failure> {
     limits.check()?;
     let (mut lines, mut failed) = (Vec::new(), 0);
@@ -87,8 +83,8 @@ fn echo(address: &str, outstanding: usize, limits: &Limits) -> Result<(Tally, Du
     Ok(measure(&mut workers, &[stretch]))
 }
 
-/// `slipring-bench echo-server` as a process of its own, so that it has its own address space and
-/// scheduler entry as a node has. Ended when dropped.
+/// Runs `slipring-bench echo-server` as a separate process, so that it has its own address space
+/// and scheduler entry like a node. The process is killed on drop.
 struct EchoServer {
     process: Child,
     address: String,

@@ -1,32 +1,32 @@
-//! `slipring-bench`: puts load on a node and says how fast it answers, and measures what the
-//! machine allows at most.
+//! `slipring-bench`: measures the throughput and latency of a node under load, and the limits of
+//! the machine.
 //!
 //! ```text
 //!   args ─▶ run ── one thread per connection ──▶ worker ◀──▶ socket
 //!                                                  │ ▲
-//!              pacer: when may the next one go? ◀──┤ ├── requests: what is the next one?
-//!                                                  ▼               what does its answer say?
+//!              pacer: when to send the next one  ◀──┤ ├── requests: builds the next request,
+//!                                                  ▼               interprets its reply
 //!                                               tally ── merged ──▶ report: table or JSON
 //! ```
 //!
-//! A worker is one thread with one blocking socket: it encodes every request that may go now into
-//! one buffer, writes once, reads once, and looks at each answer only as far as it must. No task,
-//! channel or timer per request, so that the load program takes as little as possible of the
-//! machine that it shares with what it measures.
+//! A worker is one thread with one blocking socket. It encodes every request that is due into one
+//! buffer, writes once, reads once, and decodes only as much of each reply as it needs. There is no
+//! task, channel or timer per request, because the load generator shares the machine with the
+//! server.
 //!
-//! | module | idea |
+//! | module | contents |
 //! |---|---|
-//! | `args`, `checks`, `failure` | the command line, and how the program can end |
-//! | `distribution`, `pacer`, `keys` | which key, when, and what was last seen of it |
-//! | `requests`, `frames`, `worker`, `tally` | requests out, answers in, what they add up to |
-//! | `target`, `route`, `run`, `report` | connecting, which key goes where, running, telling |
-//! | `plot` | the same as a picture |
-//! | `echo`, `ceiling`, `limits` | what the loopback and the disk allow |
-//! | `redis`, `etcd`, `peers` | the same load on other stores, for the comparison |
-//! | `dynamodb`, `http` | load on the DynamoDB API, of a node or of another server |
-//! | `steady` | the same at a fixed rate, for hours in which nodes are restarted |
-//! | `constant` | what HTTP allows |
-//! | `cpu` | what it costs the other side |
+//! | `args`, `checks`, `failure` | the command line, its validation, and exit codes |
+//! | `distribution`, `pacer`, `keys` | which key to use, when to send, and each key's context |
+//! | `requests`, `frames`, `worker`, `tally` | sending requests, reading and counting replies |
+//! | `target`, `route`, `run`, `report` | connecting, routing keys, running, and reporting |
+//! | `plot` | the results as an SVG figure |
+//! | `echo`, `ceiling`, `limits` | the limits of the loopback and the disk |
+//! | `redis`, `etcd`, `peers` | the same load on other stores, for comparison |
+//! | `dynamodb`, `http` | load on the DynamoDB API of a node or another server |
+//! | `steady` | DynamoDB load at a fixed rate, for long runs with node restarts |
+//! | `constant` | the limit of HTTP |
+//! | `cpu` | the CPU time of the server and of this program |
 
 use std::process::ExitCode;
 
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns how many requests were not answered with what they asked for.
+/// Runs the command, and returns how many requests failed.
 fn run(arguments: Arguments) -> Result<u64, Failure> {
     match arguments.command {
         None => run::load(&arguments.load),

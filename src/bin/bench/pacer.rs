@@ -1,4 +1,4 @@
-//! When the next request may go.
+//! Decides when the next request is sent.
 //!
 //! ```text
 //!   closed   as soon as one of K is answered          latency counts from the write
@@ -6,22 +6,22 @@
 //!                                                     the write is late
 //! ```
 //!
-//! A closed loop asks less of a slow store and so hides how long others would have waited
-//! (coordinated omission); an open loop does not. Use the closed one for throughput at a given
-//! concurrency and the open one for latency at a given rate.
+//! A closed loop sends fewer requests to a slow store, which hides how long they would have waited
+//! (coordinated omission). An open loop does not. Use the closed loop for throughput at a given
+//! concurrency, and the open loop for latency at a given rate.
 
 use std::time::{Duration, Instant};
 
-/// The rule that a worker sends by.
+/// Decides when a worker sends.
 #[derive(Clone, Copy, Debug)]
 pub enum Pacer {
-    /// As soon as there is room.
+    /// Send as soon as a slot is free.
     Closed,
-    /// At a fixed rate.
+    /// Send at a fixed rate.
     Open(Schedule),
 }
 
-/// Instants at a fixed distance.
+/// Evenly spaced instants.
 #[derive(Clone, Copy, Debug)]
 pub struct Schedule {
     start: Instant,
@@ -32,7 +32,7 @@ pub struct Schedule {
 /// What to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
-    /// Send; latency counts from here.
+    /// Send now. Latency is measured from this instant.
     Send(Instant),
     /// Nothing is due before then.
     Wait(Instant),
@@ -44,7 +44,8 @@ impl Schedule {
         Self { start, rate_per_s, taken: 0 }
     }
 
-    /// The next instant that has not been taken. Computed from the start, so that no error adds up.
+    /// Returns the next unused instant. It is computed from the start, so rounding errors do not
+    /// add up.
     pub fn next_due(&self) -> Instant {
         let after_s = self.taken as f64 / self.rate_per_s;
         self.start + Duration::try_from_secs_f64(after_s).unwrap_or(Duration::MAX / 4)
@@ -52,7 +53,7 @@ impl Schedule {
 }
 
 impl Pacer {
-    /// Asked when there is room for a request. `Send` takes the instant.
+    /// Call this when a slot is free. `Send` consumes the scheduled instant.
     pub fn turn(&mut self, now: Instant) -> Turn {
         match self {
             Self::Closed => Turn::Send(now),
@@ -87,8 +88,7 @@ mod tests {
         let start = Instant::now();
         let mut pacer = Pacer::Open(Schedule::new(start, 100.0));
         assert_eq!(sends(&mut pacer, start), [start]);
-        // Half a second of silence: 50 are due, each at its own instant and not at the end of the
-        // silence.
+        // After a stall of half a second, 50 requests are due. Each keeps its scheduled instant.
         let late = start + Duration::from_millis(500);
         let caught_up = sends(&mut pacer, late);
         assert_eq!(caught_up.len(), 50);

@@ -1,10 +1,10 @@
-//! The closed loop for stores whose connections answer in order: Redis, etcd and servers of the
-//! DynamoDB API.
+//! The closed loop for stores that reply in order on each connection: Redis, etcd and servers of
+//! the DynamoDB API.
 //!
-//! One thread drives all connections. With one connection it reads and writes as the worker of a
-//! node does; with several it asks the system which of them have something to read, and answers all
-//! of those before it asks again. The system is told once what to look at: to name all connections
-//! with each question would take a third of this program's time.
+//! One thread drives all connections. With one connection, it blocks on reads like the worker for a
+//! node. With several, it polls for the readable ones and serves them all before it polls again.
+//! Connections are registered only once, because passing all of them to each poll would take a
+//! third of this program's time.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -16,64 +16,65 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
 use super::args::Peer;
-use super::cpu::Watched;
+use super::cpu::CpuWatch;
 use super::failure::Failure;
 use super::report::Report;
 use super::tally::{Kind, Tally};
 
-/// Bound of one wait for an answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout of one read, write or poll.
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So much is read at once.
+/// The size of the read buffer.
 const BUFFER_BYTES: usize = 1 << 18;
 
-/// How a store is asked and answers.
+/// The wire protocol of a store.
 pub trait Dialect {
     /// Appends the next request.
     fn ask(&mut self, out: &mut Vec<u8>);
 
-    /// How many requests of the tally one `ask` stands for.
+    /// Returns how many operations one `ask` counts as in the tally.
     fn weight(&self) -> u64;
 
-    /// The answer to the oldest request, at the front of what came. `None`: not all of it is there.
-    fn answered(&mut self, bytes: &[u8]) -> Option<Answer>;
+    /// Parses the reply to the oldest request from the start of `bytes`. Returns `None` if it is
+    /// incomplete.
+    fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply>;
 }
 
-/// An answer to one `ask`.
+/// The reply to one `ask`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
-    /// How many it takes.
+pub struct ParsedReply {
+    /// The length of the reply.
     pub bytes: usize,
     /// Whether the request succeeded.
     pub outcome: Result<(), String>,
-    /// Whether the server answers nothing more on this connection.
+    /// Whether the server closes the connection after this reply.
     pub is_last: bool,
 }
 
-impl Answer {
-    /// One after which others may come.
+impl ParsedReply {
+    /// Creates a reply that leaves the connection open.
     pub fn new(bytes: usize, outcome: Result<(), String>) -> Self {
         Self { bytes, outcome, is_last: false }
     }
 }
 
-/// What is asked of one store.
+/// The parameters of one run against a store.
 #[derive(Clone, Copy, Debug)]
 pub struct Session {
-    /// For the tally.
+    /// The kind under which requests are counted.
     pub kind: Kind,
     /// Requests outstanding on each connection.
     pub depth: usize,
-    /// Asked in all; `None`: until the time is over.
+    /// The total number of requests, or `None` to run until `until`.
     pub asks: Option<u64>,
-    /// Nothing before this instant is counted.
+    /// Requests that are sent before this instant are not counted.
     pub count_from: Instant,
-    /// Nothing is asked from here on.
+    /// No request is sent after this instant.
     pub until: Instant,
 }
 
-struct Line {
-    /// It blocks, and is read only when it is known to have something.
+struct Connection {
+    /// A blocking stream, which is read only when it is known to be readable.
     stream: TcpStream,
     token: Token,
     came: Vec<u8>,
@@ -83,11 +84,7 @@ struct Line {
     is_proven: bool,
 }
 
-/// Connects `count` times, to the addresses in turn.
-///
-/// # Errors
-///
-/// [`Failure::NoConnection`] when one does not answer.
+/// Opens `count` connections, round-robin over the addresses.
 pub fn connect(addresses: &[String], count: usize) -> Result<Vec<TcpStream>, Failure> {
     let named = |address: &String| {
         dial(address).map_err(|error| Failure::NoConnection { reason: format!("{address}: {error}") })
@@ -95,24 +92,16 @@ pub fn connect(addresses: &[String], count: usize) -> Result<Vec<TcpStream>, Fai
     addresses.iter().cycle().take(count).map(named).collect()
 }
 
-/// Connects with a bound on each wait.
-///
-/// # Errors
-///
-/// When nothing answers there.
+/// Connects, and sets the read and write timeouts.
 pub fn dial(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
     Ok(stream)
 }
 
 /// Warms up, measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn measure(
     peer: &Peer,
     kind: Kind,
@@ -123,21 +112,18 @@ pub fn measure(
     report(peer, |count_from, until| Session { kind, depth, asks: None, count_from, until }.run(streams, dialect))
 }
 
-/// Prints what `run` counts, which is told from when until when. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
+/// Calls `run` with the start and end of the measurement, and prints its tally. Returns how many
+/// requests failed.
 pub fn report(peer: &Peer, run: impl FnOnce(Instant, Instant) -> io::Result<Tally>) -> Result<u64, Failure> {
     let count_from = Instant::now() + Duration::from_secs_f64(peer.warmup);
     let duration = Duration::from_secs_f64(peer.duration);
-    let watch = |pid| Watched::start(pid, count_from, count_from + duration);
+    let watch = |pid| CpuWatch::start(pid, count_from, count_from + duration);
     let plot = peer.plot.begin()?;
     let (server, own) = (peer.server_pid.map(watch), watch(std::process::id()));
     let tally = run(count_from, count_from + duration).map_err(Failure::io("measuring"))?;
     let report = Report::of(&tally, duration, None);
     let cpu = |taken: Option<Duration>| taken.map(|taken| report.cpu_us_per_request(taken));
-    let (server_cpu_us, own_cpu_us) = (cpu(server.and_then(Watched::finish)), cpu(own.finish()));
+    let (server_cpu_us, own_cpu_us) = (cpu(server.and_then(CpuWatch::finish)), cpu(own.finish()));
     Report { server_cpu_us, own_cpu_us, ..report }.print(peer.json)?;
     if let Some(plot) = plot {
         plot.draw(&tally, duration)?;
@@ -146,22 +132,22 @@ pub fn report(peer: &Peer, run: impl FnOnce(Instant, Instant) -> io::Result<Tall
 }
 
 impl Session {
-    /// Runs until the time or the requests are over and everything is answered.
+    /// Runs until the time or the requests run out and every reply has arrived.
     ///
     /// # Errors
     ///
-    /// When a connection breaks or an answer does not come.
+    /// Fails if a connection breaks or a reply times out.
     pub fn run(mut self, streams: &[TcpStream], dialect: &mut impl Dialect) -> io::Result<Tally> {
         let mut readiness = Readiness::new(streams.len())?;
         let line = |(at, stream): (usize, &TcpStream)| {
             let (came, asked_at) = (Vec::with_capacity(BUFFER_BYTES), VecDeque::new());
             let address = stream.peer_addr()?;
             let line =
-                Line { stream: stream.try_clone()?, token: Token(at), came, asked_at, address, is_proven: false };
+                Connection { stream: stream.try_clone()?, token: Token(at), came, asked_at, address, is_proven: false };
             line.watch(&readiness)?;
             Ok(line)
         };
-        let mut lines = streams.iter().enumerate().map(line).collect::<io::Result<Vec<Line>>>()?;
+        let mut lines = streams.iter().enumerate().map(line).collect::<io::Result<Vec<Connection>>>()?;
         let mut tally = Tally::default();
         let mut out = Vec::new();
         for line in &mut lines {
@@ -185,7 +171,7 @@ impl Session {
         Ok(tally)
     }
 
-    fn fill(&mut self, line: &mut Line, out: &mut Vec<u8>, dialect: &mut impl Dialect) -> io::Result<()> {
+    fn fill(&mut self, line: &mut Connection, out: &mut Vec<u8>, dialect: &mut impl Dialect) -> io::Result<()> {
         out.clear();
         let now = Instant::now();
         while now < self.until && line.asked_at.len() < self.depth && self.asks != Some(0) {
@@ -196,8 +182,8 @@ impl Session {
         line.stream.write_all(out)
     }
 
-    /// Counts what has been answered. Whether the connection is over.
-    fn take(&self, line: &mut Line, tally: &mut Tally, dialect: &mut impl Dialect) -> bool {
+    /// Counts the complete replies. Returns whether the server is closing the connection.
+    fn take(&self, line: &mut Connection, tally: &mut Tally, dialect: &mut impl Dialect) -> bool {
         let (now, mut seen, mut is_last) = (Instant::now(), 0, false);
         while let Some(answer) = dialect.answered(&line.came[seen..]) {
             seen += answer.bytes;
@@ -220,8 +206,8 @@ impl Session {
     }
 }
 
-impl Line {
-    /// Has what comes here told of. A single line is simply read.
+impl Connection {
+    /// Registers the connection for readiness events. A single connection needs none.
     fn watch(&self, readiness: &Readiness) -> io::Result<()> {
         match readiness {
             Readiness::OfOne => Ok(()),
@@ -231,8 +217,8 @@ impl Line {
         }
     }
 
-    /// Stops watching this connection, because its end would otherwise be taken for the end of the
-    /// next one.
+    /// Deregisters the connection, because its close would otherwise be attributed to its
+    /// replacement.
     fn forget(&self, readiness: &Readiness) -> io::Result<()> {
         match readiness {
             Readiness::OfOne => Ok(()),
@@ -240,8 +226,8 @@ impl Line {
         }
     }
 
-    /// Reads all that is there, and to the end where that is known to be there too: neither is told
-    /// of again. Whether the other end may still answer.
+    /// Reads all available bytes, and up to the end of the stream if `is_ending`, because events
+    /// are edge-triggered. Returns whether the connection is still open.
     fn read(&mut self, buffer: &mut [u8], is_ending: bool) -> io::Result<bool> {
         loop {
             match self.stream.read(buffer) {
@@ -261,8 +247,8 @@ impl Line {
         }
     }
 
-    /// Some servers close a connection after an answer, or after a number of them, or have it
-    /// closed: what is outstanding is asked over a new one, and its time goes on.
+    /// Reconnects, because some servers close a connection after one or several replies.
+    /// Outstanding requests are sent again, and their latency keeps counting.
     fn renew(&mut self, out: &mut Vec<u8>, dialect: &mut impl Dialect) -> io::Result<()> {
         if !self.is_proven || !self.came.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -275,7 +261,7 @@ impl Line {
     }
 }
 
-/// Which lines have something to read.
+/// Finds the connections that are readable.
 enum Readiness {
     OfOne,
     OfMany { poll: Poll, events: Events },
@@ -289,17 +275,17 @@ impl Readiness {
         }
     }
 
-    /// Waits until there is one.
+    /// Waits until a connection is readable.
     fn wait(&mut self) -> io::Result<()> {
         let Self::OfMany { poll, events } = self else { return Ok(()) };
-        match poll.poll(events, Some(PATIENCE)) {
+        match poll.poll(events, Some(IO_TIMEOUT)) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
             Ok(()) if events.is_empty() => Err(io::ErrorKind::TimedOut.into()),
             waited => waited,
         }
     }
 
-    /// Each with whether the other end has closed it.
+    /// Returns the readable connections, each with whether the server has closed it.
     fn ready(&self) -> impl Iterator<Item = (usize, bool)> {
         let (one, many) = match self {
             Self::OfOne => (Some((0, false)), None),
@@ -315,9 +301,9 @@ mod tests {
     use std::net::TcpListener;
     use std::time::{Duration, Instant};
 
-    use super::{Answer, Dialect, Kind, Session, connect};
+    use super::{ParsedReply, Dialect, Kind, Session, connect};
 
-    /// Whose answers may say that they are the last.
+    /// A protocol whose replies can announce the end of the connection.
     struct Ping {
         is_last: bool,
     }
@@ -331,12 +317,13 @@ mod tests {
             1
         }
 
-        fn answered(&mut self, bytes: &[u8]) -> Option<Answer> {
-            (bytes.len() >= 4).then_some(Answer { is_last: self.is_last, ..Answer::new(4, Ok(())) })
+        fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
+            (bytes.len() >= 4).then_some(ParsedReply { is_last: self.is_last, ..ParsedReply::new(4, Ok(())) })
         }
     }
 
-    /// Answers so many requests on each connection and closes it, or waits until the client does.
+    /// Answers `answers` requests on each connection. Then closes it, or waits until the client
+    /// does.
     fn serve(answers: usize, closes: bool) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -362,21 +349,21 @@ mod tests {
     }
 
     #[test]
-    fn whoever_closes_after_an_answer_is_asked_over_a_new_connection() {
+    fn a_connection_that_closes_after_a_reply_is_reopened() {
         let streams = connect(&[serve(3, true)], 2).unwrap();
         let tally = session().run(&streams, &mut Ping { is_last: false }).unwrap();
         assert_eq!(tally.rows().map(|(_, row)| row.latency_ns.len()).sum::<u64>(), 10);
     }
 
     #[test]
-    fn whoever_says_that_an_answer_is_the_last_is_asked_over_a_new_connection() {
+    fn a_reply_marked_as_last_causes_a_reconnect() {
         let streams = connect(&[serve(1, false)], 2).unwrap();
         let tally = session().run(&streams, &mut Ping { is_last: true }).unwrap();
         assert_eq!(tally.rows().map(|(_, row)| row.latency_ns.len()).sum::<u64>(), 10);
     }
 
     #[test]
-    fn whoever_closes_without_an_answer_is_not_asked_again() {
+    fn a_connection_that_closes_without_a_reply_fails_the_run() {
         let streams = connect(&[serve(0, true)], 2).unwrap();
         assert!(session().run(&streams, &mut Ping { is_last: false }).is_err());
     }

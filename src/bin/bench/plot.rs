@@ -1,9 +1,9 @@
-//! `--plot`: a measurement as a picture, by itself or on top of earlier ones.
+//! `--plot`: draws a measurement, alone or together with earlier ones.
 //!
 //! ```text
 //!   Tally ──▶ Run ─┐
 //!                  ├─▶ distribution, cumulative curve, throughput over time
-//!   earlier SVG ───┘      the numbers are in the file: a later run is drawn on top of them
+//!   earlier SVG ───┘      the SVG embeds its numbers, so that a later run can be added
 //! ```
 
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ use slipring::storage::atomic_write;
 use super::failure::Failure;
 use super::tally::{Row, Tally};
 
-/// Latencies are told apart in so many steps for each power of ten.
+/// The number of latency buckets per power of ten.
 const STEPS: f64 = 20.0;
 
-/// Around the numbers in the file.
+/// The tags around the numbers that are embedded in the SVG.
 const BEGIN: &str = "<metadata id=\"slipring-bench\">";
 const END: &str = "</metadata>";
 
@@ -41,7 +41,7 @@ pub struct PlotArguments {
     pub label: Option<String>,
 }
 
-/// Runs that were read before this one began.
+/// A plot in preparation, with the earlier runs that were loaded for it.
 pub struct Plot<'a> {
     file: &'a Path,
     label: String,
@@ -58,18 +58,14 @@ struct Run {
 /// One kind of request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Curve {
-    /// How many took about so long: the power of ten, in steps, of the latency in microseconds.
+    /// Request counts by bucket. The bucket is `STEPS` times log10 of the latency in microseconds.
     latencies: BTreeMap<i32, u64>,
     /// How many were answered in each second.
     per_second: Vec<u64>,
 }
 
 impl PlotArguments {
-    /// Reads the earlier plots: one that is none is refused before anything is measured.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`].
+    /// Loads the earlier plots, so that an invalid file is refused before the measurement starts.
     pub fn begin(&self) -> Result<Option<Plot<'_>>, Failure> {
         let Some(file) = &self.plot else { return Ok(None) };
         let mut runs = Vec::new();
@@ -86,11 +82,7 @@ impl PlotArguments {
 }
 
 impl Plot<'_> {
-    /// Draws what was counted for `elapsed`, and writes the file.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be written.
+    /// Draws a tally that was measured over `elapsed`, and writes the file.
     pub fn draw(mut self, tally: &Tally, elapsed: Duration) -> Result<(), Failure> {
         let whole_seconds = usize::try_from(elapsed.as_secs()).unwrap_or(usize::MAX);
         let kinds = tally.rows().map(|(kind, row)| (kind.name().to_owned(), Curve::of(row, whole_seconds))).collect();
@@ -107,13 +99,14 @@ impl Curve {
             let us = (value.value_iterated_to() as f64 / 1_000.0).max(0.001);
             *latencies.entry((us.log10() * STEPS).floor() as i32).or_default() += value.count_since_last_iteration();
         }
-        // The last second is seldom a whole one.
+        // Drop the last second if it is incomplete.
         let mut per_second = row.per_second.clone();
         per_second.resize(whole_seconds, 0);
         Self { latencies, per_second }
     }
 
-    /// The share of requests at each latency, in percent, by the power of ten of the milliseconds.
+    /// Returns the percentage of requests in each bucket, against log10 of the latency in
+    /// milliseconds.
     fn shares(&self) -> Vec<(f64, f64)> {
         let all: u64 = self.latencies.values().sum();
         let place = |step: i32| f64::from(step) / STEPS - 3.0;
@@ -122,7 +115,7 @@ impl Curve {
         else {
             return Vec::new();
         };
-        // A step without requests is drawn at the bottom, not skipped.
+        // An empty bucket is drawn as zero, not skipped.
         let steps = first - 1..=last + 1;
         steps.map(|step| (place(step), share(self.latencies.get(&step).copied().unwrap_or(0)))).collect()
     }
@@ -145,7 +138,7 @@ impl Curve {
     }
 }
 
-/// The picture, with its numbers in it.
+/// Renders the SVG, with its numbers embedded.
 fn svg(runs: &[Run]) -> Result<String, String> {
     let panel = |title: &str,
                  x_label: &str,
@@ -176,7 +169,7 @@ fn svg(runs: &[Run]) -> Result<String, String> {
     let title = runs.last().map(|run| run.label.clone()).unwrap_or_default();
     let svg = Chart { title, panels }.to_svg().map_err(|error| error.to_string())?;
     let numbers = serde_json::to_string(runs).map_err(|error| error.to_string())?;
-    // As JSON can write them: the file stays XML whatever a label has.
+    // JSON escapes keep the file valid XML, whatever a label contains.
     let numbers = numbers.replace('<', "\\u003c").replace('&', "\\u0026");
     let end = svg.rfind("</svg>").ok_or("the drawing has no end")?;
     Ok(format!("{}{BEGIN}{numbers}{END}\n{}", &svg[..end], &svg[end..]))
@@ -219,12 +212,12 @@ mod tests {
         assert_eq!(runs.iter().map(|run| run.label.as_str()).collect::<Vec<_>>(), ["R < 2 & W", "after"]);
         assert_eq!(runs[0].kinds, runs[1].kinds);
         assert!(svg.contains("get, after") && svg.trim_end().ends_with("</svg>"), "{svg}");
-        // The half second at the end is not shown as a collapse.
+        // The final half second must not look like a drop in throughput.
         assert_eq!(runs[0].kinds["get"].per_second, [49, 50]);
     }
 
     #[test]
-    fn what_is_no_plot_is_refused_before_anything_is_measured() {
+    fn a_foreign_svg_is_refused_before_the_measurement() {
         let folder = tempfile::tempdir().unwrap();
         let other = folder.path().join("other.svg");
         std::fs::write(&other, "<svg></svg>").unwrap();

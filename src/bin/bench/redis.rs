@@ -1,24 +1,24 @@
-//! Redis: a put is `SET` and then `WAIT 1`, a get is `GET`.
+//! Load on Redis. A put is `SET` followed by `WAIT 1`, and a get is `GET`.
 //!
-//! `WAIT` holds up everything behind it on its connection, so puts outstanding at a time need a
-//! connection each; or, in a batch, share one `WAIT` behind all of them.
+//! `WAIT` blocks all later commands on its connection. So concurrent puts need one connection each,
+//! or they form a batch that shares one `WAIT`.
 
 use std::io::Write;
 
 use super::args::{Peer, Shape};
 use super::failure::Failure;
 use super::keys::name;
-use super::peers::{Answer, Dialect, Session, connect, measure};
+use super::peers::{ParsedReply, Dialect, Session, connect, measure};
 use super::run::NEVER;
 use super::tally::Kind;
 
-/// What is asked.
+/// The kind of request to send.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verb {
     Get,
-    /// Without waiting for a replica.
+    /// A `SET` that does not wait for a replica.
     Load,
-    /// So many `SET`s with one `WAIT` behind them.
+    /// This many `SET`s, followed by one `WAIT`.
     Put(usize),
 }
 
@@ -30,10 +30,6 @@ struct Redis {
 }
 
 /// Loads the keys, measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn run(peer: &Peer) -> Result<u64, Failure> {
     peer.check()?;
     let mut redis = Redis { verb: Verb::Load, keys: peer.keys, next: 0, value: super::etcd::value(peer.value_bytes) };
@@ -67,7 +63,7 @@ impl Dialect for Redis {
     fn ask(&mut self, out: &mut Vec<u8>) {
         let sets = if let Verb::Put(sets) = self.verb { sets } else { 1 };
         for _ in 0..sets {
-            // A stride that visits every key and is not in order.
+            // The stride visits every key, out of order.
             self.next = (self.next + 7919) % self.keys;
             let key = name(self.next);
             match self.verb {
@@ -86,7 +82,7 @@ impl Dialect for Redis {
         if let Verb::Put(sets) = self.verb { sets as u64 } else { 1 }
     }
 
-    fn answered(&mut self, bytes: &[u8]) -> Option<Answer> {
+    fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
         let replies = if let Verb::Put(sets) = self.verb { sets + 1 } else { 1 };
         let (mut seen, mut outcome) = (0, Ok(()));
         for _ in 0..replies {
@@ -94,11 +90,11 @@ impl Dialect for Redis {
             seen += length;
             outcome = outcome.and(result);
         }
-        Some(Answer::new(seen, outcome))
+        Some(ParsedReply::new(seen, outcome))
     }
 }
 
-/// The length of the reply at the front, and whether it says that all went well.
+/// Returns the length of the first reply, and whether it reports success.
 fn reply(bytes: &[u8]) -> Option<(usize, Result<(), String>)> {
     let line_end = bytes.iter().position(|byte| *byte == b'\r')?;
     let after = line_end + 2;
@@ -119,20 +115,20 @@ fn reply(bytes: &[u8]) -> Option<(usize, Result<(), String>)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Dialect, Redis, Verb};
+    use super::{ParsedReply, Dialect, Redis, Verb};
 
     #[test]
     fn replies_are_told_apart() {
         let mut redis = Redis { verb: Verb::Put(2), keys: 10, next: 0, value: vec![1; 4] };
         let bytes = b"+OK\r\n+OK\r\n:1\r\n+OK\r\n";
-        assert_eq!(redis.answered(bytes), Some(Answer::new(14, Ok(()))));
+        assert_eq!(redis.answered(bytes), Some(ParsedReply::new(14, Ok(()))));
         assert_eq!(redis.answered(&bytes[..13]), None);
-        assert_eq!(redis.answered(b"+OK\r\n+OK\r\n:0\r\n"), Some(Answer::new(14, Err("NoReplica".to_owned()))));
+        assert_eq!(redis.answered(b"+OK\r\n+OK\r\n:0\r\n"), Some(ParsedReply::new(14, Err("NoReplica".to_owned()))));
         redis.verb = Verb::Get;
-        assert_eq!(redis.answered(b"$4\r\nab\r\n\r\n+"), Some(Answer::new(10, Ok(()))));
+        assert_eq!(redis.answered(b"$4\r\nab\r\n\r\n+"), Some(ParsedReply::new(10, Ok(()))));
         assert_eq!(redis.answered(b"$4\r\nab\r\n"), None);
-        assert_eq!(redis.answered(b"$-1\r\n"), Some(Answer::new(5, Err("NotFound".to_owned()))));
-        assert_eq!(redis.answered(b"-LOADING wait\r\n"), Some(Answer::new(15, Err("LOADING".to_owned()))));
+        assert_eq!(redis.answered(b"$-1\r\n"), Some(ParsedReply::new(5, Err("NotFound".to_owned()))));
+        assert_eq!(redis.answered(b"-LOADING wait\r\n"), Some(ParsedReply::new(15, Err("LOADING".to_owned()))));
     }
 
     #[test]

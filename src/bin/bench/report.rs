@@ -1,4 +1,4 @@
-//! What the program prints.
+//! Formats the results of a measurement.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -13,54 +13,50 @@ use super::failure::Failure;
 use super::route::Spread;
 use super::tally::{Row, Tally};
 
-/// One kind of request, in the units of a report.
+/// The results for one kind of request.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
-    /// What was asked for.
     pub operation: String,
-    /// Requests outstanding, where several numbers are reported side by side.
+    /// The number of outstanding requests, if the report compares several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outstanding: Option<usize>,
     /// Requests that succeeded.
     pub requests: u64,
-    /// How many per second.
+    /// Successful requests per second.
     pub throughput_per_s: f64,
-    /// The latency that half of them did not exceed.
+    /// The median latency.
     pub p50_us: f64,
-    /// ... 99 of 100.
     pub p99_us: f64,
-    /// ... 999 of 1000.
     pub p999_us: f64,
-    /// The longest.
     pub max_us: f64,
-    /// Gets that found no item; they count as successes.
+    /// Gets that found no item. They count as successes.
     pub not_found: u64,
-    /// How often one was sent again, after a node could not answer it.
+    /// The number of retries.
     pub repeated: u64,
-    /// Requests that failed, by what went wrong.
+    /// Failed requests, by error name.
     pub errors: BTreeMap<String, u64>,
 }
 
 /// A measurement.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// How the load was spread, where there is a choice.
+    /// How the load was spread over the nodes, if that applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spread: Option<Spread>,
-    /// How long was counted.
+    /// The duration of the measurement.
     pub elapsed_s: f64,
-    /// CPU time that the server took for each request, in microseconds, where it was watched.
+    /// The server's CPU time per request, if it was measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_cpu_us: Option<f64>,
-    /// CPU time that this program took for each request, where it was watched.
+    /// This program's CPU time per request, if it was measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub own_cpu_us: Option<f64>,
-    /// Kind by kind.
+    /// One line for each kind of request.
     pub operations: Vec<Line>,
 }
 
 impl Line {
-    /// The units of `row`, which was counted for `elapsed`.
+    /// Summarizes a row that was measured over `elapsed`.
     pub fn of(operation: &str, outstanding: Option<usize>, row: &Row, elapsed: Duration) -> Self {
         let latency = &row.latency_ns;
         let us = |quantile| micros(latency, quantile);
@@ -92,13 +88,13 @@ impl Line {
 }
 
 impl Report {
-    /// A report of `tally`, which was counted for `elapsed`.
+    /// Summarizes a tally that was measured over `elapsed`.
     pub fn of(tally: &Tally, elapsed: Duration, spread: Option<Spread>) -> Self {
         let operations = tally.rows().map(|(kind, row)| Line::of(kind.name(), None, row, elapsed)).collect();
         Self { spread, elapsed_s: elapsed.as_secs_f64(), server_cpu_us: None, own_cpu_us: None, operations }
     }
 
-    /// What each request took of some CPU time, in microseconds.
+    /// Divides a CPU time by the number of successful requests, in microseconds.
     pub fn cpu_us_per_request(&self, taken: Duration) -> f64 {
         let requests: u64 = self.operations.iter().map(|line| line.requests).sum();
         (taken.as_micros() as f64 / requests.max(1) as f64 * 100.0).round() / 100.0
@@ -110,11 +106,7 @@ impl Report {
         lines.collect()
     }
 
-    /// Prints it to the standard output.
-    ///
-    /// # Errors
-    ///
-    /// When that cannot be written.
+    /// Prints the report to the standard output.
     pub fn print(&self, as_json: bool) -> Result<(), Failure> {
         let spread = self.spread.as_ref().map(|spread| format!("{spread}\n")).unwrap_or_default();
         let text =
@@ -123,17 +115,13 @@ impl Report {
     }
 }
 
-/// `value` as JSON on several lines.
-///
-/// # Errors
-///
-/// When it has no JSON form.
+/// Formats a value as pretty-printed JSON.
 pub fn json(value: &impl Serialize) -> Result<String, Failure> {
     let bad = |error: serde_json::Error| Failure::Io { doing: "writing JSON".to_owned(), source: error.into() };
     serde_json::to_string_pretty(value).map_err(bad)
 }
 
-/// Lines as a table.
+/// Formats lines as a table.
 pub fn table(lines: &[Line]) -> Table {
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
@@ -199,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_is_told_per_request() {
+    fn cpu_time_is_reported_per_request() {
         let report = report();
         let server_cpu_us = Some(report.cpu_us_per_request(Duration::from_millis(1)));
         let text = Report { server_cpu_us, ..report }.cpu_as_text();

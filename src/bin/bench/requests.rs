@@ -1,9 +1,9 @@
-//! What is asked, and what the answers say.
+//! Generates the requests for a node, and interprets their replies.
 //!
 //! ```text
-//!   Script   Read    every own key once, to learn its context
-//!            Write   every own key once
-//!            Mix     gets of any key and puts of own keys, until the time is over
+//!   Script   Read    each of the worker's keys once, to learn its context
+//!            Write   each of the worker's keys once
+//!            Mix     gets of any key and puts of the worker's keys, until the time is up
 //! ```
 
 use bytes::{Bytes, BytesMut};
@@ -20,65 +20,62 @@ use super::frames::{FRAME_MAX_BYTES, success_marker};
 use super::keys::{Next, OwnKeys, name};
 use super::tally::Kind;
 
-/// What became of a request.
+/// The reply to a request, or why there is none.
 #[derive(Clone, Copy, Debug)]
-pub enum Answer<'a> {
-    /// Its reply, MessagePack.
-    Came(&'a [u8]),
-    /// None in time.
+pub enum ReplyEvent<'a> {
+    /// The reply, as MessagePack.
+    Received(&'a [u8]),
     TimedOut,
-    /// None will come.
     ConnectionLost,
 }
 
 /// How a request ended, for the tally.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// With what it asked for.
     Done,
-    /// With the answer that there is no such item.
+    /// The request succeeded, but found no item.
     NotFound,
-    /// Otherwise; the name of the error.
+    /// The request failed with the error of this name.
     Failed(String),
 }
 
 /// A source of requests for one connection.
 pub trait Requests {
-    /// What must be remembered until the answer comes.
-    type Asked: Copy;
+    /// The state to keep for a request until its reply arrives.
+    type InFlight: Copy;
 
-    /// Appends the next request's frame to `out`; `None`: there are no more.
-    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<Self::Asked>;
+    /// Appends the next request's frame to `out`. Returns `None` if there are no more requests.
+    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<Self::InFlight>;
 
-    /// Takes the answer, as far as it matters.
-    fn take(&mut self, asked: Self::Asked, answer: Answer<'_>) -> Outcome;
+    /// Interprets a reply, decoding only as much as is needed.
+    fn take(&mut self, asked: Self::InFlight, answer: ReplyEvent<'_>) -> Outcome;
 
-    /// For the tally.
-    fn kind(asked: Self::Asked) -> Kind;
+    /// Returns the kind under which the request is counted.
+    fn kind(asked: Self::InFlight) -> Kind;
 }
 
 /// What a worker does.
 #[derive(Clone, Copy, Debug)]
 pub enum Script {
-    /// Reads its own keys, from this one on.
+    /// Reads the worker's keys, starting at this one.
     Read(usize),
-    /// Writes its own keys, from this one on.
+    /// Writes the worker's keys, starting at this one.
     Write(usize),
     /// Gets and puts.
     Mix {
-        /// The share of gets.
+        /// The percentage of requests that are gets.
         reads_percent: u8,
     },
 }
 
-/// A request under way.
+/// A request in flight.
 #[derive(Clone, Copy, Debug)]
-pub enum Asked {
+pub enum InFlight {
     /// A get whose answer is only counted.
     Get,
-    /// A get of an own key whose context is wanted.
+    /// A get of one of the worker's keys, to learn its context.
     Read(usize),
-    /// A put of an own key.
+    /// A put of one of the worker's keys.
     Put(usize),
 }
 
@@ -94,23 +91,21 @@ pub struct TableRequests {
     success: Vec<u8>,
 }
 
-/// What all requests have in common.
+/// The parameters that all requests share.
 #[derive(Clone, Debug)]
 pub struct TableShape {
-    /// The table's name.
     pub table: String,
-    /// The name of its partition key.
+    /// The name of the table's partition key.
     pub key_attribute: String,
-    /// Bytes of each value.
     pub value_bytes: usize,
     /// How keys are drawn.
     pub distribution: Distribution,
-    /// What the node is to give up after.
+    /// The timeout that the node applies to each request.
     pub timeout_ms: Option<u32>,
 }
 
 impl TableRequests {
-    /// Requests for `shape`; `seed` decides on all that is random.
+    /// Creates the requests for `shape`. `seed` determines all random choices.
     pub fn new(shape: &TableShape, keys: OwnKeys, seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let template = Template::new(shape, &mut rng);
@@ -127,22 +122,22 @@ impl TableRequests {
         }
     }
 
-    /// What to do from now on.
+    /// Switches to another script.
     pub fn follow(&mut self, script: Script) {
         self.script = script;
     }
 
-    /// Keys of its own.
+    /// Returns the number of keys that this worker writes.
     pub fn own_keys(&self) -> usize {
         self.keys.len()
     }
 
-    fn next(&mut self) -> Option<(usize, Asked)> {
+    fn next(&mut self) -> Option<(usize, InFlight)> {
         match &mut self.script {
             Script::Read(next) => {
                 let own = *next;
                 *next += 1;
-                (own < self.keys.len()).then(|| (self.keys.position(own), Asked::Read(own)))
+                (own < self.keys.len()).then(|| (self.keys.position(own), InFlight::Read(own)))
             }
             Script::Write(next) => {
                 let own = *next;
@@ -152,7 +147,7 @@ impl TableRequests {
             Script::Mix { reads_percent } => {
                 if self.rng.random_range(0..100) < *reads_percent {
                     let at = self.distribution.sample(self.keys.all().len(), &mut self.rng);
-                    return Some((at, Asked::Get));
+                    return Some((at, InFlight::Get));
                 }
                 let own = self.distribution.sample(self.keys.len(), &mut self.rng);
                 self.write(own)
@@ -160,26 +155,26 @@ impl TableRequests {
         }
     }
 
-    fn write(&mut self, own: usize) -> Option<(usize, Asked)> {
+    fn write(&mut self, own: usize) -> Option<(usize, InFlight)> {
         let (own, next) = self.keys.take(own)?;
         let asked = match next {
-            Next::Read => Asked::Read(own),
+            Next::Read => InFlight::Read(own),
             Next::Write(context) => {
                 self.put.context = Some(context);
-                Asked::Put(own)
+                InFlight::Put(own)
             }
         };
         Some((self.keys.position(own), asked))
     }
 
-    fn take_context(&mut self, asked: Asked, payload: &[u8]) {
+    fn take_context(&mut self, asked: InFlight, payload: &[u8]) {
         match asked {
-            Asked::Get => {}
-            Asked::Read(own) => {
+            InFlight::Get => {}
+            InFlight::Read(own) => {
                 let reply = decode::<Result<GetReply, GetError>>(Operation::Get.number(), payload);
                 self.keys.put_back(own, reply.ok().and_then(Result::ok).map(|reply| reply.context));
             }
-            Asked::Put(own) => {
+            InFlight::Put(own) => {
                 let reply = decode::<Result<PutReply, PutError>>(Operation::Put.number(), payload);
                 let alone = reply.ok().and_then(Result::ok).filter(|reply| reply.siblings <= 1);
                 self.keys.put_back(own, alone.map(|reply| reply.context));
@@ -187,20 +182,20 @@ impl TableRequests {
         }
     }
 
-    fn give_up(&mut self, asked: Asked) {
-        if let Asked::Read(own) | Asked::Put(own) = asked {
+    fn give_up(&mut self, asked: InFlight) {
+        if let InFlight::Read(own) | InFlight::Put(own) = asked {
             self.keys.put_back(own, None);
         }
     }
 }
 
 impl Requests for TableRequests {
-    type Asked = Asked;
+    type InFlight = InFlight;
 
-    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<Asked> {
+    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<InFlight> {
         let (at, asked) = self.next()?;
         let (trace, request) = (TraceId(id), FrameKind::Request);
-        let written = if let Asked::Put(_) = asked {
+        let written = if let InFlight::Put(_) = asked {
             self.put.trace = trace;
             self.put.item = self.template.item(self.keys.all().number(at));
             encode(out, request, Operation::Put.number(), id, &self.put, FRAME_MAX_BYTES)
@@ -212,10 +207,10 @@ impl Requests for TableRequests {
         written.ok().map(|()| asked)
     }
 
-    fn take(&mut self, asked: Asked, answer: Answer<'_>) -> Outcome {
+    fn take(&mut self, asked: InFlight, answer: ReplyEvent<'_>) -> Outcome {
         let payload = match answer {
-            Answer::Came(payload) => payload,
-            Answer::TimedOut | Answer::ConnectionLost => {
+            ReplyEvent::Received(payload) => payload,
+            ReplyEvent::TimedOut | ReplyEvent::ConnectionLost => {
                 self.give_up(asked);
                 return Outcome::Failed(first_word(&format!("{answer:?}")));
             }
@@ -225,22 +220,22 @@ impl Requests for TableRequests {
             return Outcome::Failed(refusal(asked, payload));
         };
         self.take_context(asked, payload);
-        // `GetReply` begins with its list of versions: an array of two, then an array of none.
+        // A `GetReply` without versions begins with an array of two fields, then an empty array.
         let nothing = [0x92, 0x90];
-        if !matches!(asked, Asked::Put(_)) && content.starts_with(&nothing) { Outcome::NotFound } else { Outcome::Done }
+        if !matches!(asked, InFlight::Put(_)) && content.starts_with(&nothing) { Outcome::NotFound } else { Outcome::Done }
     }
 
-    fn kind(asked: Asked) -> Kind {
+    fn kind(asked: InFlight) -> Kind {
         match asked {
-            Asked::Get | Asked::Read(_) => Kind::Get,
-            Asked::Put(_) => Kind::Put,
+            InFlight::Get | InFlight::Read(_) => Kind::Get,
+            InFlight::Put(_) => Kind::Put,
         }
     }
 }
 
 /// The name of the error in a refusal.
-fn refusal(asked: Asked, payload: &[u8]) -> String {
-    let error = if let Asked::Put(_) = asked {
+fn refusal(asked: InFlight, payload: &[u8]) -> String {
+    let error = if let InFlight::Put(_) = asked {
         let reply = decode::<Result<PutReply, PutError>>(Operation::Put.number(), payload);
         reply.ok().and_then(Result::err).map(|error| format!("{error:?}"))
     } else {
@@ -250,7 +245,7 @@ fn refusal(asked: Asked, payload: &[u8]) -> String {
     first_word(error.as_deref().unwrap_or("BadAnswer"))
 }
 
-/// The name of a variant, from its `Debug`.
+/// Returns the name of a variant from its `Debug` output.
 fn first_word(debug: &str) -> String {
     debug.chars().take_while(|c| c.is_alphanumeric()).collect()
 }
@@ -277,7 +272,7 @@ impl Template {
     }
 }
 
-/// An item of `shape` with a value that no compressor makes smaller.
+/// Builds an item of `shape` with an incompressible value.
 pub fn item(shape: &TableShape, key: &str, rng: &mut StdRng) -> Item {
     use rand::Rng;
     let mut value = vec![0; shape.value_bytes];
@@ -304,7 +299,7 @@ mod tests {
     use super::super::distribution::Distribution;
     use super::super::frames::FRAME_MAX_BYTES;
     use super::super::keys::{Keys, OwnKeys};
-    use super::{Answer, Asked, Outcome, Requests, Script, TableRequests, TableShape};
+    use super::{ReplyEvent, InFlight, Outcome, Requests, Script, TableRequests, TableShape};
 
     fn shape() -> TableShape {
         let (table, key_attribute) = ("kv".to_owned(), "key".to_owned());
@@ -315,7 +310,7 @@ mod tests {
         TableRequests::new(&shape(), OwnKeys::new(Arc::new(Keys::new(keys)), 0..keys), 1)
     }
 
-    fn ask(requests: &mut TableRequests) -> Option<(Asked, Frame)> {
+    fn ask(requests: &mut TableRequests) -> Option<(InFlight, Frame)> {
         let mut out = BytesMut::new();
         let asked = requests.ask(9, &mut out)?;
         Some((asked, Frame::take(&mut out, FRAME_MAX_BYTES).unwrap().unwrap()))
@@ -340,7 +335,7 @@ mod tests {
         requests.follow(Script::Read(0));
         while let Some((asked, frame)) = ask(&mut requests) {
             assert_eq!(frame.operation, Operation::Get.number());
-            assert_eq!(requests.take(asked, Answer::Came(&nothing())), Outcome::NotFound);
+            assert_eq!(requests.take(asked, ReplyEvent::Received(&nothing())), Outcome::NotFound);
         }
         requests.follow(Script::Write(0));
         let mut seen = Vec::new();
@@ -361,7 +356,7 @@ mod tests {
         requests.follow(Script::Read(0));
         let (asked, frame) = ask(&mut requests).unwrap();
         assert_eq!(frame.decode::<Get>().unwrap().key, Keys::new(13).encoded(12));
-        requests.take(asked, Answer::Came(&nothing()));
+        requests.take(asked, ReplyEvent::Received(&nothing()));
         requests.follow(Script::Write(0));
         let (_, frame) = ask(&mut requests).unwrap();
         let item = Item::from_bytes(&frame.decode::<Put>().unwrap().item).unwrap();
@@ -369,17 +364,17 @@ mod tests {
     }
 
     #[test]
-    fn siblings_and_unknown_fates_are_read_before_the_next_put() {
+    fn a_key_is_read_again_after_siblings_or_an_unknown_outcome() {
         let mut requests = requests(1);
         requests.follow(Script::Mix { reads_percent: 0 });
         let refused = rmp_serde::to_vec(&Err::<PutReply, _>(PutError::InvalidItem { reason: String::new() })).unwrap();
         let two = written(2);
-        for bad in [Answer::TimedOut, Answer::ConnectionLost, Answer::Came(&two), Answer::Came(&refused)] {
+        for bad in [ReplyEvent::TimedOut, ReplyEvent::ConnectionLost, ReplyEvent::Received(&two), ReplyEvent::Received(&refused)] {
             let (read, _) = ask(&mut requests).unwrap();
-            assert!(matches!(read, Asked::Read(0)));
-            requests.take(read, Answer::Came(&nothing()));
+            assert!(matches!(read, InFlight::Read(0)));
+            requests.take(read, ReplyEvent::Received(&nothing()));
             let (put, _) = ask(&mut requests).unwrap();
-            assert!(matches!(put, Asked::Put(0)));
+            assert!(matches!(put, InFlight::Put(0)));
             assert!(ask(&mut requests).is_none(), "the only key is busy");
             requests.take(put, bad);
         }
@@ -390,13 +385,13 @@ mod tests {
         let mut requests = requests(1);
         let refused = rmp_serde::to_vec(&Err::<GetReply, _>(GetError::NoSuchTable { table: String::new() })).unwrap();
         let cases = [
-            (Answer::Came(&refused), "NoSuchTable"),
-            (Answer::Came(&[0xc1]), "BadAnswer"),
-            (Answer::TimedOut, "TimedOut"),
-            (Answer::ConnectionLost, "ConnectionLost"),
+            (ReplyEvent::Received(&refused), "NoSuchTable"),
+            (ReplyEvent::Received(&[0xc1]), "BadAnswer"),
+            (ReplyEvent::TimedOut, "TimedOut"),
+            (ReplyEvent::ConnectionLost, "ConnectionLost"),
         ];
         for (answer, name) in cases {
-            assert_eq!(requests.take(Asked::Get, answer), Outcome::Failed(name.to_owned()));
+            assert_eq!(requests.take(InFlight::Get, answer), Outcome::Failed(name.to_owned()));
         }
     }
 
@@ -407,6 +402,6 @@ mod tests {
         let (asked, frame) = ask(&mut requests).unwrap();
         let get: Get = frame.decode().unwrap();
         assert_eq!((get.table.as_str(), get.key, get.trace.0), ("kv", Keys::new(1).encoded(0), 9));
-        assert!(matches!(asked, Asked::Get));
+        assert!(matches!(asked, InFlight::Get));
     }
 }

@@ -1,16 +1,16 @@
-//! Over which connection the requests for a key go.
+//! Assigns keys to connections.
 //!
 //! ```text
-//!   not said   connections to the addresses of --connect in turn; any key over any of them
-//!   first      connections to the first of them only
-//!   random     connections to all members; any key over any of them: the node that is met stores
-//!              the key or does not
-//!   ring       connections to all members; over each go the keys that its node owns: nothing needs
-//!              to be passed on
+//!   default    round-robin over the addresses of --connect; any key over any connection
+//!   first      connections to the first address only
+//!   random     connections to all members; any key over any connection, so the node may not be
+//!              one of the key's replicas
+//!   ring       connections to all members; each carries only the keys that its node owns, so no
+//!              request is forwarded
 //! ```
 //!
-//! The members, and who owns what, are learned once before the load begins, as a `Router` learns
-//! them; what happens to the ring during a measurement is not followed.
+//! The members and the partition owners are fetched once before the load begins, as a `Router`
+//! does. Ring changes during a measurement are ignored.
 
 use std::fmt;
 use std::ops::Range;
@@ -36,31 +36,29 @@ pub enum Route {
     First,
 }
 
-/// A connection to be made, and the keys that go over it.
+/// A connection to open, and the keys that it carries.
 #[derive(Clone, Debug)]
 pub struct Lane {
-    /// Where the node listens.
+    /// The address of the node.
     pub address: String,
-    /// What is read over it.
+    /// The keys that are read over this connection.
     pub keys: Arc<Keys>,
-    /// What is written over it, and over no other.
+    /// The keys that only this connection writes.
     pub own: Range<usize>,
 }
 
 /// How the load was spread, for the report.
 #[derive(Clone, Debug, Serialize)]
 pub struct Spread {
-    /// The rule; `None`: as the addresses were given.
+    /// `None` means round-robin over the given addresses.
     pub route: Option<Route>,
-    /// Nodes under load.
+    /// The number of nodes under load.
     pub nodes: usize,
-    /// Connections to them.
     pub connections: usize,
 }
 
 impl Route {
-    /// The lanes of `connections` to these nodes, whose keys are `keys` in number, and how they are
-    /// spread.
+    /// Plans `connections` lanes for `keys` keys, and describes how they are spread.
     ///
     /// # Errors
     ///
@@ -230,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_spread_is_told() {
+    fn the_spread_is_reported() {
         let map = map(3, &[0, 1, 2, 0]);
         let spread = Route::lanes(Some(Route::Random), &[], Some(&map), 4, 100, 1).unwrap().1;
         assert_eq!(spread.to_string(), "route: random; 4 connection(s) to 3 node(s)");

@@ -1,4 +1,4 @@
-//! A measurement of nodes: connect, prepare the keys, load, report.
+//! Runs a measurement against nodes: connect, prepare the keys, apply load, report.
 
 use std::net::TcpStream;
 use std::thread;
@@ -18,23 +18,19 @@ use super::tally::Tally;
 use super::target::{Target, read_secret};
 use super::worker::{Connect, Stretch, Worker};
 
-/// How long a request may take when the command line does not say.
+/// The default timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The node gives a request up first, and says so within this.
+/// Extra time for the node's own timeout error to arrive.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// Requests outstanding while keys are prepared.
 const PREPARING: usize = 64;
 
-/// Far enough to be never.
+/// A duration that is long enough to mean never.
 pub const NEVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn load(load: &Load) -> Result<u64, Failure> {
     load.check()?;
     let plot = load.plot.begin()?;
@@ -104,7 +100,8 @@ fn connect(
     lanes.iter().enumerate().map(connect).collect()
 }
 
-/// Learns the context of every key that will be written, and writes each once if that is asked for.
+/// Reads the context of every key that will be written. With `--preload`, also writes each key
+/// once.
 fn prepare_keys<C: Connect + Send>(load: &Load, workers: &mut [Worker<TableRequests, C>]) -> Result<(), Failure> {
     let scripts = match (load.preload, load.reads) {
         (true, _) => vec![Script::Read(0), Script::Write(0)],
@@ -146,7 +143,7 @@ fn measured_stretches(load: &Load) -> Vec<Stretch> {
     let stretch = |number: u64| Stretch {
         pacer: match (load.mode, load.rate) {
             (Mode::Open, Some(rate)) => {
-                // The connections take turns.
+                // Stagger the schedules of the connections.
                 let offset = Duration::from_secs_f64(number as f64 / rate);
                 Pacer::Open(Schedule::new(start + offset, rate / count as f64))
             }
@@ -161,11 +158,11 @@ fn measured_stretches(load: &Load) -> Vec<Stretch> {
     (0..count as u64).map(stretch).collect()
 }
 
-/// Runs all workers at once. Returns what they counted and how long that took: the stretch, or
-/// until the last answer.
+/// Runs all workers in parallel. Returns their merged tally and the measured time, which ends with
+/// the stretch or with the last reply, whichever comes first.
 pub fn measure<R, C>(workers: &mut [Worker<R, C>], stretches: &[Stretch]) -> (Tally, Duration)
 where
-    R: Requests<Asked: Send> + Send,
+    R: Requests<InFlight: Send> + Send,
     C: Connect + Send,
 {
     let mut tally = Tally::default();

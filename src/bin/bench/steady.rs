@@ -1,8 +1,8 @@
-//! Requests at a fixed rate over many connections, each repeated as client libraries repeat it.
+//! Sends requests at a fixed rate over many connections, and retries them as client libraries do.
 //!
-//! The closed loop of `peers` ends where a connection breaks. This one is for hours in which nodes
-//! are restarted: a request that a node refuses for the moment, or that breaks off, goes to the
-//! next node after a pause. It has failed once all of its attempts have.
+//! The closed loop of `peers` ends when a connection breaks. This loop is for long runs in which
+//! nodes restart. A request that gets a 5xx status or loses its connection goes to the next node
+//! after a pause. It fails only when all its attempts have failed.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -20,27 +20,27 @@ use super::pacer::{Pacer, Schedule, Turn};
 use super::peers::{Dialect, dial, report};
 use super::tally::{Kind, Tally};
 
-/// How often a request is sent at most, as AWS's libraries have it by default.
+/// The maximum number of attempts, which is the default of AWS's libraries.
 const ATTEMPTS: u32 = 3;
 
-/// The longest pause before the second attempt. It doubles each time, and a random part of it is
-/// waited.
+/// The maximum pause before the first retry. It doubles with each retry, and the actual pause is a
+/// random fraction of it.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A connection is used no longer than this. So a node that returns gets its share again, as behind
-/// a load balancer.
+/// The maximum lifetime of a connection. Reconnecting gives a restarted node its share of the load
+/// again, as a load balancer would.
 const CONNECTION_MAX: Duration = Duration::from_secs(30);
 
-/// A connection and what goes over it.
+/// One connection and its requests.
 struct Client<'a> {
     nodes: &'a [String],
-    /// The node that is asked now.
+    /// The index of the current node.
     at: usize,
     stream: Option<TcpStream>,
     connected: Instant,
     came: Vec<u8>,
     requests: Requests,
-    chance: StdRng,
+    rng: StdRng,
 }
 
 /// How one attempt ended.
@@ -53,10 +53,6 @@ enum Attempt {
 }
 
 /// Measures and prints. Returns how many requests failed.
-///
-/// # Errors
-///
-/// [`Failure`] when nothing could be measured.
 pub fn run(options: &DynamoDb, kind: Kind, rate_per_s: f64) -> Result<u64, Failure> {
     let (peer, connections) = (&options.peer, options.peer.outstanding);
     let start = Instant::now();
@@ -69,7 +65,7 @@ pub fn run(options: &DynamoDb, kind: Kind, rate_per_s: f64) -> Result<u64, Failu
                 connected: start,
                 came: Vec::new(),
                 requests: Requests::new(options, kind).starting_at(number * peer.keys / connections),
-                chance: StdRng::seed_from_u64(number as u64),
+                rng: StdRng::seed_from_u64(number as u64),
             };
             let turn = Duration::from_secs_f64(number as f64 / rate_per_s);
             let pacer = Pacer::Open(Schedule::new(start + turn, rate_per_s / connections as f64));
@@ -98,7 +94,7 @@ impl Client<'_> {
             };
             request.clear();
             self.requests.ask(&mut request);
-            let (outcome, repeated) = self.insist(&request);
+            let (outcome, repeated) = self.send_with_retries(&request);
             if due < count_from {
                 continue;
             }
@@ -113,8 +109,8 @@ impl Client<'_> {
         }
     }
 
-    /// The outcome, and how often the request was sent again.
-    fn insist(&mut self, request: &[u8]) -> (Result<(), String>, u32) {
+    /// Sends a request with retries. Returns the outcome and the number of retries.
+    fn send_with_retries(&mut self, request: &[u8]) -> (Result<(), String>, u32) {
         let mut repeated = 0;
         loop {
             match self.attempt(request) {
@@ -124,7 +120,7 @@ impl Client<'_> {
                 Attempt::Broken(_) => {
                     self.stream = None;
                     self.at += 1;
-                    thread::sleep((PAUSE * (1 << repeated)).mul_f64(self.chance.random_range(0.0..1.0)));
+                    thread::sleep((PAUSE * (1 << repeated)).mul_f64(self.rng.random_range(0.0..1.0)));
                     repeated += 1;
                 }
             }
@@ -144,11 +140,11 @@ impl Client<'_> {
         }
     }
 
-    /// The status of the answer, which is in `came` then.
+    /// Sends a request, reads the response into `came`, and returns its status.
     fn exchange(&mut self, request: &[u8]) -> io::Result<u16> {
         if self.stream.is_some() && self.connected.elapsed() > CONNECTION_MAX {
             self.stream = None;
-            self.at = self.chance.random_range(0..self.nodes.len());
+            self.at = self.rng.random_range(0..self.nodes.len());
         }
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
@@ -189,7 +185,7 @@ mod tests {
     use super::super::tally::Kind;
     use super::{ATTEMPTS, Client};
 
-    /// Gives each connection one answer and closes it; nothing at all where the answer is empty.
+    /// Sends `answer`, which may be empty, on each connection and then closes it.
     fn serve(answer: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -201,7 +197,7 @@ mod tests {
         address
     }
 
-    fn insist(nodes: &[String]) -> (Result<(), String>, u32) {
+    fn send_with_retries(nodes: &[String]) -> (Result<(), String>, u32) {
         let line = "slipring-bench dynamodb --connect 127.0.0.1:8000 --value-bytes 10";
         let Ok(Arguments { command: Some(Command::Dynamodb(options)), .. }) =
             Arguments::try_parse_from(line.split_whitespace())
@@ -209,9 +205,9 @@ mod tests {
             panic!("{line}")
         };
         let requests = Requests::new(&options, Kind::Put);
-        let (connected, chance) = (Instant::now(), StdRng::seed_from_u64(0));
-        let mut client = Client { nodes, at: 0, stream: None, connected, came: Vec::new(), requests, chance };
-        client.insist(b"a request")
+        let (connected, rng) = (Instant::now(), StdRng::seed_from_u64(0));
+        let mut client = Client { nodes, at: 0, stream: None, connected, came: Vec::new(), requests, rng };
+        client.send_with_retries(b"a request")
     }
 
     const SERVED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
@@ -219,15 +215,15 @@ mod tests {
     const WRONG: &str = "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n";
 
     #[test]
-    fn what_a_node_cannot_answer_now_is_asked_of_the_next_one() {
+    fn a_transient_failure_is_retried_on_the_next_node() {
         let (served, busy, silent) = (serve(SERVED), serve(BUSY), serve(""));
-        assert_eq!(insist(std::slice::from_ref(&served)), (Ok(()), 0));
-        assert_eq!(insist(&[busy.clone(), silent, served]), (Ok(()), 2));
-        assert_eq!(insist(&[busy]), (Err("Status503".to_owned()), ATTEMPTS - 1));
+        assert_eq!(send_with_retries(std::slice::from_ref(&served)), (Ok(()), 0));
+        assert_eq!(send_with_retries(&[busy.clone(), silent, served]), (Ok(()), 2));
+        assert_eq!(send_with_retries(&[busy]), (Err("Status503".to_owned()), ATTEMPTS - 1));
     }
 
     #[test]
-    fn what_is_wrong_is_asked_once() {
-        assert_eq!(insist(&[serve(WRONG), serve(SERVED)]), (Err("Status400".to_owned()), 0));
+    fn a_client_error_is_not_retried() {
+        assert_eq!(send_with_retries(&[serve(WRONG), serve(SERVED)]), (Err("Status400".to_owned()), 0));
     }
 }

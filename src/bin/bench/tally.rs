@@ -1,29 +1,27 @@
-//! What the answers add up to.
+//! Counts the latencies and errors of requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// Longer latencies count as this one, in nanoseconds.
+/// Longer latencies are clamped to this.
 const LATENCY_MAX_NS: u64 = 600_000_000_000;
 
-/// A day: later answers count in its last second.
+/// Replies after the first day are counted in its last second.
 const SECONDS_MAX: usize = 86_399;
 
-/// What was asked for.
+/// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// A get.
     Get,
-    /// A put.
     Put,
-    /// A frame to be sent back.
+    /// A frame for the echo server.
     Echo,
 }
 
 impl Kind {
-    /// Its name in reports.
+    /// Returns the name used in reports.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -33,18 +31,18 @@ impl Kind {
     }
 }
 
-/// One kind of request.
+/// The counts for one kind of request.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Latencies of those that succeeded, in nanoseconds.
+    /// The latencies of successful requests.
     pub latency_ns: Histogram<u64>,
     /// How many were answered in each second of the measurement.
     pub per_second: Vec<u64>,
     /// Successful gets that found nothing.
     pub not_found: u64,
-    /// How often one was sent again.
+    /// The number of retries.
     pub repeated: u64,
-    /// The others, by what went wrong.
+    /// Failed requests, by error name.
     pub errors: BTreeMap<String, u64>,
 }
 
@@ -56,8 +54,8 @@ pub struct Tally {
 
 impl Default for Row {
     fn default() -> Self {
-        // Bounds and digits are constants that hdrhistogram accepts; without bounds it would grow
-        // by itself.
+        // hdrhistogram accepts these constant bounds and digits. The fallback without bounds grows
+        // as needed.
         let latency_ns = Histogram::new_with_bounds(1, LATENCY_MAX_NS, 3).or_else(|_| Histogram::new(3));
         let latency_ns = latency_ns.unwrap_or_else(|_| unreachable!("3 digits are allowed"));
         Self { latency_ns, per_second: Vec::new(), not_found: 0, repeated: 0, errors: BTreeMap::new() }
@@ -65,12 +63,12 @@ impl Default for Row {
 }
 
 impl Row {
-    /// Those that failed.
+    /// Returns the number of failed requests.
     pub fn failed(&self) -> u64 {
         self.errors.values().sum()
     }
 
-    /// Adds those of another thread.
+    /// Adds the counts of another thread.
     pub fn merge(&mut self, other: &Self) {
         // Both have the same bounds, so this cannot fail.
         let _ = self.latency_ns.add(&other.latency_ns);
@@ -85,13 +83,13 @@ impl Row {
 }
 
 impl Tally {
-    /// `count` requests succeeded after `latency`.
+    /// Records `count` successful requests with this latency.
     pub fn record(&mut self, kind: Kind, latency: Duration, count: u64) {
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX).clamp(1, LATENCY_MAX_NS);
         let _ = self.row(kind).latency_ns.record_n(ns, count);
     }
 
-    /// They were answered so long after the beginning.
+    /// Records `count` replies that arrived `since_begin` after the measurement began.
     pub fn answered(&mut self, kind: Kind, since_begin: Duration, count: u64) {
         let per_second = &mut self.row(kind).per_second;
         let second = usize::try_from(since_begin.as_secs()).unwrap_or(usize::MAX).min(SECONDS_MAX);
@@ -101,39 +99,39 @@ impl Tally {
         per_second[second] += count;
     }
 
-    /// One that succeeded found nothing.
+    /// Records a successful request that found nothing.
     pub fn record_not_found(&mut self, kind: Kind) {
         self.row(kind).not_found += 1;
     }
 
-    /// Requests were sent again, so many times in all.
+    /// Records retries.
     pub fn record_repeated(&mut self, kind: Kind, times: u64) {
         self.row(kind).repeated += times;
     }
 
-    /// `count` requests failed.
+    /// Records `count` failed requests.
     pub fn record_error(&mut self, kind: Kind, error: String, count: u64) {
         *self.row(kind).errors.entry(error).or_default() += count;
     }
 
-    /// Adds those of another thread.
+    /// Adds the counts of another thread.
     pub fn merge(&mut self, other: &Self) {
         for (kind, row) in &other.rows {
             self.row(*kind).merge(row);
         }
     }
 
-    /// Kind by kind.
+    /// Returns the row of each kind of request.
     pub fn rows(&self) -> impl Iterator<Item = (Kind, &Row)> {
         self.rows.iter().map(|(kind, row)| (*kind, row))
     }
 
-    /// All that failed.
+    /// Returns the number of failed requests of all kinds.
     pub fn failed(&self) -> u64 {
         self.rows.values().map(Row::failed).sum()
     }
 
-    /// One way in which some failed.
+    /// Returns the name of one of the errors, if any.
     pub fn first_error(&self) -> Option<&str> {
         self.rows.values().find_map(|row| row.errors.keys().next()).map(String::as_str)
     }

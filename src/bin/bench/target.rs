@@ -1,4 +1,4 @@
-//! The nodes under load: connecting to them, and what their table looks like.
+//! Connects to the nodes under load, and fetches their table's schema.
 
 use std::io;
 use std::net::TcpStream;
@@ -14,26 +14,21 @@ use tokio::runtime::{Builder, Runtime};
 use super::failure::Failure;
 use super::worker::prepare;
 
-/// Bound of connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How to reach a node.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// Its bridge address.
+    /// The node's bridge address.
     pub address: String,
-    /// The cluster's secret, where it has one.
+    /// The cluster's secret, if it has one.
     pub secret: Option<Secret>,
-    /// Bound of one write.
+    /// The timeout of one write.
     pub write_timeout: Duration,
 }
 
 impl Target {
-    /// Connects, introduces itself, and hands the connection over for blocking use.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::NoConnection`] when there is no answer, or the node refuses.
+    /// Connects, performs the handshake, and returns a blocking stream.
     pub fn connect(&self) -> Result<TcpStream, Failure> {
         let refused = |reason: String| Failure::NoConnection { reason: format!("{}: {reason}", self.address) };
         let dialled = runtime()?.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, self.dial()).await });
@@ -50,11 +45,8 @@ impl Target {
         blocking(stream).map_err(|error| error.to_string())
     }
 
-    /// The name of the partition key of `table`.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Usage`] when there is no such table or its keys are not plain texts.
+    /// Returns the name of the partition key of `table`. The table must have a string partition key
+    /// and no sort key.
     pub fn key_attribute(&self, table: &str) -> Result<String, Failure> {
         let usage = |reason: String| Failure::Usage { reason };
         let tables = runtime()?.block_on(self.tables())?;
@@ -66,11 +58,7 @@ impl Target {
         Ok(schema.partition_key.name)
     }
 
-    /// Who owns what, as the node says.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::NoConnection`] when it does not say.
+    /// Fetches the members and the partition owners from the node.
     pub fn learn(&self) -> Result<RouteMap, Failure> {
         let lesson = runtime()?.block_on(learn(&self.address, &self.options()));
         Ok(lesson.map_err(|error| Failure::NoConnection { reason: error.to_string() })?.map)
@@ -87,31 +75,19 @@ impl Target {
     }
 }
 
-/// The secret in a file.
-///
-/// # Errors
-///
-/// [`Failure::Usage`] when the file holds none.
+/// Reads the cluster's secret from a file.
 pub fn read_secret(path: &Path) -> Result<Secret, Failure> {
     let unusable = |error| Failure::Usage { reason: format!("--secret-file {}: {error}", path.display()) };
     let secret = slipring::config::Secret::read(path).map_err(unusable)?;
     Ok(Secret::new(secret.as_bytes().to_vec()))
 }
 
-/// A runtime for a few connections' first words.
-///
-/// # Errors
-///
-/// When the system has no resources for one.
+/// Creates a runtime for handshakes and other setup requests.
 pub fn runtime() -> Result<Runtime, Failure> {
     Builder::new_current_thread().enable_all().build().map_err(Failure::io("starting a runtime"))
 }
 
-/// Leaves tokio: reads and writes block from now on.
-///
-/// # Errors
-///
-/// When the system refuses.
+/// Converts a tokio stream to a blocking one.
 pub fn blocking(stream: tokio::net::TcpStream) -> io::Result<TcpStream> {
     let stream = stream.into_std()?;
     stream.set_nonblocking(false)?;

@@ -9,19 +9,18 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::frames::Inbox;
 use super::pacer::{Pacer, Turn};
-use super::requests::{Answer, Outcome, Requests};
+use super::requests::{ReplyEvent, Outcome, Requests};
 use super::tally::Tally;
 
-/// No more is written at once: the other side answers meanwhile, and its answers must be read.
+/// The limit of one write, because the replies that arrive meanwhile must be read too.
 const WRITE_BYTES: usize = 256 * 1024;
 
-/// How often requests without an answer are looked for, and how long a lost connection is left
-/// alone.
+/// The interval between checks for timed-out requests, and between attempts to reconnect.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Makes a connection, the first one or the next.
+/// Opens a worker's connections.
 pub trait Connect {
-    /// A connection on which frames may be sent.
+    /// Returns a connection that is ready for frames.
     fn connect(&self) -> Option<TcpStream>;
 }
 
@@ -31,24 +30,24 @@ impl<F: Fn() -> Option<TcpStream>> Connect for F {
     }
 }
 
-/// A stretch of load.
+/// One phase of load.
 #[derive(Clone, Copy, Debug)]
 pub struct Stretch {
-    /// When requests go.
+    /// Decides when requests are sent.
     pub pacer: Pacer,
-    /// The most that may be without an answer.
+    /// The maximum number of requests in flight.
     pub outstanding: usize,
-    /// Requests that are meant to go before this instant are not counted.
+    /// Requests that are due before this instant are not counted.
     pub count_from: Instant,
-    /// No request goes from here on.
+    /// No request is sent after this instant.
     pub until: Instant,
-    /// Nor after this many were counted.
+    /// Sending also stops after this many requests have been counted.
     pub requests: u64,
-    /// A request without an answer for so long has failed.
+    /// A request fails if it has no reply after this time.
     pub timeout: Duration,
 }
 
-/// A request under way.
+/// A request in flight.
 #[derive(Clone, Copy)]
 struct Pending<A> {
     id: u64,
@@ -57,15 +56,15 @@ struct Pending<A> {
     sent: Instant,
 }
 
-/// See the module.
+/// Drives one connection from one thread.
 pub struct Worker<R: Requests, C> {
     connector: C,
     stream: Option<TcpStream>,
     inbox: Inbox,
     out: BytesMut,
-    /// What the worker asks for.
+    /// The source of the worker's requests.
     pub requests: R,
-    slots: Vec<Option<Pending<R::Asked>>>,
+    slots: Vec<Option<Pending<R::InFlight>>>,
     free: Vec<usize>,
     sent: u64,
     counted: u64,
@@ -74,7 +73,7 @@ pub struct Worker<R: Requests, C> {
 }
 
 impl<R: Requests, C: Connect> Worker<R, C> {
-    /// A worker on a connection that is open.
+    /// Creates a worker on an open connection.
     pub fn new(stream: TcpStream, connector: C, requests: R) -> Self {
         Self {
             connector,
@@ -91,8 +90,8 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         }
     }
 
-    /// Sends until the stretch or the requests are over, waits for the answers, and hands out what
-    /// they add up to.
+    /// Sends until the stretch ends or the requests run out. Then waits for the replies, and
+    /// returns their tally.
     pub fn run(&mut self, mut stretch: Stretch) -> Tally {
         self.slots = vec![None; stretch.outstanding];
         self.free = (0..stretch.outstanding).rev().collect();
@@ -113,7 +112,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         std::mem::take(&mut self.tally)
     }
 
-    /// Encodes whatever may go now.
+    /// Encodes all requests that can be sent now.
     fn fill(&mut self, stretch: &mut Stretch) -> Next {
         let now = Instant::now();
         while let Some(slot) = self.free.last().copied() {
@@ -138,7 +137,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         Next::AfterAnswer
     }
 
-    /// Writes what `fill` encoded, waits for something to do, and takes the answers that are there.
+    /// Writes what `fill` encoded, waits for work, and processes the replies that have arrived.
     fn exchange(&mut self, next: Next, stretch: &Stretch) -> io::Result<()> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         if !self.out.is_empty() {
@@ -148,7 +147,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         let wait = match next {
             Next::Now => Some(Duration::ZERO),
             Next::At(due) => Some(due.saturating_duration_since(Instant::now()).min(SWEEP_INTERVAL)),
-            // The read itself waits, for a sweep interval at most: one system call less.
+            // The read itself blocks for at most a sweep interval, which saves a system call.
             Next::AfterAnswer | Next::Finished => None,
         };
         if let Some(wait) = wait
@@ -167,12 +166,12 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         let now = Instant::now();
         while let Some(frame) = self.inbox.next_frame().map_err(io::Error::other)? {
             let slot = usize::from(frame.id as u16);
-            // An answer that came too late finds its slot empty or taken by another request.
+            // A late reply finds its slot empty or taken by another request.
             let Some(pending) = self.slots.get_mut(slot).and_then(|slot| slot.take_if(|it| it.id == frame.id)) else {
                 continue;
             };
             self.free.push(slot);
-            let outcome = self.requests.take(pending.asked, Answer::Came(frame.payload));
+            let outcome = self.requests.take(pending.asked, ReplyEvent::Received(frame.payload));
             count::<R>(&mut self.tally, &pending, outcome, now, stretch);
         }
         Ok(())
@@ -182,7 +181,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         let now = Instant::now();
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL;
-            self.give_up(|pending| now.duration_since(pending.sent) > stretch.timeout, Answer::TimedOut, stretch);
+            self.give_up(|pending| now.duration_since(pending.sent) > stretch.timeout, ReplyEvent::TimedOut, stretch);
         }
     }
 
@@ -190,10 +189,10 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         self.stream = None;
         self.out.clear();
         self.inbox.clear();
-        self.give_up(|_| true, Answer::ConnectionLost, stretch);
+        self.give_up(|_| true, ReplyEvent::ConnectionLost, stretch);
     }
 
-    fn give_up(&mut self, is_meant: impl Fn(&Pending<R::Asked>) -> bool, why: Answer<'_>, stretch: &Stretch) {
+    fn give_up(&mut self, is_meant: impl Fn(&Pending<R::InFlight>) -> bool, why: ReplyEvent<'_>, stretch: &Stretch) {
         let now = Instant::now();
         for (slot, waiting) in self.slots.iter_mut().enumerate() {
             if let Some(pending) = waiting.take_if(|pending| is_meant(pending)) {
@@ -204,7 +203,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         }
     }
 
-    /// Tries until the stretch is over; nothing is outstanding meanwhile.
+    /// Tries to reconnect until the stretch ends. No request is in flight meanwhile.
     fn reconnect(&mut self, stretch: &Stretch) -> bool {
         while Instant::now() < stretch.until {
             std::thread::sleep(SWEEP_INTERVAL);
@@ -217,14 +216,14 @@ impl<R: Requests, C: Connect> Worker<R, C> {
     }
 }
 
-/// What `fill` leaves to wait for.
+/// What the worker waits for after `fill`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     /// There is more to write.
     Now,
     /// The next request is due then.
     At(Instant),
-    /// There is room for a request only after an answer.
+    /// A slot becomes free only after a reply.
     AfterAnswer,
     /// There are no more requests.
     Finished,
@@ -232,7 +231,7 @@ enum Next {
 
 fn count<R: Requests>(
     tally: &mut Tally,
-    pending: &Pending<R::Asked>,
+    pending: &Pending<R::InFlight>,
     outcome: Outcome,
     now: Instant,
     stretch: &Stretch,
@@ -250,7 +249,7 @@ fn count<R: Requests>(
     tally.answered(kind, now.duration_since(stretch.count_from), 1);
 }
 
-/// Prepares a connection for a worker: reads and writes that do not hang for ever.
+/// Sets the socket options that a worker needs, including read and write timeouts.
 pub fn prepare(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(SWEEP_INTERVAL))?;

@@ -1,4 +1,4 @@
-//! The ports of a node, and what an operator is told where one cannot be had.
+//! Binds the ports of a node, and advises the operator if that fails.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
@@ -6,15 +6,15 @@ use std::net::{SocketAddr, TcpListener};
 use socket2::SockRef;
 use thiserror::Error;
 
-/// Connections that wait to be accepted, if the system allows as many: a burst of clients that
-/// connect again after a restart.
+/// The listen backlog, if the kernel allows that much. It absorbs the clients that reconnect after
+/// a restart.
 const BACKLOG: i32 = 4096;
 
 /// A port cannot be listened on. Nothing was started.
 #[derive(Debug, Error)]
 #[error("{key} = \"{address}\" cannot be listened on: {source}; {}", advice(.source, *.address))]
 pub struct ListenError {
-    /// Where the address is configured.
+    /// The configuration key of the address.
     key: &'static str,
     address: SocketAddr,
     source: io::Error,
@@ -55,7 +55,7 @@ mod tests {
 
     use super::listen;
 
-    /// Rust's own listeners take 128.
+    /// The backlog of Rust's standard listener is only 128.
     #[test]
     fn a_burst_of_clients_is_let_in_before_any_is_accepted() {
         let most = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
@@ -76,7 +76,7 @@ mod tests {
             in_use.starts_with("http.listen = \"127.0.0.1:") && in_use.contains("is another node running?"),
             "{in_use}"
         );
-        // Reserved for documentation: no machine has it.
+        // This address is reserved for documentation, so no machine has it.
         let foreign = said(([192, 0, 2, 1], 8000).into());
         assert!(foreign.contains("192.0.2.1 is no address of this machine"), "{foreign}");
     }

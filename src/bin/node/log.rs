@@ -1,4 +1,4 @@
-//! The node's log: lines on the standard error, and what becomes of them when the process ends.
+//! Sets up the node's log on the standard error, and flushes it when the process ends.
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -12,10 +12,10 @@ use thiserror::Error;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::ParseError;
 
-/// A process that ends waits no longer for whatever takes its last lines.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+/// How long an exiting process waits for its last lines to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Why there is no log. Nothing was started.
+/// Why the log could not be set up. Nothing was started.
 #[derive(Debug, Error)]
 pub enum LogError {
     #[error("log.filter: {0}")]
@@ -24,21 +24,21 @@ pub enum LogError {
     System(#[from] io::Error),
 }
 
-/// The log. What was logged is written when this is dropped.
+/// The log. Dropping it flushes the pending lines.
 pub struct Log(LogQueue);
 
 impl Log {
-    /// Everything that is logged goes to the standard error; a panic too, before it ends the
-    /// process.
+    /// Starts logging to the standard error. A panic is logged too, before it ends the process.
     pub fn start(config: &Config, metrics: &ProcessMetrics) -> Result<Self, LogError> {
         let filter: EnvFilter = config.log.filter.parse()?;
-        // A descriptor of its own: the lock of `std::io::stderr` would be held for as long as the
-        // log is stuck.
+        // Use a separate descriptor, because a blocked log would otherwise hold the lock of
+        // `std::io::stderr`.
         let output = File::from(io::stderr().as_fd().try_clone_to_owned()?);
         let signs = LogSigns { dropped: metrics.log_lines_dropped.clone(), failing: metrics.log_failing.clone() };
         let queue = LogQueue::start(output, signs)?;
         let writer = queue.clone();
-        // Colours are for people: in a file they would stand between a field's name and its value.
+        // Use colours only on a terminal. In a file, their escape codes would separate a field's
+        // name from its value.
         let log = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_writer(move || writer.clone())
@@ -51,7 +51,7 @@ impl Log {
         let last = queue.clone();
         std::panic::set_hook(Box::new(move |panic| {
             tracing::error!(%panic, "a defect in the program: the process ends");
-            last.flush(LAST_WORDS);
+            last.flush(FLUSH_TIMEOUT);
         }));
         Ok(Self(queue))
     }
@@ -59,17 +59,18 @@ impl Log {
 
 impl Drop for Log {
     fn drop(&mut self) {
-        self.0.flush(LAST_WORDS);
+        self.0.flush(FLUSH_TIMEOUT);
     }
 }
 
-/// A line on the standard error, before there is a log. A failure is ignored, because it could only
-/// be reported there.
+/// Prints a line to the standard error before the log exists. A failure is ignored, because it
+/// could only be reported there.
 pub fn complain(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Text on the standard output. A reader that has seen enough, as `head` has, is no failure.
+/// Prints text to the standard output. Errors are ignored, because a reader such as `head` may
+/// close the pipe early.
 pub fn show(text: &str) {
     let mut output = io::stdout().lock();
     let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());

@@ -61,7 +61,7 @@ fn main() -> ExitCode {
     };
     #[cfg(target_os = "linux")]
     if arguments.with_parent {
-        // Where the system refuses, the node outlives its playground, as other processes do.
+        // If this fails, the node merely outlives its playground, like any other process.
         let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
     }
     if arguments.check {

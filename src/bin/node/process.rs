@@ -1,7 +1,6 @@
-//! One node process from start to end: open, found or join, serve, stop.
+//! The lifecycle of a node process: open the data directory, found or join a cluster, serve, stop.
 //!
-//! Starting is recovering: there is no other way in, whether the last process was stopped or
-//! killed.
+//! Every start is a recovery, whether the previous process was stopped or killed.
 
 use std::mem::ManuallyDrop;
 use std::net::TcpListener as StdListener;
@@ -50,15 +49,15 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
 
 use super::listen::{ListenError, listen};
-use super::stop::{Guests, StopSignals};
+use super::stop::{Connections, StopSignals};
 
-/// How often is looked for a failed sync.
+/// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often the open files are counted.
 const COUNT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why the node does not serve. What was acknowledged before is on disk.
+/// Why the node could not start or had to stop. All acknowledged writes are on disk.
 #[derive(Debug, Error)]
 pub enum StartError {
     #[error("node.name: {0}")]
@@ -96,7 +95,7 @@ pub enum StartError {
     RunsTwice { said_by: NodeId, other: String },
 }
 
-/// The system says "temporarily unavailable" and means threads.
+/// Explains "temporarily unavailable", which usually means that the thread limit was reached.
 fn advice(refused: &std::io::Error) -> &'static str {
     match refused.kind() {
         std::io::ErrorKind::WouldBlock => {
@@ -107,7 +106,7 @@ fn advice(refused: &std::io::Error) -> &'static str {
 }
 
 impl StartError {
-    /// 2 where the configuration or its surroundings are wrong, 1 where something broke.
+    /// Returns 2 for a wrong configuration or environment, and 1 for a failure at run time.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::System(_) | Self::WorkerLost | Self::StorageFailed { .. } | Self::Storage(_) => 1,
@@ -124,7 +123,7 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
     let local = identity(&config, claimed.directory_id())?;
     let mut founded = stored_cluster(&config, &claimed, &local)?;
-    // From here on the directory changes: whatever can be refused has been.
+    // All checks that can refuse the start have passed. The directory is modified from here on.
     let directory = claimed.begin()?;
     if let Some(founded) = &mut founded {
         note_lost_engine(&directory, founded)?;
@@ -134,14 +133,14 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     let http_connections_max = files.http;
     let node =
         Opened { config: Arc::new(config), local, founded, directory, storage, commit, metrics, http_connections_max };
-    // Never dropped: that waits for look-ups of names under way, and a name server that is gone
-    // lets them hang.
+    // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
+    // is gone.
     let system = ManuallyDrop::new(System::new());
     system.block_on(node.live(bridge, http))
 }
 
-/// A member whose engine's folder is gone or empty has lost its records, as if its whole disk were
-/// new. The CLUSTER file says so before a new engine hides it.
+/// A member whose engine folder is missing or empty has lost its records, as if its disk were new.
+/// Records that in the CLUSTER file before a new engine hides the loss.
 fn note_lost_engine(directory: &DataDirectory, founded: &mut FoundedCluster) -> Result<(), StartError> {
     let is_lost = match std::fs::read_dir(directory.engine_path()) {
         Ok(mut files) => files.next().is_none(),
@@ -155,8 +154,8 @@ fn note_lost_engine(directory: &DataDirectory, founded: &mut FoundedCluster) -> 
     Ok(())
 }
 
-/// Has the system allow as many open files as it will, and both listeners take no more connections
-/// than that bears.
+/// Raises the limit on open files as far as possible, and caps the connections of both listeners to
+/// fit.
 fn divide_files(config: &mut Config, metrics: &Metrics) -> OpenFiles {
     let (workers, connections) = (config.worker_threads(cores()), config.limits.connections);
     let files = OpenFiles::divide(open_files::raise_limit(), workers, connections);
@@ -169,10 +168,10 @@ fn divide_files(config: &mut Config, metrics: &Metrics) -> OpenFiles {
     files
 }
 
-/// Never ends by itself.
+/// Updates the metric of open files periodically, forever.
 async fn count_files(metrics: Metrics) {
     loop {
-        // Where there are many it takes a while.
+        // Counting can be slow if many files are open.
         if let Ok(Some(open)) = tokio::task::spawn_blocking(open_files::count).await {
             metrics.process.open_files.set(i64::try_from(open).unwrap_or(i64::MAX));
         }
@@ -180,11 +179,11 @@ async fn count_files(metrics: Metrics) {
     }
 }
 
-/// What the process owns while it lives.
+/// The resources that the process owns while it runs.
 struct Opened {
     config: Arc<Config>,
     local: LocalIdentity,
-    /// The cluster that the data directory belongs to, if it does already.
+    /// The cluster that the data directory already belongs to, if any.
     founded: Option<FoundedCluster>,
     directory: DataDirectory,
     storage: Arc<FjallStorage>,
@@ -227,11 +226,11 @@ impl Opened {
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
-        let guests = Guests { health, http: server, bridge: listeners, metrics };
+        let open_connections = Connections { health, http: server, bridge: listeners, metrics };
         let limits = &self.config.limits;
         let stopped = async {
             signals.next().await;
-            guests.leave(limits, &mut signals).await;
+            open_connections.leave(limits, &mut signals).await;
         };
         tokio::select! {
             biased;
@@ -248,7 +247,8 @@ impl Opened {
         }
     }
 
-    /// The cluster in the data directory, or one that is founded or joined now and then kept there.
+    /// Returns the cluster of the data directory. If there is none, founds or joins one and stores
+    /// it.
     async fn belong(
         &self,
         bridge: &StdListener,
@@ -320,8 +320,8 @@ async fn failed_sync(commit: &GroupCommit) -> String {
     }
 }
 
-/// Starts all shards, then the control actors here, then the rest of each worker. The listeners of
-/// the bridge.
+/// Starts all shards, then the control actors on this thread, then the rest of each worker. Returns
+/// the listeners of the bridge.
 async fn start_actors(
     blueprint: &Blueprint,
     view: &Arc<View>,
@@ -354,14 +354,14 @@ async fn start_actors(
         listeners.push(doors.leave.clone());
         stores.push(store(doors, blueprint, &census));
     }
-    // A copy of a node must not serve before the others have had the time to refuse it.
+    // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
     workers.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
     Ok(listeners)
 }
 
-/// What the HTTP API of a worker works with.
+/// Builds the store of a worker's HTTP APIs.
 fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
     let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, views, .. } = doors;
     Store {
@@ -405,7 +405,7 @@ enum End {
     RunsTwice(RunsTwice),
 }
 
-/// Hears of what ends a process and passes it on to its end.
+/// Receives the events that end the process, and forwards them to the main task.
 struct EndGuard {
     ended: mpsc::UnboundedSender<End>,
 }
@@ -445,7 +445,7 @@ impl Handler<LeftCluster> for EndGuard {
     }
 }
 
-/// Who this node is, by its configuration and its data directory.
+/// Builds this node's identity from its configuration and its data directory.
 fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError> {
     let member =
         Member { id: NodeId::new(&config.node.name)?, zone: config.node.zone.clone(), weight: config.node.weight };
@@ -460,8 +460,8 @@ fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError
     })
 }
 
-/// The cluster that the data directory belongs to, if it does; it must be the one that is
-/// configured.
+/// Reads the cluster that the data directory belongs to, if any, and checks it against the
+/// configuration.
 fn stored_cluster(
     config: &Config,
     claimed: &ClaimedDirectory,
@@ -472,7 +472,7 @@ fn stored_cluster(
     let founded: FoundedCluster =
         serde_json::from_slice(&bytes).map_err(|source| StartError::DamagedClusterFile { path, source })?;
     check_founded(local, &founded)?;
-    // Whatever N is: only the shape of the ring is looked at here.
+    // Any quorum will do, because only the shape of the ring is checked here.
     let one = Quorum::new(1, 1, 1).map_err(ViewError::from)?;
     founded.metadata(one).map_err(ViewError::from)?;
     Ok(Some(founded))
@@ -482,7 +482,8 @@ fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {
     Ok(serde_json::to_vec_pretty(founded)?)
 }
 
-/// Of the engine's files it keeps half open for reads, because compaction opens others for a while.
+/// Only half of the engine's file budget stays open for reads, because compaction opens more files
+/// temporarily.
 fn engine_options(config: &Config, files: usize) -> EngineOptions {
     EngineOptions {
         open_files: files / 2,

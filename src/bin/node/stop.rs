@@ -1,11 +1,11 @@
-//! How a node ends when it is told to: without losing a request.
+//! Shuts a node down gracefully, without losing a request.
 //!
 //! ```text
-//!   signal ──▶ /health says 503 for limits.stop_notice_ms; all is served
-//!          ──▶ no new connections; what is under way is answered;
-//!              idle clients get a second to ask once more
-//!          ──▶ the same for other nodes
-//!          ──▶ the end, after limits.stop_timeout_ms at the latest; at once with a second signal
+//!   signal ──▶ /health returns 503 for limits.stop_notice_ms; requests are still served
+//!          ──▶ no new connections; requests in flight are answered;
+//!              idle clients get one second to send a last request
+//!          ──▶ connections from other nodes are closed in the same way
+//!          ──▶ exit, after limits.stop_timeout_ms at the latest, or at once on a second signal
 //! ```
 
 use std::time::Duration;
@@ -20,12 +20,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-/// A load balancer asks for `/health` more often than that.
-const WATCHED: Duration = Duration::from_secs(60);
+/// A load balancer is assumed to exist if `/health` was requested within this time.
+const HEALTH_CHECK_WINDOW: Duration = Duration::from_secs(60);
 
-/// A connection that rests is closed after this time. A client that uses it more often loses
-/// nothing.
-const REST: Duration = Duration::from_secs(1);
+/// During shutdown, an idle connection is closed after this time. A client that uses it more often
+/// loses no request.
+const IDLE_GRACE: Duration = Duration::from_secs(1);
 
 /// The signals that stop a process: SIGTERM, SIGINT (Ctrl-C), and SIGHUP (the terminal is gone)
 /// unless it was ignored at the start, as with `nohup`.
@@ -36,7 +36,7 @@ pub struct StopSignals {
 }
 
 impl StopSignals {
-    /// Heard from now on, the first and those after it.
+    /// Installs the signal handlers. Every signal from now on is received.
     pub fn listen() -> Self {
         let hear = |kind| {
             let heard = signal(kind);
@@ -67,16 +67,16 @@ async fn one(signal: &mut Option<Signal>) {
     }
 }
 
-/// Whether SIGHUP was ignored when the process began. Where the system does not tell, the signal is
-/// left as it is, which is right in both cases.
+/// Returns whether SIGHUP was ignored when the process started. If that is unknown, returns true,
+/// because leaving the signal alone is correct in both cases.
 fn ignores_hang_up() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     ignored.is_none_or(|ignored| ignored & 1 != 0)
 }
 
-/// All connections to a node that serves.
-pub struct Guests {
+/// The connections of a serving node.
+pub struct Connections {
     pub health: Health,
     pub http: Server,
     /// The listeners of the bridge.
@@ -84,12 +84,12 @@ pub struct Guests {
     pub metrics: Metrics,
 }
 
-impl Guests {
-    /// Takes leave of all of them, within the time that is configured and until another signal
-    /// comes.
+impl Connections {
+    /// Closes all connections gracefully. Gives up after `limits.stop_timeout_ms` or on another
+    /// signal.
     pub async fn leave(self, limits: &LimitsSection, signals: &mut StopSignals) {
         let most = Duration::from_millis(limits.stop_timeout_ms);
-        // The other half is for what is under way then.
+        // Keep at least half of the timeout for the requests in flight.
         let notice = Duration::from_millis(limits.stop_notice_ms).min(most / 2);
         info!("stopping after the requests in flight");
         tokio::select! {
@@ -105,7 +105,7 @@ impl Guests {
     async fn take_leave(&self, notice: Duration) {
         self.health.stopping();
         self.metrics.process.stopping.set(1);
-        if self.health.was_asked_within(WATCHED) {
+        if self.health.was_asked_within(HEALTH_CHECK_WINDOW) {
             sleep(notice).await;
         }
         self.http.close();
@@ -114,8 +114,8 @@ impl Guests {
     }
 
     async fn leave_http(&self) {
-        // Those that rest are still there then, and so is what takes longer.
-        let _ = timeout(REST, self.http.emptied()).await;
+        // Idle connections and slow requests outlast this timeout.
+        let _ = timeout(IDLE_GRACE, self.http.emptied()).await;
         self.http.drain();
         self.http.emptied().await;
     }

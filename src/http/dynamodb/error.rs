@@ -1,4 +1,4 @@
-//! What the API answers when it refuses: one variant for each type of error that DynamoDB has.
+//! The errors of the API, with one variant for each of DynamoDB's error types.
 //!
 //! ```text
 //!   ApiError ── status ──────> 400, for most
@@ -6,9 +6,8 @@
 //!            ── to_json ─────> {"__type": "...", "message": "..."}
 //! ```
 //!
-//! Clients take the name behind the `#` and decide by it whether to retry. The namespaces, and
-//! whether a text is called `message` or `Message`, are spelled as the service spells them, which
-//! is not consistent.
+//! Clients decide by the name after the `#` whether to retry. The namespaces, and the spelling of
+//! `message` or `Message`, follow DynamoDB, which is inconsistent.
 //!
 //! Source: API reference, "Common Errors" and the errors of each operation; developer guide, "Error
 //! handling with DynamoDB".
@@ -19,10 +18,10 @@ use std::fmt;
 use super::json_out::JsonWriter;
 use crate::item::Item;
 
-/// A text for the client.
+/// An error message for the client.
 pub type Message = Cow<'static, str>;
 
-/// What texts of validation errors begin with that have nothing before them.
+/// Validation messages that start with one of these get no "1 validation error detected" prefix.
 const BARE: [&str; 5] = [
     "One or more parameter values were invalid",
     "Invalid UpdateExpression",
@@ -31,26 +30,24 @@ const BARE: [&str; 5] = [
     "Value provided in ExpressionAttributeNames",
 ];
 
-/// Why a request was refused or not carried out, as the client sees it.
+/// Why a request was refused or failed, as the client sees it.
 ///
-/// Unless a variant says otherwise nothing was written. Those that a client library retries by
-/// itself say so.
+/// Nothing was written, unless a variant says otherwise. Variants that client libraries retry
+/// automatically say so.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ApiError {
-    /// A parameter is missing, malformed or does not fit the others. Correct the request.
+    /// A parameter is missing, malformed or inconsistent with the others. Correct the request.
     Validation {
-        /// What is wrong with it.
         message: Message,
     },
-    /// The body is not JSON, or a value in it has another JSON type than the API defines. Correct
-    /// the request.
+    /// The body is not JSON, or a value in it has the wrong JSON type. Correct the request.
     Serialization {
-        /// Where JSON of another type stands; nothing for a body that is not JSON at all.
+        /// Describes the type mismatch. `None` if the body is not JSON at all.
         message: Option<Message>,
     },
     /// There is no such operation, or it is not supported here.
     UnknownOperation {
-        /// Nothing for an operation that does not exist.
+        /// `None` if the operation does not exist.
         message: Option<Message>,
     },
     /// The request is not signed.
@@ -59,121 +56,101 @@ pub enum ApiError {
     UnrecognizedClient,
     /// The signature cannot be checked: parts of it are missing or malformed.
     IncompleteSignature {
-        /// Which.
         message: Message,
     },
-    /// The signature is another one than the secret key gives, or it is too old.
+    /// The signature does not match the secret key, or has expired.
     InvalidSignature {
-        /// What differs.
         message: Message,
     },
-    /// The access key may not do that.
+    /// The caller is not allowed to make this request.
     AccessDenied {
-        /// Who may not do what.
         message: Message,
     },
     /// There is no such table or index, or it is not `ACTIVE`.
     ResourceNotFound {
-        /// What is not there.
         message: Message,
     },
     /// There is no such backup.
     BackupNotFound {
-        /// Which.
         message: Message,
     },
     /// The table has no archive.
     PointInTimeRecoveryUnavailable {
-        /// Which.
         message: Message,
     },
     /// The archive does not hold the time that is to be restored.
     InvalidRestoreTime {
-        /// Which.
         message: Message,
     },
     /// The archive does not hold the time that is to be exported.
     InvalidExportTime {
-        /// Which.
         message: Message,
     },
     /// There is no such export.
     ExportNotFound {
-        /// Which.
         message: Message,
     },
     /// There is no such import.
     ImportNotFound {
-        /// Which.
         message: Message,
     },
-    /// The token is that of another export.
+    /// The client token belongs to another export.
     ExportConflict {
-        /// Which.
         message: Message,
     },
-    /// The token is that of another import.
+    /// The client token belongs to another import.
     ImportConflict {
-        /// Which.
         message: Message,
     },
-    /// There is no table of that name to take a backup of.
+    /// The table to back up does not exist.
     TableNotFound {
-        /// Which.
         message: Message,
     },
-    /// There is a table of that name, so nothing is restored to it.
+    /// The target table of a restore already exists.
     TableAlreadyExists {
-        /// Which.
         message: Message,
     },
     /// The table is being restored, so it cannot be backed up or restored to.
     TableInUse {
-        /// Names the table.
         message: Message,
     },
     /// Another backup has that name, or another operation is working on the backup.
     BackupInUse {
-        /// Names the backup.
         message: Message,
     },
     /// The table exists already, or is being created or deleted.
     ResourceInUse {
-        /// Which table, and what stands in the way.
         message: Message,
     },
     /// Too many tables, indexes or changes at once.
     LimitExceeded {
-        /// Which limit.
         message: Message,
     },
     /// The condition of a write is not met.
     ConditionalCheckFailed {
-        /// The item as it is, where the request asked for it
-        /// (`ReturnValuesOnConditionCheckFailure`).
+        /// The current item, if the request asked for it with
+        /// `ReturnValuesOnConditionCheckFailure`.
         item: Option<Box<Item>>,
     },
-    /// A transaction was not carried out; nothing of it was written.
+    /// A transaction was cancelled, and none of its writes was applied.
     TransactionCanceled {
         /// One for each action, in the order of the request.
         reasons: Vec<CancellationReason>,
     },
-    /// A transaction is under way for an item of the request. Retried by clients.
+    /// A transaction is in progress on an item of the request. Retried by clients.
     TransactionConflict,
-    /// A transaction with the same token is under way. It may be carried out yet. Retried by
-    /// clients.
+    /// A transaction with the same token is in progress and may still commit. Retried by clients.
     TransactionInProgress,
-    /// A token was sent before with other parameters. Draw a new one.
+    /// The token was already used with different parameters. Use a new token.
     IdempotentParameterMismatch,
     /// The items of a partition key are too large together (tables with a local secondary index).
     ItemCollectionSizeLimitExceeded,
-    /// Requests come faster than the table or index provides for. Retried by clients.
+    /// Requests exceed the provisioned throughput of the table or index. Retried by clients.
     ProvisionedThroughputExceeded,
-    /// Requests come faster than the account provides for. Retried by clients.
+    /// Requests exceed the throughput limit of the account. Retried by clients.
     RequestLimitExceeded,
-    /// Requests come faster than this server takes them. Retried by clients.
+    /// The server is overloaded. Retried by clients.
     Throttling {
-        /// What is exceeded.
         message: Message,
     },
     /// An item with this key exists already (PartiQL's `INSERT`).
@@ -182,36 +159,34 @@ pub enum ApiError {
     RequestTooLarge,
     /// The body did not arrive in time.
     RequestTimeout,
-    /// Something failed here that the client cannot help. A write may have been applied. Retried by
+    /// The server failed through no fault of the client. A write may have been applied. Retried by
     /// clients.
     InternalServerError {
-        /// What to look for in the log.
         message: Message,
     },
     /// Too few replicas can be reached. A write may have been applied to some. Retried by clients.
     ServiceUnavailable {
-        /// What is missing.
         message: Message,
     },
 }
 
-/// Why an action of a transaction stopped it, or that it did not.
+/// The outcome of one action of a cancelled transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CancellationReason {
-    /// What kind of reason; [`CancellationCode::None`] for an action that would have gone well.
+    /// [`CancellationCode::None`] if the action would have succeeded.
     pub code: CancellationCode,
-    /// The text that the action alone would have been refused with.
+    /// The error message that the action would have received on its own.
     pub message: Option<Message>,
-    /// The item as it is, where the action asked for it.
+    /// The current item, if the action asked for it.
     pub item: Option<Item>,
 }
 
-/// What kind of reason stopped a transaction.
+/// The kind of a [`CancellationReason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CancellationCode {
-    /// Not this action.
+    /// This action did not cause the cancellation.
     None,
-    /// Its condition is not met.
+    /// The action's condition is not met.
     ConditionalCheckFailed,
     /// See [`ApiError::ItemCollectionSizeLimitExceeded`].
     ItemCollectionSizeLimitExceeded,
@@ -221,7 +196,7 @@ pub enum CancellationCode {
     ProvisionedThroughputExceeded,
     /// See [`ApiError::Throttling`].
     ThrottlingError,
-    /// A key or value does not fit the table.
+    /// A key or value does not match the table's schema.
     ValidationError,
 }
 
@@ -242,23 +217,23 @@ impl CancellationCode {
 }
 
 impl CancellationReason {
-    /// For an action that would have gone well.
+    /// The reason for an action that would have succeeded.
     pub const NONE: Self = Self { code: CancellationCode::None, message: None, item: None };
 
-    /// For an action whose condition is not met, with the item where the action asked for it.
+    /// Returns the reason for a failed condition, with the item if the action asked for it.
     #[must_use]
     pub fn condition_failed(item: Option<Item>) -> Self {
         let message = Some(Cow::Borrowed(CONDITION_FAILED));
         Self { code: CancellationCode::ConditionalCheckFailed, message, item }
     }
 
-    /// For an action that does not fit its table.
+    /// Returns the reason for an action that does not match its table's schema.
     #[must_use]
     pub fn validation(message: impl Into<Message>) -> Self {
         Self { code: CancellationCode::ValidationError, message: Some(message.into()), item: None }
     }
 
-    /// For an action whose item another write is busy with.
+    /// Returns the reason for an action that conflicts with another write of its item.
     #[must_use]
     pub fn conflict() -> Self {
         let message = Some(Cow::Borrowed(TRANSACTION_CONFLICT));
@@ -269,26 +244,26 @@ impl CancellationReason {
 const CONDITION_FAILED: &str = "The conditional request failed";
 const TRANSACTION_CONFLICT: &str = "Transaction is ongoing for the item";
 
-/// The namespaces of the types of errors.
+/// The namespaces of the error types.
 const MODEL: &str = "com.amazonaws.dynamodb.v20120810";
 const SERVICE: &str = "com.amazon.coral.service";
 const VALIDATE: &str = "com.amazon.coral.validate";
 const AVAILABILITY: &str = "com.amazon.coral.availability";
 
 impl ApiError {
-    /// A [`ApiError::Validation`].
+    /// Creates an [`ApiError::Validation`].
     #[must_use]
     pub fn validation(message: impl Into<Message>) -> Self {
         Self::Validation { message: message.into() }
     }
 
-    /// A validation error that begins with DynamoDB's usual words for a parameter.
+    /// Creates a validation error with DynamoDB's usual prefix for an invalid parameter.
     pub(super) fn invalid_parameter(reason: impl std::fmt::Display) -> Self {
         Self::validation(format!("One or more parameter values were invalid: {reason}"))
     }
 
-    /// The error, if it is of validation, behind "1 validation error detected: ", but for texts
-    /// that the service sends as they are.
+    /// Prefixes a validation error with "1 validation error detected: ", unless DynamoDB sends that
+    /// message without the prefix.
     #[must_use]
     pub fn in_envelope(self) -> Self {
         match self {
@@ -300,31 +275,31 @@ impl ApiError {
         }
     }
 
-    /// A [`ApiError::Serialization`] that says where JSON of another type stands.
+    /// Creates an [`ApiError::Serialization`] with a message.
     #[must_use]
     pub fn serialization(message: impl Into<Message>) -> Self {
         Self::Serialization { message: Some(message.into()) }
     }
 
-    /// The table of a request on items does not exist.
+    /// Returns the error that item operations report for a missing table.
     #[must_use]
     pub fn table_not_found() -> Self {
         Self::ResourceNotFound { message: Cow::Borrowed("Requested resource not found") }
     }
 
-    /// The table of a request on tables does not exist.
+    /// Returns the error that table operations report for a missing table.
     #[must_use]
     pub fn no_such_table(name: &str) -> Self {
         Self::ResourceNotFound { message: format!("Requested resource not found: Table: {name} not found").into() }
     }
 
-    /// The condition of a write is not met.
+    /// Creates an [`ApiError::ConditionalCheckFailed`].
     #[must_use]
     pub fn condition_failed(item: Option<Item>) -> Self {
         Self::ConditionalCheckFailed { item: item.map(Box::new) }
     }
 
-    /// The status of the reply.
+    /// Returns the HTTP status of the reply.
     #[must_use]
     pub fn status(&self) -> u16 {
         match self {
@@ -391,7 +366,7 @@ impl ApiError {
         }
     }
 
-    /// The text for the client. Some errors have none.
+    /// Returns the message for the client. Some errors have none.
     #[must_use]
     pub fn message(&self) -> Option<Message> {
         let fixed = match self {
@@ -441,8 +416,7 @@ impl ApiError {
         Some(Cow::Borrowed(fixed))
     }
 
-    /// What the service calls the text of this error: `Message` where its code is older or newer
-    /// than the rest.
+    /// Returns the JSON name of the message. DynamoDB capitalizes it for some errors.
     fn message_field(&self) -> &'static str {
         match self {
             Self::Serialization { .. }
@@ -475,7 +449,7 @@ impl ApiError {
     }
 }
 
-/// As a log has it: the name, and the text if there is one.
+/// Formats the error for a log: its name, and its message if it has one.
 impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.message() {
@@ -522,7 +496,7 @@ mod tests {
         (error.status(), String::from_utf8(error.to_json()).unwrap())
     }
 
-    /// Of a variant that has a text: any.
+    /// An arbitrary message.
     const TEXT: Cow<'static, str> = Cow::Borrowed("t");
 
     #[test]

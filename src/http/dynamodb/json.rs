@@ -4,10 +4,10 @@
 //!   {"Key": {"a": {"S": "x"}}}  -->  Object[("Key", Object[("a", Object[("S", Text("x"))])])]
 //! ```
 //!
-//! Requests are small and most of their text is names, so a tree of vectors that points into the
-//! body costs a fraction of what maps of owned strings do: one allocation for each object and
-//! array, and none for a string without escapes. Names keep the order of the body; of equal names
-//! the last one counts.
+//! Requests are small and consist mostly of names. So a tree of vectors that borrows from the body
+//! costs far less than maps of owned strings: one allocation for each object and array, and none
+//! for a string without escapes. Fields keep the order of the body. Among duplicate names, the last
+//! one wins.
 //!
 //! `serde_json` does the parsing: it checks UTF-8 and refuses more than 128 levels.
 
@@ -21,7 +21,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 pub(super) enum Json<'a> {
     Null,
     Boolean(bool),
-    /// Its text, which loses nothing.
+    /// The number as text, so that no precision is lost.
     Number(Box<str>),
     Text(Cow<'a, str>),
     Array(Vec<Json<'a>>),
@@ -29,7 +29,7 @@ pub(super) enum Json<'a> {
 }
 
 impl<'a> Json<'a> {
-    /// Reads a whole body.
+    /// Parses a whole body.
     ///
     /// # Errors
     ///
@@ -42,7 +42,7 @@ impl<'a> Json<'a> {
     pub(super) fn get(&self, name: &str) -> Option<&Json<'a>> {
         match self {
             Self::Object(fields) => {
-                // Names are unique, see `unique`.
+                // `unique` has removed duplicate names.
                 fields.iter().find(|(field, _)| field == name).map(|(_, value)| value).filter(|value| !value.is_null())
             }
             _ => None,
@@ -53,13 +53,13 @@ impl<'a> Json<'a> {
         matches!(self, Self::Null)
     }
 
-    /// Whether a number is written without a point and exponent.
+    /// Returns whether a number has neither a decimal point nor an exponent.
     pub(super) fn is_whole(number: &str) -> bool {
         !number.contains(['.', 'e', 'E'])
     }
 }
 
-/// The name under which `serde_json` hands over a number of which it keeps the text.
+/// The field name under which `serde_json` passes the text of an arbitrary-precision number.
 const NUMBER: &str = "$serde_json::private::Number";
 
 impl<'de> Deserialize<'de> for Json<'de> {
@@ -122,8 +122,8 @@ impl<'de> Visitor<'de> for TreeVisitor {
         while let Some(Name(name)) = entries.next_key()? {
             let value = entries.next_value()?;
             match value {
-                // A body that spells this name itself gets a number where it wrote an object: it is
-                // refused as such.
+                // If a body uses this name itself, its object is read as a number and is refused as
+                // the wrong type.
                 Json::Text(digits) if fields.is_empty() && name == NUMBER => {
                     return Ok(Json::Number(digits.into()));
                 }
@@ -135,9 +135,9 @@ impl<'de> Visitor<'de> for TreeVisitor {
     }
 }
 
-/// Drops all but the last of fields with equal names, and leaves the order of the others.
+/// Removes duplicate fields, keeping the last of each name. Preserves the order of the rest.
 fn unique(fields: &mut Vec<(Cow<'_, str>, Json<'_>)>) {
-    /// Up to here comparing each with each costs less than a set.
+    /// Up to this many fields, pairwise comparison is cheaper than a set.
     const FEW: usize = 8;
     let unique = match fields.len() {
         0..=FEW => fields.iter().enumerate().all(|(at, (name, _))| fields[..at].iter().all(|(other, _)| other != name)),
@@ -154,7 +154,7 @@ fn unique(fields: &mut Vec<(Cow<'_, str>, Json<'_>)>) {
     fields.retain(|_| kept.pop().unwrap_or(true));
 }
 
-/// The name of a field: borrowed from the body where it can be.
+/// A field name, borrowed from the body if it has no escapes.
 struct Name<'a>(Cow<'a, str>);
 
 impl<'de> Deserialize<'de> for Name<'de> {

@@ -1,4 +1,4 @@
-//! Replies as JSON, written straight into bytes: no tree of values in between.
+//! Writes JSON replies directly into bytes, without building a tree of values.
 //!
 //! ```text
 //!   out.object(|out| {
@@ -7,8 +7,8 @@
 //!   })
 //! ```
 //!
-//! Commas put themselves: a value or name needs one unless it follows `{`, `[` or `:`. An item
-//! looks as [`crate::item::item_to_dynamodb_json`] has it.
+//! The writer inserts a comma before each value or name, except after `{`, `[` or `:`. Items have
+//! the same form as in [`crate::item::item_to_dynamodb_json`].
 
 use std::io::Write as _;
 
@@ -24,31 +24,28 @@ pub struct JsonWriter {
 }
 
 impl JsonWriter {
-    /// An empty writer with room for so many bytes.
+    /// Creates an empty writer with a capacity of `bytes`.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes) }
     }
 
-    /// What has been written.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// How many bytes have been written.
     #[must_use]
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether nothing has been written.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
-    /// An object, with the names and values that `fields` writes.
+    /// Writes an object whose members `fields` writes.
     pub fn object(&mut self, fields: impl FnOnce(&mut Self)) {
         self.separate();
         self.bytes.push(b'{');
@@ -56,7 +53,7 @@ impl JsonWriter {
         self.bytes.push(b'}');
     }
 
-    /// An array, with the values that `elements` writes.
+    /// Writes an array whose values `elements` writes.
     pub fn array(&mut self, elements: impl FnOnce(&mut Self)) {
         self.separate();
         self.bytes.push(b'[');
@@ -64,14 +61,13 @@ impl JsonWriter {
         self.bytes.push(b']');
     }
 
-    /// The name of a field. Its value must follow.
+    /// Writes the name of a field. Its value must follow.
     pub fn name(&mut self, name: &str) -> &mut Self {
         self.text(name);
         self.bytes.push(b':');
         self
     }
 
-    /// A string.
     pub fn text(&mut self, text: &str) {
         self.separate();
         self.bytes.push(b'"');
@@ -79,12 +75,11 @@ impl JsonWriter {
         self.bytes.push(b'"');
     }
 
-    /// Strings in an array.
+    /// Writes an array of strings.
     pub fn texts<T: AsRef<str>>(&mut self, texts: impl IntoIterator<Item = T>) {
         self.array(|out| texts.into_iter().for_each(|text| out.text(text.as_ref())));
     }
 
-    /// A whole number.
     pub fn integer(&mut self, number: impl Into<i128>) {
         self.separate();
         let number: i128 = number.into();
@@ -92,42 +87,39 @@ impl JsonWriter {
         let _ = write!(self.bytes, "{number}");
     }
 
-    /// How many there are of something.
+    /// Writes a `usize` as an integer.
     pub fn count(&mut self, count: usize) {
         self.separate();
         let _ = write!(self.bytes, "{count}");
     }
 
-    /// A number with a point: capacity units, or seconds since 1970. One that JSON cannot have is
-    /// written as 0.
+    /// Writes a number with a decimal point, such as capacity units. NaN and infinities become 0.
     pub fn float(&mut self, number: f64) {
         self.separate();
         let number = if number.is_finite() { number } else { 0.0 };
         let _ = write!(self.bytes, "{number:?}");
     }
 
-    /// A time, in seconds since the Unix epoch.
+    /// Writes a time as seconds since the Unix epoch.
     pub fn timestamp(&mut self, unix_ms: u64) {
         self.float(unix_ms as f64 / 1000.0);
     }
 
-    /// True or false.
     pub fn boolean(&mut self, boolean: bool) {
         self.separate();
         self.bytes.extend_from_slice(if boolean { b"true" } else { b"false" });
     }
 
-    /// An item: its attributes by name.
+    /// Writes an item as an object of its attributes.
     pub fn item(&mut self, item: &Item) {
         self.attributes(item);
     }
 
-    /// An item as it is stored.
+    /// Writes an item directly from its stored bytes.
     ///
     /// # Errors
     ///
-    /// [`CodecError`] when the bytes are not those of an item. What has been written is of no use
-    /// then.
+    /// [`CodecError`] if the bytes are not a valid item. The output must then be discarded.
     pub fn stored_item(&mut self, bytes: &[u8]) -> Result<(), CodecError> {
         self.separate();
         self.bytes.push(b'{');
@@ -136,12 +128,12 @@ impl JsonWriter {
         Ok(())
     }
 
-    /// Attributes by name, such as part of an item.
+    /// Writes attributes, such as part of an item, as an object.
     pub fn attributes<'a>(&mut self, attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) {
         self.object(|out| attributes.into_iter().for_each(|(name, value)| out.name(name).value(value)));
     }
 
-    /// The value of an attribute, as an object that names its type.
+    /// Writes an attribute value as an object that names its type.
     pub fn value(&mut self, value: &AttributeValue) {
         self.object(|out| {
             out.name(value.type_name());
@@ -171,7 +163,7 @@ impl JsonWriter {
         let start = self.bytes.len();
         let length = base64::encoded_len(bytes.len(), true).unwrap_or_default();
         self.bytes.resize(start + length, 0);
-        // The room is exactly what the encoding takes.
+        // The slice has exactly the encoded length, so this cannot fail.
         let written = STANDARD.encode_slice(bytes, &mut self.bytes[start..]).unwrap_or(0);
         self.bytes.truncate(start + written);
         self.bytes.push(b'"');
@@ -194,7 +186,7 @@ impl JsonWriter {
     }
 }
 
-/// Writes a stored item down as it is told.
+/// Writes a stored item while `walk` decodes it.
 impl Listener for JsonWriter {
     fn name(&mut self, name: &str) {
         Self::name(self, name);
@@ -247,11 +239,11 @@ const ESCAPED: [bool; 256] = {
     escaped
 };
 
-/// So many bytes are looked at together.
+/// The number of bytes that are checked for escapes at once.
 const STRIDE: usize = 32;
 
-/// Whether no byte must be escaped: comparisons without branches, which the compiler makes of
-/// vectors.
+/// Returns whether no byte needs escaping. The comparisons are branchless, so that the compiler can
+/// vectorize them.
 fn is_plain(bytes: &[u8]) -> bool {
     !bytes.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == b'"') | (*byte == b'\\'))
 }
@@ -286,7 +278,6 @@ fn escape_byte(byte: u8, out: &mut Vec<u8>) {
     }
 }
 
-/// What is written is JSON, and the JSON that it should be.
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -333,23 +324,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn items_look_as_elsewhere(item in arbitrary::item()) {
+        fn items_match_the_tree_encoder(item in arbitrary::item()) {
             let text = written(|out| out.item(&item));
             prop_assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), item_to_dynamodb_json(&item));
-            // Nothing but what JSON needs: the same bytes as those of the tree, whose maps are in
-            // order too.
+            // The output is compact. It equals that of the tree, whose maps are also sorted.
             prop_assert_eq!(text, item_to_dynamodb_json(&item).to_string());
         }
 
         #[test]
-        fn stored_items_look_as_the_items(item in arbitrary::item()) {
+        fn stored_items_are_written_like_decoded_items(item in arbitrary::item()) {
             let text = written(|out| out.stored_item(&item.to_bytes()).unwrap());
             prop_assert_eq!(text, written(|out| out.item(&item)));
         }
 
-        /// What can be read as an item can be written from its bytes, and nothing else can.
+        /// `stored_item` accepts exactly the bytes that `Item::from_bytes` accepts.
         #[test]
-        fn what_is_no_item_is_not_written(item in arbitrary::item(), damages in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4)) {
+        fn corrupted_bytes_fail_as_they_do_when_decoded(item in arbitrary::item(), damages in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4)) {
             let mut bytes = item.to_bytes().to_vec();
             damages.iter().for_each(|(at, byte)| {
                 let at = at.index(bytes.len());
@@ -363,7 +353,7 @@ mod tests {
         }
 
         #[test]
-        fn values_look_as_elsewhere(value in arbitrary::value()) {
+        fn values_match_the_tree_encoder(value in arbitrary::value()) {
             prop_assert_eq!(written(|out| out.value(&value)), value_to_dynamodb_json(&value).to_string());
         }
 
@@ -373,7 +363,7 @@ mod tests {
             prop_assert_eq!(json, json!(text));
         }
 
-        /// Long texts are looked at in strides: whatever must be escaped may stand anywhere in one.
+        /// Long strings are checked in strides, and a byte to escape may be anywhere in a stride.
         #[test]
         fn long_texts_are_escaped_everywhere(places in prop::collection::vec((0..200_usize, prop::sample::select(&["\"", "\\", "\n", "\0", "\u{1f}", "\u{7f}", "ü"][..])), 0..5)) {
             let mut characters = vec!["a"; 200];

@@ -1,24 +1,24 @@
-//! The protocol of the DynamoDB API: HTTP to typed requests, and replies and errors back to HTTP.
+//! The DynamoDB API: turns HTTP into typed requests, and replies and errors back into HTTP.
 //!
 //! ```text
 //!   POST /  X-Amz-Target: DynamoDB_20120810.GetItem
 //!     │
-//!     ├ endpoint    body within bounds, signature, JSON, reply with its headers
-//!     ├ signature   AWS Signature Version 4, as values
-//!     ├ operation   which of the operations
-//!     ├ shapes      what its parameters may be: tables, and the service's words where they are not
+//!     ├ endpoint    reads the body, checks the signature, sends the reply with its headers
+//!     ├ signature   AWS Signature Version 4, without I/O
+//!     ├ operation   the operation that the header names
+//!     ├ shapes      the valid parameters, and DynamoDB's messages for invalid ones
 //!     ├ requests    Request::GetItem(GetItem { table_name, key, ... })
-//!     ├ operations  what this server does
-//!     ├ json_out    the reply as JSON
-//!     └ error       ApiError: status, type and message as the service spells them
+//!     ├ operations  executes the request
+//!     ├ json_out    writes the reply as JSON
+//!     └ error       ApiError: status, type and message as DynamoDB spells them
 //! ```
 //!
-//! What a client can see follows the service: API reference and developer guide of DynamoDB, the
-//! service model that AWS publishes with its client libraries, and for the words of errors what
-//! others have recorded of the service.
+//! Visible behavior follows DynamoDB. The sources are its API reference, its developer guide, and
+//! the service model that AWS publishes with its client libraries. Error messages follow replies
+//! that others have recorded from DynamoDB.
 //!
-//! Nothing that a client sends makes this code panic or answer with a status of 500 and above;
-//! those are the operations' to give.
+//! No client input makes this code panic or reply with a 5xx status. Only the operations return
+//! such a status.
 
 pub mod endpoint;
 mod error;

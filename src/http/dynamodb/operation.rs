@@ -6,14 +6,14 @@ use super::shapes::{self, Structure};
 /// Declares each operation once: its name, and the shape of its parameters.
 macro_rules! operations {
     ($($name:ident: $shape:path, $doc:literal;)+) => {
-        /// An operation that this server carries out.
+        /// An operation that this server supports.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Operation {
             $(#[doc = $doc] $name,)+
         }
 
         impl Operation {
-            /// All of them.
+            /// All supported operations.
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
             /// The name, as in the API reference.
@@ -31,7 +31,7 @@ macro_rules! operations {
                 }
             }
 
-            /// What its parameters look like.
+            /// Returns the shape of the operation's parameters.
             pub(super) fn shape(self) -> &'static Structure {
                 match self {
                     $(Self::$name => &$shape,)+
@@ -80,7 +80,7 @@ operations! {
     UpdateTimeToLive: shapes::tables::UPDATE_TIME_TO_LIVE, "Says which attribute is to make items expire.";
 }
 
-/// Operations of DynamoDB that this server does not carry out.
+/// DynamoDB operations that this server does not support.
 const UNSUPPORTED: &[&str] = &[
     "BatchExecuteStatement",
     "CancelBulkOperation",
@@ -110,7 +110,7 @@ const UNSUPPORTED: &[&str] = &[
     "UpdateTableReplicaAutoScaling",
 ];
 
-/// The version of the API that is spoken here, as `X-Amz-Target` begins with it.
+/// The supported API version, which is the prefix of `X-Amz-Target`.
 const VERSION: &str = "DynamoDB_20120810";
 
 impl Operation {
@@ -118,8 +118,8 @@ impl Operation {
     ///
     /// # Errors
     ///
-    /// [`ApiError::UnknownOperation`] when it is missing, is another service's (streams have an
-    /// endpoint of their own), or names an operation that does not exist or is not supported.
+    /// [`ApiError::UnknownOperation`] if the header is missing, belongs to another service (such as
+    /// DynamoDB Streams), or names an unknown or unsupported operation.
     pub fn from_target(target: Option<&[u8]>) -> Result<Self, ApiError> {
         let name = target
             .and_then(|target| std::str::from_utf8(target).ok())
@@ -135,8 +135,8 @@ impl Operation {
 }
 
 impl ApiError {
-    /// The error as an operation reports it: those that write one item put what is wrong with a
-    /// value or an expression behind "1 validation error detected: ".
+    /// Returns the error as `operation` reports it. Single-item writes prefix an invalid value or
+    /// expression with "1 validation error detected: ".
     #[must_use]
     pub fn in_envelope_of(self, operation: Operation) -> Self {
         match operation {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_exist_is_refused_without_a_text() {
+    fn an_unknown_operation_is_refused_without_a_message() {
         let none: [Option<&[u8]>; 9] = [
             None,
             Some(b""),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_supported_is_called_so() {
+    fn an_unsupported_operation_is_named_in_the_error() {
         for name in UNSUPPORTED {
             let target = format!("DynamoDB_20120810.{name}");
             let message = refusal(Some(target.as_bytes())).unwrap();

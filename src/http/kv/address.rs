@@ -1,4 +1,4 @@
-//! Where an item is: paths, and keys spelt in them. Values only.
+//! Parses the path of an item into its table and key, without I/O.
 //!
 //! ```text
 //!   /kv/orders/ada/7       table "orders", key "ada", sort "7"
@@ -7,9 +7,10 @@
 //!   └ percent-decoded, segment by segment
 //! ```
 //!
-//! How a key is spelt depends on its declared type alone, so that no text can be meant in two ways:
-//! S is the text, N a decimal number, B base64url. Segments that are empty, `.` or `..` are
-//! refused: clients, proxies and signatures drop them, so that two paths would be one.
+//! The spelling of a key depends only on its declared type, so no path is ambiguous. S is the text
+//! itself, N is a decimal number, and B is base64url. Segments that are empty, `.` or `..` are
+//! refused, because clients, proxies and signatures normalize them away, which would merge two
+//! paths.
 
 use base64::Engine as _;
 use base64::alphabet;
@@ -18,19 +19,18 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use super::failure::KvError;
 use crate::item::{Key, KeyAttribute, KeyError, KeyKind, KeyValue, TableSchema};
 
-/// Everything of this surface is below it.
+/// The prefix of all paths of this API.
 const ROOT: &str = "/kv/";
 
-/// Bytes in a path or a query: the alphabet that needs no escapes there. Padding may be left out.
+/// The encoding of binary keys in paths and queries. It needs no escapes, and padding is optional.
 const BASE64URL: GeneralPurpose = GeneralPurpose::new(
     &alphabet::URL_SAFE,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A path, taken apart and decoded.
+/// The percent-decoded segments of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address {
-    /// The table's name.
     pub(super) table: String,
     /// The partition key, as text.
     pub(super) key: String,
@@ -38,31 +38,23 @@ pub(super) struct Address {
     pub(super) sort: Option<String>,
 }
 
-/// What a path means in its table.
+/// The items that a path addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum AddressedItems {
     /// One item.
     Item(Key),
     /// All items of a partition key, in a table that has a sort key.
     Range(KeyValue),
 }
 
-/// The table that a path names and nothing of it.
-///
-/// # Errors
-///
-/// [`KvError::InvalidPath`].
+/// Returns the table's name if the path names only a table.
 pub(super) fn of_table(path: &str) -> Result<Option<String>, KvError> {
     let segment = path.strip_prefix(ROOT).filter(|rest| !matches!(*rest, "" | "." | "..") && !rest.contains('/'));
     segment.map(percent_decoded).transpose().map_err(|reason| KvError::InvalidPath { reason })
 }
 
 impl Address {
-    /// Takes apart a path as it was sent.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::InvalidPath`], [`KvError::NoSuchResource`].
+    /// Parses a path as it was sent.
     pub(super) fn parse(path: &str) -> Result<Self, KvError> {
         let segments: Vec<&str> = path.strip_prefix(ROOT).ok_or(KvError::NoSuchResource)?.split('/').collect();
         if let Some(dropped) = segments.iter().find(|segment| matches!(**segment, "" | "." | "..")) {
@@ -83,12 +75,8 @@ impl Address {
         }
     }
 
-    /// What it means in a table with this schema.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::InvalidKey`].
-    pub(super) fn place(&self, table: &TableSchema) -> Result<Place, KvError> {
+    /// Resolves the address against its table's schema.
+    pub(super) fn place(&self, table: &TableSchema) -> Result<AddressedItems, KvError> {
         let partition = key_value(&table.partition_key, &self.key)?;
         let key = match (&table.sort_key, &self.sort) {
             (Some(attribute), Some(sort)) => Key { partition, sort: Some(key_value(attribute, sort)?) },
@@ -97,17 +85,13 @@ impl Address {
         };
         key.check_size()?;
         match (&table.sort_key, &key.sort) {
-            (Some(_), None) => Ok(Place::Range(key.partition)),
-            _ => Ok(Place::Item(key)),
+            (Some(_), None) => Ok(AddressedItems::Range(key.partition)),
+            _ => Ok(AddressedItems::Item(key)),
         }
     }
 }
 
-/// A key value by the type that its attribute is declared to have.
-///
-/// # Errors
-///
-/// [`KvError::InvalidKey`]: the text is none of that type.
+/// Parses a key value according to the declared type of its attribute.
 pub(super) fn key_value(attribute: &KeyAttribute, text: &str) -> Result<KeyValue, KvError> {
     let name = || attribute.name.clone();
     match attribute.kind {
@@ -126,9 +110,9 @@ pub(super) fn key_value(attribute: &KeyAttribute, text: &str) -> Result<KeyValue
     }
 }
 
-/// The text that a percent-encoded one stands for, or what is wrong with it.
+/// Decodes percent-encoded text, or returns why it is invalid.
 pub(super) fn percent_decoded(text: &str) -> Result<String, String> {
-    // The library lets a lone percent sign stand for itself, which would give a key two addresses.
+    // The library accepts a lone percent sign as a literal, which would give a key two addresses.
     let begins_with_a_byte = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     if !text.split('%').skip(1).all(begins_with_a_byte) {
         return Err("a percent sign must be followed by two hexadecimal digits: itself it is written %25".to_owned());
@@ -141,7 +125,7 @@ pub(super) fn percent_decoded(text: &str) -> Result<String, String> {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Address, BASE64URL, Place, percent_decoded};
+    use super::{Address, BASE64URL, AddressedItems, percent_decoded};
     use crate::item::{Key, KeyAttribute, KeyKind, KeyValue, TableSchema};
     use base64::Engine as _;
 
@@ -168,7 +152,7 @@ mod tests {
         fn any_text_key_has_a_path(key in ".{1,20}", sort in ".{1,20}") {
             let path = format!("/kv/t/{}/{}", encoded(key.as_bytes()), encoded(sort.as_bytes()));
             let place = Address::parse(&path).unwrap().place(&table(KeyKind::S, Some(KeyKind::S)));
-            prop_assert_eq!(place.unwrap(), Place::Item(Key { partition: KeyValue::S(key), sort: Some(KeyValue::S(sort)) }));
+            prop_assert_eq!(place.unwrap(), AddressedItems::Item(Key { partition: KeyValue::S(key), sort: Some(KeyValue::S(sort)) }));
         }
 
         #[test]
@@ -176,7 +160,7 @@ mod tests {
             let path = format!("/kv/t/{}/{number}", BASE64URL.encode(&bytes));
             let place = Address::parse(&path).unwrap().place(&table(KeyKind::B, Some(KeyKind::N))).unwrap();
             let key = Key { partition: KeyValue::B(bytes.into()), sort: Some(KeyValue::N(number.into())) };
-            prop_assert_eq!(place, Place::Item(key));
+            prop_assert_eq!(place, AddressedItems::Item(key));
         }
 
         #[test]
@@ -199,11 +183,11 @@ mod tests {
     #[test]
     fn a_partition_key_alone_is_a_range_where_there_are_sort_keys() {
         let place = Address::parse("/kv/t/AP8=").unwrap().place(&table(KeyKind::B, Some(KeyKind::S))).unwrap();
-        assert_eq!(place, Place::Range(KeyValue::B(vec![0, 255].into())));
+        assert_eq!(place, AddressedItems::Range(KeyValue::B(vec![0, 255].into())));
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_paths_and_keys_are_refused() {
         let (simple, sorted) = (table(KeyKind::S, None), table(KeyKind::N, Some(KeyKind::B)));
         let cases = [
             ("/kv/t/a", "ok"),

@@ -1,11 +1,11 @@
-//! Where a range read goes on: an opaque text. Values only.
+//! The opaque cursor at which a range read resumes.
 //!
 //! ```text
 //!   base64url( version | direction | key bytes | checksum over all that and the table )
 //! ```
 //!
-//! The checksum is against mistakes, not against forgery: a cursor that is made up can name no key
-//! that a range could not.
+//! The checksum detects mistakes, not forgery. A forged cursor cannot reach any key that a plain
+//! range read could not.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,9 +13,8 @@ use bytes::Bytes;
 
 const VERSION: u8 = 1;
 
-/// The text for a range that has been read up to and including `last`, a key as `Key::to_bytes` has
-/// it. `table` is the name under which the table's items are stored: another table of the same name
-/// is not this one.
+/// Encodes the cursor after the key `last`, which is in the form of `Key::to_bytes`. `table` is the
+/// table's storage name, so the cursor is invalid for a later table of the same name.
 pub(super) fn to_text(table: &str, descends: bool, last: &[u8]) -> String {
     let mut bytes = vec![VERSION, u8::from(descends)];
     bytes.extend_from_slice(last);
@@ -24,7 +23,7 @@ pub(super) fn to_text(table: &str, descends: bool, last: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The key, if the text is that of a range of this table in this direction.
+/// Returns the last key of a cursor, if the cursor belongs to this table and direction.
 pub(super) fn from_text(table: &str, descends: bool, text: &str) -> Option<Bytes> {
     let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
     let (body, sent) = bytes.split_last_chunk::<4>()?;

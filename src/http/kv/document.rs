@@ -1,7 +1,6 @@
-//! Items as the bodies of requests and answers, in one of two dialects. Values only.
+//! Converts items to and from the bodies of requests and replies, in one of two JSON dialects.
 //!
-//! Which one is asked for with `?form=`; an answer has that of its request. Both are described in
-//! `item/json.rs`.
+//! `?form=` selects the dialect of both the request and its reply. `item/json.rs` describes both.
 
 use serde_json::{Value, json};
 
@@ -13,7 +12,7 @@ use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json, ite
 /// A dialect of JSON for items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Form {
-    /// For people: `{"n": 1.5}`.
+    /// Plain JSON: `{"n": 1.5}`.
     #[default]
     Plain,
     /// DynamoDB's: `{"n": {"N": "1.5"}}`.
@@ -21,7 +20,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// By its name in a query.
+    /// Parses the value of `?form=`.
     pub(super) fn named(name: &str) -> Option<Self> {
         match name {
             "plain" => Some(Self::Plain),
@@ -30,11 +29,7 @@ impl Form {
         }
     }
 
-    /// The item that a body is.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::InvalidItem`] with what stands where.
+    /// Parses a body as an item. The error says where the body is invalid.
     pub(super) fn read(self, body: &[u8]) -> Result<Item, KvError> {
         let invalid = |reason: String| KvError::InvalidItem { reason };
         if body.trim_ascii().is_empty() {
@@ -51,11 +46,8 @@ impl Form {
         item.map_err(|error| invalid(error.to_string()))
     }
 
-    /// The items of a key's visible versions. Reaped ones have none.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::Damaged`].
+    /// Converts the visible versions of a key to JSON items. Reaped versions have no value and are
+    /// skipped.
     pub(super) fn siblings(self, versions: &[Version]) -> Result<Value, KvError> {
         let items = versions.iter().filter_map(|version| version.value.as_deref());
         let items: Vec<Value> =
@@ -71,17 +63,17 @@ impl Form {
     }
 }
 
-/// The answer about one key: its siblings, or how many there are, and the context.
+/// Builds the reply for one key: its siblings or their number, and the context.
 pub(super) fn of_key(siblings: impl Into<Value>, context: &Context) -> Value {
     json!({ "siblings": siblings.into(), "context": context.to_string() })
 }
 
-/// The answer to a write that depended on what the item was: how many siblings there are now.
+/// Builds the reply to a conditional write: the number of siblings after it.
 pub(super) fn of_change(siblings: u32) -> Value {
     json!({ "siblings": siblings })
 }
 
-/// The answer to a range read.
+/// Builds the reply to a range read.
 pub(super) fn of_range(items: Vec<Value>, next: Option<String>) -> Value {
     let items: Vec<Value> = items.into_iter().map(|siblings| json!({ "siblings": siblings })).collect();
     json!({ "items": items, "next": next })
@@ -105,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_item_is_refused_with_its_place() {
+    fn an_invalid_item_is_refused_with_the_location_of_the_error() {
         let cases = [
             (Form::Plain, "", "no body"),
             (Form::Plain, " \n", "no body"),

@@ -1,16 +1,16 @@
-//! The resource `/kv`: HTTP around the operations.
+//! The HTTP handler of `/kv`.
 //!
 //! ```text
 //!   request ── body within bounds ── OPTIONS: preflight
 //!                 │
 //!                 └ signature, or without keys no foreign page ── the node serves ── context
 //!                                                                                       │
-//!   answer <── context, trace, CORS ── body, nothing new or failure <── method <────────┘
+//!   reply <─── context, trace, CORS ── body, no change or failure <──── method <────────┘
 //! ```
 //!
-//! Where no keys are configured, foreign pages are refused (`pages`), not only kept from reading
-//! the answer. With keys a page cannot sign unless it has one, and then its origin matters only to
-//! the browser.
+//! If no access keys are configured, requests from foreign pages are refused (`pages`). Hiding the
+//! reply from them would not be enough. If keys are configured, a page cannot sign without one, and
+//! its origin matters only to the browser.
 
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
@@ -23,30 +23,30 @@ use serde_json::Value;
 
 use super::failure::KvError;
 use super::long_poll::Waiters;
-use super::operations::{Asked, Done};
+use super::operations::{KvRequest, KvReply};
 use super::precondition::Precondition;
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Unread};
 use crate::http::caller::identify;
 use crate::http::dynamodb::signature::AccessKey;
-use crate::http::origins::{Origins, allow_what_is_asked};
+use crate::http::origins::{Origins, grant_preflight};
 use crate::http::pages::Pages;
 use crate::http::surface::{self, Surface};
 use crate::http::{Closed, Door};
 use crate::messages::TraceId;
 use crate::metrics::KvMetrics;
 
-/// What a client has seen of a key, in requests and answers: the text that `slipring-admin get`
-/// prints, too.
+/// The header with a key's context, in requests and replies. `slipring-admin get` prints the same
+/// text.
 const CONTEXT: &str = "x-slipring-context";
 
-/// Names the request in the logs of all nodes.
+/// The header with the id that identifies the request in the logs of all nodes.
 const TRACE: &str = "x-slipring-trace";
 
-/// What a script of a web page may see of an answer.
+/// The reply headers that a script in a web page may read.
 const EXPOSED_HEADERS: &str = "etag, x-slipring-context, x-slipring-trace";
 
-/// The settings of the resource, and where its requests go.
+/// The KV API of one worker, with its settings.
 pub struct KvEndpoint {
     door: Door,
     keys: Vec<AccessKey>,
@@ -57,8 +57,8 @@ pub struct KvEndpoint {
 }
 
 impl KvEndpoint {
-    /// An endpoint that asks for no signatures and lets no web page in. At most `long_polls_max`
-    /// requests wait at once.
+    /// Creates an endpoint that requires no signatures and refuses all web pages. It allows at most
+    /// `long_polls_max` concurrent long polls.
     pub fn new(door: Door, long_polls_max: usize, metrics: KvMetrics) -> Self {
         Self {
             door,
@@ -70,26 +70,26 @@ impl KvEndpoint {
         }
     }
 
-    /// Requests must be signed with one of these keys, unless there is none.
+    /// Requires requests to be signed with one of these keys. An empty list disables the check.
     #[must_use]
     pub fn keys(self, keys: Vec<AccessKey>) -> Self {
         Self { keys, ..self }
     }
 
-    /// Web pages of these origins may use it.
+    /// Allows requests from web pages of these origins.
     #[must_use]
     pub fn origins(mut self, origins: Origins) -> Self {
         self.pages.origins = origins;
         self
     }
 
-    /// These web pages may use it.
+    /// Sets the allowed origins and host names.
     #[must_use]
     pub fn pages(self, pages: Pages) -> Self {
         Self { pages, ..self }
     }
 
-    /// What time it is, for the age of signatures.
+    /// Overrides the clock for checking the age of signatures.
     #[must_use]
     pub fn clock(self, clock: fn() -> SystemTime) -> Self {
         Self { clock: Some(clock), ..self }
@@ -100,10 +100,10 @@ impl KvEndpoint {
         surface::register(self, web::service(["/kv", "/kv/{path:.*}"]), config);
     }
 
-    async fn run(&self, request: &HttpRequest, body: &Bytes, trace: TraceId) -> Result<Done, KvError> {
+    async fn run(&self, request: &HttpRequest, body: &Bytes, trace: TraceId) -> Result<KvReply, KvError> {
         self.admit(request, body)?;
         let store = self.door.enter()?;
-        let asked = Asked {
+        let asked = KvRequest {
             store,
             closing: &self.door.closing,
             waiters: &self.waiters,
@@ -135,21 +135,21 @@ impl KvEndpoint {
         if !self.pages.origins.name_in(&mut response, request, EXPOSED_HEADERS) {
             return HttpResponse::Forbidden().finish();
         }
-        allow_what_is_asked(request, &mut response);
+        grant_preflight(request, &mut response);
         response.finish()
     }
 
     fn respond(
         &self,
         request: &HttpRequest,
-        answer: Answer,
+        answer: HttpReply,
         trace: Option<TraceId>,
         unread: Option<Payload>,
     ) -> HttpResponse {
         let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = HttpResponseBuilder::new(status);
         self.pages.origins.name_in(&mut response, request, EXPOSED_HEADERS);
-        // What an item is, is known to its replicas only.
+        // Only the replicas know an item's current value, so no cache may keep a reply.
         response.insert_header((header::CACHE_CONTROL, "no-store"));
         if let Some(trace) = trace {
             response.insert_header((TRACE, trace.to_string()));
@@ -182,7 +182,7 @@ impl Surface for KvEndpoint {
             Ok(body) => (self.run(request, &body, trace.unwrap_or_default()).await, None),
             Err(error) => (Err(error.into()), Some(payload)),
         };
-        let answer = Answer::of(outcome, is_write(request.method()));
+        let answer = HttpReply::of(outcome, is_write(request.method()));
         if answer.status >= 500 {
             let trace = trace.unwrap_or_default();
             tracing::debug!(
@@ -205,24 +205,25 @@ impl From<Closed> for KvError {
     }
 }
 
-/// An answer before its headers.
-struct Answer {
+/// A reply to which the headers have not been added yet.
+struct HttpReply {
     status: u16,
     context: Option<String>,
-    /// Of the item.
+    /// The item's entity tag.
     tag: Option<String>,
     body: Option<Vec<u8>>,
 }
 
-impl Answer {
-    fn of(outcome: Result<Done, KvError>, is_write: bool) -> Self {
+impl HttpReply {
+    fn of(outcome: Result<KvReply, KvError>, is_write: bool) -> Self {
         let text = |context: &Context| context.to_string();
         match outcome {
-            Ok(Done::Body { body, context, tag }) => {
+            Ok(KvReply::Body { body, context, tag }) => {
                 Self { status: 200, context: context.as_ref().map(text), tag, body: Some(line(&body)) }
             }
-            // The client's context may know more than what R replicas have found: it keeps its own.
-            Ok(Done::NoNews) => Self { status: 304, context: None, tag: None, body: None },
+            // No context is returned, because the client's may cover more than the R replicas that
+            // answered.
+            Ok(KvReply::NotModified) => Self { status: 304, context: None, tag: None, body: None },
             Err(error) => Self {
                 status: error.status(),
                 context: error.context().map(text),
@@ -233,12 +234,12 @@ impl Answer {
     }
 }
 
-/// With an end, so that the next prompt of a terminal does not stand behind it.
+/// Serializes a body with a final newline, so that a shell prompt starts on its own line.
 fn line(body: &Value) -> Vec<u8> {
     format!("{body}\n").into_bytes()
 }
 
-/// The context of a request.
+/// Parses the context header of a request.
 fn context(request: &HttpRequest) -> Result<Option<Context>, KvError> {
     let mut sent = request.headers().get_all(CONTEXT);
     match (sent.next(), sent.next()) {
@@ -252,7 +253,7 @@ fn is_write(method: &Method) -> bool {
     matches!(*method, Method::PUT | Method::DELETE)
 }
 
-/// As metrics call a method: few names, whatever clients send.
+/// Returns the metric label of a method. The set of labels is fixed, whatever clients send.
 fn label(method: &Method) -> &'static str {
     match *method {
         Method::GET | Method::HEAD => "get",
@@ -262,7 +263,7 @@ fn label(method: &Method) -> &'static str {
     }
 }
 
-/// The resource as a client sees it, in front of one replica in memory.
+/// Tests the endpoint as a client sees it, with one in-memory replica.
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -287,21 +288,20 @@ mod tests {
     use crate::metrics::Metrics;
 
     /// A replica, and endpoints in front of it.
-    struct Stage {
+    struct Fixture {
         state: Shared,
         door: Door,
         metrics: Metrics,
     }
 
-    /// What came back.
     #[derive(Debug)]
-    struct Answer {
+    struct TestResponse {
         status: StatusCode,
         headers: HeaderMap,
         body: Bytes,
     }
 
-    impl Answer {
+    impl TestResponse {
         fn header(&self, name: &str) -> Option<&str> {
             self.headers.get(name).map(|value| value.to_str().unwrap())
         }
@@ -319,7 +319,7 @@ mod tests {
         }
     }
 
-    impl Stage {
+    impl Fixture {
         fn set() -> Self {
             let (state, door) = open();
             Self { state, door, metrics: Metrics::new() }
@@ -329,20 +329,20 @@ mod tests {
             KvEndpoint::new(self.door.clone(), 2, self.metrics.kv.clone())
         }
 
-        async fn ask(&self, request: TestRequest) -> Answer {
+        async fn ask(&self, request: TestRequest) -> TestResponse {
             ask_of(self.endpoint(), request).await
         }
 
-        async fn put(&self, path: &str, context: Option<&str>, body: impl Into<Bytes>) -> Answer {
+        async fn put(&self, path: &str, context: Option<&str>, body: impl Into<Bytes>) -> TestResponse {
             let request = TestRequest::put().uri(path).set_payload(body);
             self.ask(with_context(request, context)).await
         }
 
-        async fn get(&self, path: &str) -> Answer {
+        async fn get(&self, path: &str) -> TestResponse {
             self.ask(TestRequest::get().uri(path)).await
         }
 
-        async fn delete(&self, path: &str, context: Option<&str>) -> Answer {
+        async fn delete(&self, path: &str, context: Option<&str>) -> TestResponse {
             self.ask(with_context(TestRequest::delete().uri(path), context)).await
         }
     }
@@ -354,21 +354,21 @@ mod tests {
         }
     }
 
-    async fn ask_of(endpoint: KvEndpoint, request: TestRequest) -> Answer {
+    async fn ask_of(endpoint: KvEndpoint, request: TestRequest) -> TestResponse {
         let app = init_service(App::new().configure(|config| endpoint.register(config))).await;
         let response = call_service(&app, request.to_request()).await;
         let (status, headers) = (response.status(), response.headers().clone());
-        Answer { status, headers, body: read_body(response).await }
+        TestResponse { status, headers, body: read_body(response).await }
     }
 
     #[actix::test]
     async fn writers_that_did_not_see_each_other_leave_siblings_and_a_context_resolves_them() {
-        let stage = Stage::set();
-        let first = stage.put("/kv/kv/cart%3A1", None, r#"{"items": ["milk"]}"#).await;
+        let fixture = Fixture::set();
+        let first = fixture.put("/kv/kv/cart%3A1", None, r#"{"items": ["milk"]}"#).await;
         assert_eq!((first.status, &first.json()["siblings"]), (StatusCode::OK, &json!(1)));
-        let second = stage.put("/kv/kv/cart:1", None, r#"{"items": ["eggs"]}"#).await;
+        let second = fixture.put("/kv/kv/cart:1", None, r#"{"items": ["eggs"]}"#).await;
         assert_eq!(second.json()["siblings"], 2);
-        let found = stage.get("/kv/kv/cart:1").await;
+        let found = fixture.get("/kv/kv/cart:1").await;
         let siblings = json!([{"key": "cart:1", "items": ["milk"]}, {"key": "cart:1", "items": ["eggs"]}]);
         assert_eq!((found.status, &found.json()["siblings"]), (StatusCode::OK, &siblings));
         assert_eq!(
@@ -376,78 +376,78 @@ mod tests {
             (found.header("x-slipring-context"), Some("no-store"))
         );
         assert_eq!(found.header("content-type"), Some("application/json"));
-        let merged = stage.put("/kv/kv/cart:1", Some(&found.context()), r#"{"items": ["eggs", "milk"]}"#).await;
+        let merged = fixture.put("/kv/kv/cart:1", Some(&found.context()), r#"{"items": ["eggs", "milk"]}"#).await;
         assert_eq!(merged.json()["siblings"], 1);
         // The context of a put covers the put.
-        let again = stage.put("/kv/kv/cart:1", Some(&merged.context()), r#"{"items": []}"#).await;
+        let again = fixture.put("/kv/kv/cart:1", Some(&merged.context()), r#"{"items": []}"#).await;
         assert_eq!(again.json()["siblings"], 1);
-        assert_eq!(stage.get("/kv/kv/cart:1").await.json()["siblings"], json!([{"key": "cart:1", "items": []}]));
+        assert_eq!(fixture.get("/kv/kv/cart:1").await.json()["siblings"], json!([{"key": "cart:1", "items": []}]));
     }
 
     #[actix::test]
-    async fn what_is_deleted_is_not_found_and_has_a_context() {
-        let stage = Stage::set();
-        let never = stage.get("/kv/kv/a").await;
+    async fn a_deleted_item_is_not_found_and_has_a_context() {
+        let fixture = Fixture::set();
+        let never = fixture.get("/kv/kv/a").await;
         assert_eq!((never.code(), never.header("x-slipring-context")), ((404, "no_such_item".to_owned()), None));
-        let written = stage.put("/kv/kv/a", None, "{}").await;
-        let deleted = stage.delete("/kv/kv/a", Some(&written.context())).await;
+        let written = fixture.put("/kv/kv/a", None, "{}").await;
+        let deleted = fixture.delete("/kv/kv/a", Some(&written.context())).await;
         assert_eq!((deleted.status, &deleted.json()["siblings"]), (StatusCode::OK, &json!(0)));
-        let gone = stage.get("/kv/kv/a").await;
+        let gone = fixture.get("/kv/kv/a").await;
         assert_eq!(gone.code(), (404, "no_such_item".to_owned()));
         let context = gone.context();
-        assert_eq!(stage.put("/kv/kv/a", Some(&context), "{}").await.json()["siblings"], 1);
-        // A delete that has not seen what is there leaves it.
-        let late = stage.delete("/kv/kv/a", Some(&context)).await;
+        assert_eq!(fixture.put("/kv/kv/a", Some(&context), "{}").await.json()["siblings"], 1);
+        // A delete keeps the versions that its context has not seen.
+        let late = fixture.delete("/kv/kv/a", Some(&context)).await;
         assert_eq!(late.json()["siblings"], 1);
-        // Without a context it takes what it finds.
-        assert_eq!(stage.delete("/kv/kv/a", None).await.json()["siblings"], 0);
-        assert!(stage.state.lock().unwrap().delete.as_ref().unwrap().context.is_none());
+        // A delete without a context removes every version that it finds.
+        assert_eq!(fixture.delete("/kv/kv/a", None).await.json()["siblings"], 0);
+        assert!(fixture.state.lock().unwrap().delete.as_ref().unwrap().context.is_none());
     }
 
     #[actix::test]
     async fn keys_are_spelt_by_their_type() {
-        let stage = Stage::set();
-        let put = stage.put("/kv/blobs/_-8", None, r#"{"a": 1}"#).await;
+        let fixture = Fixture::set();
+        let put = fixture.put("/kv/blobs/_-8", None, r#"{"a": 1}"#).await;
         assert_eq!(put.status, 200, "{put:?}");
-        let found = stage.get("/kv/blobs/_-8=?form=dynamodb").await;
+        let found = fixture.get("/kv/blobs/_-8=?form=dynamodb").await;
         assert_eq!(found.json()["siblings"], json!([{"id": {"B": "/+8="}, "a": {"N": "1"}}]));
         let typed =
-            stage.put("/kv/orders/ada/1.50?form=dynamodb", None, r#"{"at": {"N": "1.5"}, "b": {"B": "AAEC"}}"#).await;
+            fixture.put("/kv/orders/ada/1.50?form=dynamodb", None, r#"{"at": {"N": "1.5"}, "b": {"B": "AAEC"}}"#).await;
         assert_eq!(typed.status, 200, "{typed:?}");
-        let found = stage.get("/kv/orders/ada/15e-1").await;
+        let found = fixture.get("/kv/orders/ada/15e-1").await;
         assert_eq!(found.json()["siblings"][0]["b"], json!({"$binary": "AAEC"}));
-        assert_eq!(stage.get("/kv/blobs/%2B").await.code(), (400, "invalid_key".to_owned()));
-        assert_eq!(stage.get("/kv/orders/ada/one").await.code(), (400, "invalid_key".to_owned()));
-        assert_eq!(stage.put("/kv/kv/line%0Abreak%2F%F0%9F%A6%80", None, "{}").await.status, 200);
+        assert_eq!(fixture.get("/kv/blobs/%2B").await.code(), (400, "invalid_key".to_owned()));
+        assert_eq!(fixture.get("/kv/orders/ada/one").await.code(), (400, "invalid_key".to_owned()));
+        assert_eq!(fixture.put("/kv/kv/line%0Abreak%2F%F0%9F%A6%80", None, "{}").await.status, 200);
         assert_eq!(
-            stage.get("/kv/kv/line%0abreak%2f%f0%9f%a6%80").await.json()["siblings"][0]["key"],
+            fixture.get("/kv/kv/line%0abreak%2f%f0%9f%a6%80").await.json()["siblings"][0]["key"],
             "line\nbreak/🦀"
         );
     }
 
     #[actix::test]
-    async fn what_is_asked_for_reaches_the_message() {
-        let stage = Stage::set();
-        stage.put("/kv/kv/a?w=3&ttl_ms=1500&timeout_ms=70&n=3", None, "{}").await;
-        let put = stage.state.lock().unwrap().put.clone().unwrap();
+    async fn query_parameters_reach_the_message() {
+        let fixture = Fixture::set();
+        fixture.put("/kv/kv/a?w=3&ttl_ms=1500&timeout_ms=70&n=3", None, "{}").await;
+        let put = fixture.state.lock().unwrap().put.clone().unwrap();
         assert_eq!((put.w, put.ttl_ms, put.timeout_ms, put.table.as_str()), (Some(3), Some(1500), Some(70), "kv"));
-        assert_eq!(stage.get("/kv/kv/a").await.status, 200);
-        stage.state.lock().unwrap().now_ms = 1500;
-        assert_eq!(stage.get("/kv/kv/a").await.status, 404);
-        stage.delete("/kv/kv/a?w=1", None).await;
-        assert_eq!(stage.state.lock().unwrap().delete.as_ref().unwrap().w, Some(1));
-        stage.get("/kv/orders/ada?r=2&limit=7").await;
-        let query = stage.state.lock().unwrap().query.clone().unwrap();
+        assert_eq!(fixture.get("/kv/kv/a").await.status, 200);
+        fixture.state.lock().unwrap().now_ms = 1500;
+        assert_eq!(fixture.get("/kv/kv/a").await.status, 404);
+        fixture.delete("/kv/kv/a?w=1", None).await;
+        assert_eq!(fixture.state.lock().unwrap().delete.as_ref().unwrap().w, Some(1));
+        fixture.get("/kv/orders/ada?r=2&limit=7").await;
+        let query = fixture.state.lock().unwrap().query.clone().unwrap();
         assert_eq!((query.r, query.limit, query.range.descends), (Some(2), 7, false));
     }
 
     #[actix::test]
     async fn a_range_is_read_page_by_page_in_both_directions() {
-        let stage = Stage::set();
+        let fixture = Fixture::set();
         for at in 0..10 {
-            assert_eq!(stage.put(&format!("/kv/orders/ada/{at}"), None, "{}").await.status, 200);
+            assert_eq!(fixture.put(&format!("/kv/orders/ada/{at}"), None, "{}").await.status, 200);
         }
-        stage.put("/kv/orders/adam/5", None, "{}").await;
+        fixture.put("/kv/orders/adam/5", None, "{}").await;
         for (bounds, expected) in [
             ("", (0..10).collect::<Vec<i64>>()),
             ("&from=3&to=7", (3..8).collect()),
@@ -458,7 +458,7 @@ mod tests {
         ] {
             let (mut seen, mut cursor) = (Vec::new(), String::new());
             loop {
-                let page = stage.get(&format!("/kv/orders/ada?limit=3{bounds}{cursor}")).await;
+                let page = fixture.get(&format!("/kv/orders/ada?limit=3{bounds}{cursor}")).await;
                 assert_eq!(page.status, 200, "{bounds}: {page:?}");
                 let items = page.json()["items"].as_array().unwrap().clone();
                 seen.extend(items.iter().map(|item| item["siblings"][0]["at"].as_i64().unwrap()));
@@ -469,7 +469,7 @@ mod tests {
             }
             assert_eq!(seen, expected, "{bounds}");
         }
-        let page = stage.get("/kv/orders/ada?limit=3").await.json();
+        let page = fixture.get("/kv/orders/ada?limit=3").await.json();
         let next = page["next"].as_str().unwrap();
         for (path, code) in [
             (format!("/kv/orders/adam?cursor={next}"), "invalid_cursor"),
@@ -481,15 +481,15 @@ mod tests {
             ("/kv/orders/ada?wait_ms=5".to_owned(), "invalid_parameter"),
             ("/kv/kv/a?from=b".to_owned(), "invalid_parameter"),
         ] {
-            assert_eq!(stage.get(&path).await.code(), (400, code.to_owned()), "{path}");
+            assert_eq!(fixture.get(&path).await.code(), (400, code.to_owned()), "{path}");
         }
     }
 
     #[actix::test]
-    async fn what_is_wrong_is_refused_with_its_code() {
-        let stage = Stage::set();
+    async fn invalid_requests_are_refused_with_their_code() {
+        let fixture = Fixture::set();
         let large = format!(r#"{{"a": "{}"}}"#, "x".repeat(410_000));
-        let other = stage.put("/kv/kv/other", None, "{}").await.context();
+        let other = fixture.put("/kv/kv/other", None, "{}").await.context();
         let put = |path: &'static str, body: String| (path, None::<String>, Bytes::from(body), "PUT");
         let cases = [
             (put("/kv/nowhere/a", "{}".into()), 404, "no_such_table"),
@@ -515,36 +515,36 @@ mod tests {
         ];
         for ((path, context, body, method), status, code) in cases {
             let request = TestRequest::with_uri(path).method(method.parse().unwrap()).set_payload(body);
-            let answer = stage.ask(with_context(request, context.as_deref())).await;
+            let answer = fixture.ask(with_context(request, context.as_deref())).await;
             assert_eq!(answer.code(), (status, code.to_owned()), "{method} {path}");
             assert_eq!(answer.json()["error"].get("written").is_some(), method == "PUT" || method == "DELETE");
             assert!(answer.json()["error"]["message"].as_str().is_some_and(|message| !message.is_empty()));
         }
-        assert_eq!(stage.put("/kv/kv/a?n=3", None, r#"{"key": "a"}"#).await.status, 200);
+        assert_eq!(fixture.put("/kv/kv/a?n=3", None, r#"{"key": "a"}"#).await.status, 200);
     }
 
     #[actix::test]
-    async fn failures_of_the_actors_are_told() {
-        let stage = Stage::set();
+    async fn failures_of_the_actors_reach_the_client() {
+        let fixture = Fixture::set();
         let not_reached = |outcome| PutError::QuorumNotReached { needed: 2, got: 1, failures: Vec::new(), outcome };
         for (error, status, code, written) in [
             (not_reached(WriteOutcome::NotApplied), 503, "quorum_not_reached", "no"),
             (not_reached(WriteOutcome::Unknown), 504, "outcome_unknown", "unknown"),
         ] {
-            stage.state.lock().unwrap().write_error = Some(error);
-            for answer in [stage.put("/kv/kv/a", None, "{}").await, stage.delete("/kv/kv/a", None).await] {
+            fixture.state.lock().unwrap().write_error = Some(error);
+            for answer in [fixture.put("/kv/kv/a", None, "{}").await, fixture.delete("/kv/kv/a", None).await] {
                 assert_eq!(answer.code(), (status, code.to_owned()));
                 assert_eq!(answer.json()["error"]["written"], written);
             }
         }
         let overloaded = Overloaded { limit: "limits.inflight_requests".to_owned(), max: 1 };
-        stage.state.lock().unwrap().read_error = Some(GetError::Overloaded(overloaded));
-        assert_eq!(stage.get("/kv/kv/a").await.code(), (429, "overloaded".to_owned()));
-        assert_eq!(stage.get("/kv/orders/a").await.code(), (429, "overloaded".to_owned()));
-        let closed = KvEndpoint::new(Door::default(), 1, stage.metrics.kv.clone());
+        fixture.state.lock().unwrap().read_error = Some(GetError::Overloaded(overloaded));
+        assert_eq!(fixture.get("/kv/kv/a").await.code(), (429, "overloaded".to_owned()));
+        assert_eq!(fixture.get("/kv/orders/a").await.code(), (429, "overloaded".to_owned()));
+        let closed = KvEndpoint::new(Door::default(), 1, fixture.metrics.kv.clone());
         let answer = ask_of(closed, TestRequest::get().uri("/kv/kv/a")).await;
         assert_eq!(answer.code(), (503, "not_serving".to_owned()));
-        let text = stage.metrics.render();
+        let text = fixture.metrics.render();
         assert!(text.contains("slipring_kv_requests_total{method=\"put\",status=\"504\"} 1"), "{text}");
     }
 
@@ -553,8 +553,8 @@ mod tests {
 
         use super::*;
 
-        /// What happens meanwhile.
-        async fn later(act: impl Future<Output = Answer>) -> Answer {
+        /// Runs `act` after three seconds.
+        async fn later(act: impl Future<Output = TestResponse>) -> TestResponse {
             tokio::time::sleep(Duration::from_secs(3)).await;
             act.await
         }
@@ -564,83 +564,83 @@ mod tests {
         }
 
         #[actix::test]
-        async fn who_waits_in_vain_hears_that_there_is_nothing_new_and_costs_little() {
-            let stage = Stage::set();
-            let context = stage.put("/kv/kv/a", None, "{}").await.context();
+        async fn a_long_poll_without_changes_gets_304_after_few_reads() {
+            let fixture = Fixture::set();
+            let context = fixture.put("/kv/kv/a", None, "{}").await.context();
             tokio::time::pause();
             let begun = tokio::time::Instant::now();
-            let answer = stage.ask(wait("/kv/kv/a?wait_ms=30000", Some(&context))).await;
+            let answer = fixture.ask(wait("/kv/kv/a?wait_ms=30000", Some(&context))).await;
             assert_eq!((answer.status, answer.body.len()), (StatusCode::NOT_MODIFIED, 0));
             assert_eq!((answer.header("x-slipring-context"), begun.elapsed().as_secs()), (None, 30));
             // At once, then after 50, 100, 200, 400 and 800 ms, then once a second, and at the end.
-            assert_eq!(stage.state.lock().unwrap().gets, 1 + 5 + 28 + 1);
-            let once = stage.ask(wait("/kv/kv/a?wait_ms=0", Some(&context))).await;
-            assert_eq!((once.status, stage.state.lock().unwrap().gets), (StatusCode::NOT_MODIFIED, 36));
+            assert_eq!(fixture.state.lock().unwrap().gets, 1 + 5 + 28 + 1);
+            let once = fixture.ask(wait("/kv/kv/a?wait_ms=0", Some(&context))).await;
+            assert_eq!((once.status, fixture.state.lock().unwrap().gets), (StatusCode::NOT_MODIFIED, 36));
         }
 
         #[actix::test]
         async fn a_write_wakes_and_so_does_a_delete() {
-            let stage = Stage::set();
+            let fixture = Fixture::set();
             tokio::time::pause();
-            // Without a context whatever is written is news.
+            // Without a context, any write ends the poll.
             let (found, written) =
-                join(stage.ask(wait("/kv/kv/a?wait_ms=9000", None)), later(stage.put("/kv/kv/a", None, "{}"))).await;
+                join(fixture.ask(wait("/kv/kv/a?wait_ms=9000", None)), later(fixture.put("/kv/kv/a", None, "{}"))).await;
             assert_eq!((found.status, &found.json()["siblings"]), (StatusCode::OK, &json!([{"key": "a"}])));
             let context = written.context();
             let (found, _) = join(
-                stage.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))),
-                later(stage.put("/kv/kv/a", None, "{}")),
+                fixture.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))),
+                later(fixture.put("/kv/kv/a", None, "{}")),
             )
             .await;
             assert_eq!(found.json()["siblings"].as_array().unwrap().len(), 2);
-            // What the context of a put has not seen is news at once.
-            let found = stage.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))).await;
+            // A version that the context has not seen ends the poll at once.
+            let found = fixture.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))).await;
             let context = found.context();
             let (gone, _) = join(
-                stage.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))),
-                later(stage.delete("/kv/kv/a", Some(&context))),
+                fixture.ask(wait("/kv/kv/a?wait_ms=9000", Some(&context))),
+                later(fixture.delete("/kv/kv/a", Some(&context))),
             )
             .await;
             assert_eq!(gone.code(), (404, "no_such_item".to_owned()));
-            let answer = stage.ask(wait("/kv/kv/a?wait_ms=9000", Some(&gone.context()))).await;
+            let answer = fixture.ask(wait("/kv/kv/a?wait_ms=9000", Some(&gone.context()))).await;
             assert_eq!(answer.status, StatusCode::NOT_MODIFIED);
         }
 
         #[actix::test]
-        async fn a_failure_that_passes_is_waited_out() {
-            let stage = Stage::set();
+        async fn a_long_poll_retries_transient_failures() {
+            let fixture = Fixture::set();
             tokio::time::pause();
             let error = GetError::QuorumNotReached { needed: 2, got: 1, failures: Vec::new() };
             let fail = async |error: Option<GetError>| {
                 tokio::time::sleep(Duration::from_secs(3)).await;
-                stage.state.lock().unwrap().read_error = error;
+                fixture.state.lock().unwrap().read_error = error;
             };
-            let (answer, ()) = join(stage.ask(wait("/kv/kv/a?wait_ms=5000", None)), fail(Some(error.clone()))).await;
+            let (answer, ()) = join(fixture.ask(wait("/kv/kv/a?wait_ms=5000", None)), fail(Some(error.clone()))).await;
             assert_eq!(answer.code(), (503, "quorum_not_reached".to_owned()), "it lasted to the end");
-            let answer = stage.ask(wait("/kv/kv/a?wait_ms=5000", None)).await;
+            let answer = fixture.ask(wait("/kv/kv/a?wait_ms=5000", None)).await;
             assert_eq!(answer.code(), (503, "quorum_not_reached".to_owned()), "the first look is answered");
-            assert_eq!(stage.metrics.kv.waiters.get(), 0);
+            assert_eq!(fixture.metrics.kv.waiters.get(), 0);
             fail(None).await;
             let passing = async {
                 fail(Some(error)).await;
                 fail(None).await;
             };
-            let (answer, ()) = join(stage.ask(wait("/kv/kv/a?wait_ms=9000", None)), passing).await;
+            let (answer, ()) = join(fixture.ask(wait("/kv/kv/a?wait_ms=9000", None)), passing).await;
             assert_eq!(answer.status, StatusCode::NOT_MODIFIED);
             let dropped = GetError::NoSuchTable { table: "kv".to_owned() };
-            let (answer, ()) = join(stage.ask(wait("/kv/kv/a?wait_ms=9000", None)), fail(Some(dropped))).await;
+            let (answer, ()) = join(fixture.ask(wait("/kv/kv/a?wait_ms=9000", None)), fail(Some(dropped))).await;
             assert_eq!(answer.code(), (404, "no_such_table".to_owned()));
         }
 
         #[actix::test]
-        async fn only_so_many_wait_and_who_goes_makes_room() {
-            let stage = Stage::set();
+        async fn long_polls_are_limited_and_a_dropped_one_frees_its_slot() {
+            let fixture = Fixture::set();
             tokio::time::pause();
-            let endpoint = stage.endpoint();
+            let endpoint = fixture.endpoint();
             let app = init_service(App::new().configure(|config| endpoint.register(config))).await;
             let ask = || call_service(&app, wait("/kv/kv/a?wait_ms=60000", None).to_request());
             let waits = async |count: i64| {
-                while stage.metrics.kv.waiters.get() != count {
+                while fixture.metrics.kv.waiters.get() != count {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             };
@@ -652,7 +652,7 @@ mod tests {
             let plain = call_service(&app, wait("/kv/kv/a", None).to_request()).await;
             assert_eq!(plain.status(), 404);
             drop(first);
-            assert_eq!(stage.metrics.kv.waiters.get(), 1);
+            assert_eq!(fixture.metrics.kv.waiters.get(), 1);
             let mut third = Box::pin(ask());
             tokio::select! { biased; _ = &mut third => panic!(), () = waits(2) => {} }
         }
@@ -667,8 +667,8 @@ mod tests {
 
         #[actix::test]
         async fn pages_are_let_in_only_where_their_origin_is() {
-            let stage = Stage::set();
-            let these = || stage.endpoint().origins(Origins::These(vec!["http://localhost:*".to_owned()]));
+            let fixture = Fixture::set();
+            let these = || fixture.endpoint().origins(Origins::These(vec!["http://localhost:*".to_owned()]));
             let put = || TestRequest::put().uri("/kv/kv/a").set_payload("{}");
             let answer = ask_of(these(), from("http://localhost:3000", put())).await;
             assert_eq!(
@@ -683,7 +683,7 @@ mod tests {
             assert_eq!(refused.code(), (403, "origin_not_allowed".to_owned()));
             assert_eq!(refused.header("access-control-allow-origin"), None);
             assert!(
-                stage.get("/kv/kv/a").await.json()["siblings"].as_array().is_some_and(|siblings| siblings.len() == 1)
+                fixture.get("/kv/kv/a").await.json()["siblings"].as_array().is_some_and(|siblings| siblings.len() == 1)
             );
             let preflight = || {
                 TestRequest::with_uri("/kv/kv/a")
@@ -699,9 +699,9 @@ mod tests {
         }
 
         #[actix::test]
-        async fn where_there_are_keys_nobody_comes_in_without() {
-            let stage = Stage::set();
-            let signed = || stage.endpoint().keys(vec![AccessKey::new("ID", "SECRET")]);
+        async fn with_access_keys_every_request_needs_a_valid_signature() {
+            let fixture = Fixture::set();
+            let signed = || fixture.endpoint().keys(vec![AccessKey::new("ID", "SECRET")]);
             for method in ["GET", "HEAD", "PUT", "DELETE", "POST"] {
                 for path in ["/kv/kv/a", "/kv/nowhere/a", "/kv"] {
                     let request = TestRequest::with_uri(path).method(method.parse().unwrap()).set_payload("{}");
@@ -718,21 +718,21 @@ mod tests {
             let clock = || std::time::SystemTime::UNIX_EPOCH + Duration::from_secs(1_440_938_160);
             let answer = ask_of(signed().clock(clock), request).await;
             assert_eq!(answer.code(), (403, "signature_wrong".to_owned()));
-            assert!(stage.state.lock().unwrap().put.is_none());
-            assert_eq!(stage.state.lock().unwrap().gets, 0);
+            assert!(fixture.state.lock().unwrap().put.is_none());
+            assert_eq!(fixture.state.lock().unwrap().gets, 0);
         }
     }
 
-    /// A request of whatever a client can send.
+    /// A random, possibly malformed request.
     #[derive(Clone, Debug)]
-    struct Odd {
+    struct ArbitraryRequest {
         method: &'static str,
         uri: String,
         headers: Vec<(&'static str, Vec<u8>)>,
         body: Vec<u8>,
     }
 
-    fn odd(contexts: Vec<String>) -> impl Strategy<Value = Odd> {
+    fn odd(contexts: Vec<String>) -> impl Strategy<Value = ArbitraryRequest> {
         const NAMES: [&str; 8] = [
             "authorization",
             "x-amz-date",
@@ -781,21 +781,21 @@ mod tests {
             prop::sample::select(&["GET", "PUT", "PUT", "DELETE", "HEAD", "OPTIONS", "POST", "TRACE", "BREW"][..]);
         (method, path, query, headers, body).prop_map(|(method, path, query, (mut headers, context), body)| {
             headers.extend(context);
-            Odd { method, uri: format!("{path}{query}"), headers, body }
+            ArbitraryRequest { method, uri: format!("{path}{query}"), headers, body }
         })
     }
 
     #[test]
-    fn nothing_that_is_sent_makes_it_fail() {
+    fn no_request_causes_a_server_error() {
         let system = rt::System::new();
-        let (stage, contexts) = system.block_on(async {
-            let stage = Stage::set();
+        let (fixture, contexts) = system.block_on(async {
+            let fixture = Fixture::set();
             let contexts = vec![
-                stage.put("/kv/kv/a", None, "{}").await.context(),
-                stage.put("/kv/kv/b", None, "{}").await.context(),
-                stage.put("/kv/orders/a/1", None, "{}").await.context(),
+                fixture.put("/kv/kv/a", None, "{}").await.context(),
+                fixture.put("/kv/kv/b", None, "{}").await.context(),
+                fixture.put("/kv/orders/a/1", None, "{}").await.context(),
             ];
-            (stage, contexts)
+            (fixture, contexts)
         });
         let mut runner = TestRunner::new(Config::with_cases(1024));
         let answered = std::cell::RefCell::new(std::collections::BTreeSet::new());
@@ -808,7 +808,7 @@ mod tests {
                 let Ok(value) = HeaderValue::from_bytes(value) else { continue };
                 request = request.append_header((HeaderName::from_static(name), value));
             }
-            let endpoint = stage.endpoint();
+            let endpoint = fixture.endpoint();
             let endpoint = if with == 0 { endpoint.keys(vec![AccessKey::new("a", "secret")]) } else { endpoint };
             let endpoint = if with == 1 { endpoint.origins(Origins::Any) } else { endpoint };
             let answer = system.block_on(ask_of(endpoint, request));
@@ -817,7 +817,7 @@ mod tests {
             Ok(())
         });
         result.unwrap();
-        // It is about requests that get somewhere, too.
+        // Make sure that the generated requests also get past the early checks.
         let answered = answered.into_inner();
         assert!([200, 400, 401, 403, 404, 405].iter().all(|status| answered.contains(status)), "{answered:?}");
     }

@@ -1,4 +1,4 @@
-//! What a client of this surface is told when it does not get what it asked for.
+//! The errors of the KV API.
 //!
 //! ```text
 //!   KvError ── status, code ──▶ 404, "no_such_item"
@@ -6,8 +6,8 @@
 //!           ── to_json ───────▶ {"error": {"code": "...", "message": "...", ...}}
 //! ```
 //!
-//! Statuses of 500 and above are never the client's doing. Of a write they say whether it may be
-//! there all the same: 503 says that it is not, 504 that this is unknown.
+//! Client input never causes a 5xx status. For a write, the status says whether it may still have
+//! been applied. After a 503 it was not, and after a 504 the outcome is unknown.
 
 use serde_json::{Map, Value, json};
 
@@ -22,138 +22,121 @@ use crate::messages::modify::ModifyError;
 use crate::messages::replica::{CoordinateWriteError, StorageRefusal};
 use crate::messages::{LinkError, Overloaded};
 
-/// Why a request was refused or not carried out. Unless a variant says otherwise nothing was
-/// written.
+/// Why a request was refused or failed. Nothing was written, unless a variant says otherwise.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum KvError {
-    /// The path is none of this surface: see the message for how one is spelt.
+    /// The path is malformed. The message explains the correct form.
     InvalidPath {
-        /// What is wrong with it.
         reason: String,
     },
-    /// A parameter of the query is unknown, malformed, out of its range, or does not fit the
-    /// others.
+    /// A query parameter is unknown, malformed, out of range, or inconsistent with the others.
     InvalidParameter {
-        /// Its name.
         name: String,
-        /// What is wrong with it.
         reason: String,
     },
-    /// The body is not what this surface takes for an item.
+    /// The body is not a valid item.
     InvalidItem {
-        /// What is wrong with it, and where.
         reason: String,
     },
-    /// The key does not fit the table.
+    /// The key does not match the table's schema.
     InvalidKey {
-        /// What is wrong with it.
         reason: String,
     },
-    /// The context cannot be used: get the item again.
+    /// The context cannot be used. Get the item again.
     InvalidContext {
-        /// Why.
         reason: String,
     },
-    /// The cursor was not given out for this range: begin it anew.
+    /// The cursor was not issued for this range. Restart without a cursor.
     InvalidCursor,
-    /// N, R or W is not what the table can do.
+    /// The table does not support the requested N, R or W.
     InvalidQuorum {
-        /// What can be asked for.
         reason: String,
     },
     /// The signature is missing or wrong.
     Signature(ApiError),
-    /// A web page sends the request, or may send it, and that page may not (`http.cors_origins`,
+    /// The request comes, or may come, from a web page that is not allowed (`http.cors_origins`,
     /// `http.hosts`).
     ForeignPage(ForeignPage),
     /// There is nothing at this path.
     NoSuchResource,
     /// There is no such table.
     NoSuchTable {
-        /// Its name.
         table: String,
     },
-    /// The table does not have all its items yet.
+    /// The table is still being restored.
     TableRestoring {
-        /// Names the table.
         reason: String,
     },
-    /// There is no such item. What is known of it, also that it was deleted, is in the context.
+    /// There is no such item. The context covers what is known of the key, including any delete.
     NoSuchItem {
-        /// For the next write of this key.
+        /// The context for the next write of this key.
         context: Context,
     },
-    /// The item is not as the request says that it must be. Nothing was written.
+    /// The item does not satisfy `If-Match` or `If-None-Match`.
     PreconditionFailed,
-    /// The method is none of this resource.
+    /// The method is not supported.
     MethodNotAllowed,
     /// The body could not be read.
     Body(BodyError),
-    /// The item is larger than items may be.
+    /// The item exceeds the size limit.
     ItemTooLarge {
-        /// Its size, and the limit.
         reason: String,
     },
-    /// The key has too many siblings, or too large ones: get them, merge them, put with their
-    /// context.
+    /// The key's siblings are too many or too large. Get them, merge them, and put the result with
+    /// their context.
     TooManySiblings {
-        /// How many, and the limit.
         reason: String,
     },
-    /// A limit was reached before any work was done: later.
+    /// A limit was reached before any work was done. Retry later.
     Overloaded(Overloaded),
-    /// The node does not serve yet, or is stopping: through another node, or later.
+    /// The node is not serving yet, or is stopping. Retry later or on another node.
     NotServing,
-    /// Too few replicas answered, or can take a write now: later. Of a write nothing is there, and
-    /// nothing will be.
+    /// Too few replicas answered or can accept a write. A write was not applied and never will be.
+    /// Retry later.
     Unavailable {
-        /// What is missing.
         reason: String,
-        /// How many had to answer, where that was the matter.
+        /// The number of replies needed, if a quorum was missed.
         needed: Option<u32>,
-        /// How many did.
+        /// The number of replies received.
         got: Option<u32>,
-        /// Who did not, and why.
+        /// The replicas that failed, and why.
         failures: Vec<ReplicaFailure>,
     },
-    /// **The write may be there, or come to be there yet**: fewer than W replicas have it, or it is
-    /// unknown how many. Read before you write again.
+    /// **The write may have been applied, or may still be applied.** Fewer than W replicas
+    /// acknowledged it, or their number is unknown. Read before you write again.
     OutcomeUnknown {
-        /// What went wrong.
         reason: String,
-        /// How many had to acknowledge, where that was the matter.
+        /// The number of acknowledgements needed, if a quorum was missed.
         needed: Option<u32>,
-        /// How many did.
+        /// The number of acknowledgements received.
         got: Option<u32>,
-        /// Who did not, and why.
+        /// The replicas that failed, and why.
         failures: Vec<ReplicaFailure>,
     },
-    /// What is stored cannot be read.
+    /// The stored item cannot be decoded.
     Damaged,
 }
 
 impl KvError {
-    /// A parameter is wrong.
     pub(super) fn parameter(name: impl Into<String>, reason: impl Into<String>) -> Self {
         Self::InvalidParameter { name: name.into(), reason: reason.into() }
     }
 
-    /// Nothing is known but that it cannot be done now, and was not.
+    /// Creates an [`Self::Unavailable`] without quorum details.
     pub(super) fn unavailable(reason: impl Into<String>) -> Self {
         Self::Unavailable { reason: reason.into(), needed: None, got: None, failures: Vec::new() }
     }
 
-    /// Nothing is known.
+    /// Creates an [`Self::OutcomeUnknown`] without quorum details.
     fn unknown(reason: impl Into<String>) -> Self {
         Self::OutcomeUnknown { reason: reason.into(), needed: None, got: None, failures: Vec::new() }
     }
 
-    /// The status of the answer.
     pub(super) fn status(&self) -> u16 {
         self.status_and_code().0
     }
 
-    /// What programs tell errors apart by.
+    /// Returns the machine-readable error code.
     pub(super) fn code(&self) -> &'static str {
         self.status_and_code().1
     }
@@ -193,12 +176,12 @@ impl KvError {
         }
     }
 
-    /// What became of the write that is answered with this.
+    /// Returns whether a write that failed with this error was applied: "no" or "unknown".
     pub(super) fn written(&self) -> &'static str {
         if matches!(self, Self::OutcomeUnknown { .. }) { "unknown" } else { "no" }
     }
 
-    /// The context that goes with it.
+    /// Returns the context to send with the error, if any.
     pub(super) fn context(&self) -> Option<&Context> {
         match self {
             Self::NoSuchItem { context } if !context.is_empty() => Some(context),
@@ -206,12 +189,12 @@ impl KvError {
         }
     }
 
-    /// Whether the same read may well be answered a moment later.
+    /// Returns whether the same read is likely to succeed a moment later.
     pub(super) fn is_transient(&self) -> bool {
         matches!(self, Self::Overloaded(_) | Self::Unavailable { .. })
     }
 
-    /// The text for people.
+    /// Returns the human-readable message.
     pub(super) fn message(&self) -> String {
         match self {
             Self::InvalidPath { reason }
@@ -246,7 +229,7 @@ impl KvError {
         }
     }
 
-    /// The body of the answer. Of a write it says what became of it.
+    /// Returns the body of the reply. For a write, it says whether the write was applied.
     pub(super) fn to_json(&self, is_write: bool) -> Value {
         let mut error = Map::new();
         error.insert("code".to_owned(), self.code().into());
@@ -273,7 +256,7 @@ impl KvError {
     }
 }
 
-/// A write was under way when the node stopped.
+/// Returns the error for a write that was in flight when the node stopped.
 pub(super) fn lost() -> KvError {
     KvError::unknown("the node is stopping, and the write was under way")
 }
@@ -295,7 +278,7 @@ impl From<BodyError> for KvError {
 
 impl From<ContextError> for KvError {
     fn from(error: ContextError) -> Self {
-        // The words of the value are those of the command line.
+        // The messages of `ContextError` are worded for the command line.
         let reason = match error {
             ContextError::Malformed => "the context is not one that this server gave out: copy it whole".to_owned(),
             ContextError::AnotherKey => "the context belongs to another key".to_owned(),
@@ -412,7 +395,7 @@ impl KvError {
             CoordinateWriteError::TooManySiblings { .. } | CoordinateWriteError::SiblingsTooLarge { .. } => {
                 Self::TooManySiblings { reason }
             }
-            // Only a context brings the time of another node.
+            // Only the client's context can carry a timestamp from another node.
             CoordinateWriteError::ClockTooFarAhead(_) => Self::InvalidContext { reason },
             CoordinateWriteError::Link(LinkError::Overloaded(overloaded)) => Self::Overloaded(overloaded),
             CoordinateWriteError::HintsFull { .. }
@@ -425,8 +408,8 @@ impl KvError {
         }
     }
 
-    /// Where every replica that could be asked finds the context to be from the future, the context
-    /// is what is wrong.
+    /// If every reachable replica finds the context's timestamps to be in the future, blame the
+    /// context instead of the quorum.
     fn of_not_applied(reason: String, needed: Option<u32>, got: Option<u32>, failures: Vec<ReplicaFailure>) -> Self {
         use crate::messages::client::FailureReason::{Coordinate, Down};
         let ahead =
@@ -439,7 +422,7 @@ impl KvError {
     }
 }
 
-/// Every error of the actors has its answer.
+/// Every error of the actors maps to a status and a code.
 #[cfg(test)]
 mod tests {
     use super::{KvError, lost};
@@ -567,7 +550,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_written_once_has_a_context_to_give() {
+    fn a_key_that_was_never_written_has_no_context() {
         let never = KvError::NoSuchItem { context: Context::new(b"k", Vec::new().into()) };
         assert_eq!((never.status(), never.context()), (404, None));
     }

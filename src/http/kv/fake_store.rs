@@ -1,5 +1,5 @@
-//! One replica in memory in place of the actors, for tests: it keeps siblings as a replica does,
-//! and fails when it is told to.
+//! An in-memory replica that replaces the actors in tests. It keeps siblings like a real replica,
+//! and fails on demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds as _;
@@ -40,26 +40,26 @@ use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
 use crate::messages::transfer::{AskTransfers, Transfer};
 
-/// What it holds, and what was asked of it.
+/// The replica's records, and the requests that it has received.
 #[derive(Default)]
 pub(super) struct State {
     records: BTreeMap<(String, Bytes), Siblings>,
     minted: u64,
     /// In ms since the Unix epoch.
     pub(super) now_ms: u64,
-    /// Gets so far.
+    /// The number of gets so far.
     pub(super) gets: usize,
     /// The last put, delete and query.
     pub(super) put: Option<Put>,
     pub(super) delete: Option<Delete>,
     pub(super) query: Option<Query>,
-    /// Reads fail with it.
+    /// If set, every read fails with this error.
     pub(super) read_error: Option<GetError>,
-    /// Writes fail with it.
+    /// If set, every write fails with this error.
     pub(super) write_error: Option<PutError>,
 }
 
-/// Tests look at it and steer it while it is asked.
+/// Shared, so that tests can inspect and change the state during requests.
 pub(super) type Shared = Arc<Mutex<State>>;
 
 struct Replica {
@@ -67,8 +67,9 @@ struct Replica {
     view: Arc<View>,
 }
 
-/// A replica, and a door to it. `kv` keeps siblings; `orders` too, with numbers as sort keys;
-/// `blobs` is keyed by bytes and keeps the last write.
+/// Starts a replica, and returns its state and an open door to it. The tables `kv` and `orders`
+/// keep siblings, and `orders` has numeric sort keys. `blobs` has binary keys and keeps the last
+/// write.
 pub(super) fn open() -> (Shared, Door) {
     let (state, view, door) = (Shared::default(), view(), Door::default());
     let replica = Replica { state: Arc::clone(&state), view: Arc::clone(&view) }.start();
@@ -104,7 +105,7 @@ pub(super) fn open() -> (Shared, Door) {
     (state, door)
 }
 
-/// This API has none.
+/// Refuses all backup messages, which the KV API never sends.
 struct NoBackups;
 
 impl Actor for NoBackups {
@@ -153,7 +154,7 @@ impl Actor for Replica {
     type Context = Context<Self>;
 }
 
-/// What a context is bound to.
+/// Returns the bytes to which a key's context is bound.
 fn bound(table: &str, key: &[u8]) -> Vec<u8> {
     [table.as_bytes(), &[0], key].concat()
 }

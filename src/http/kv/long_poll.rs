@@ -1,9 +1,9 @@
-//! Reads that wait for news: how often they look, and how many may wait at once.
+//! Long polling: the intervals between reads, and the limit on concurrent polls.
 //!
-//! A node is not told of writes that went through another one, so a request that waits looks again
-//! and again: an ordinary quorum read, in which equal copies travel as a number. The pauses double
-//! from 50 ms to one second: news of a lively key come at once, and a key that rests costs a read
-//! per second and waiter.
+//! A node is not notified of writes that go through another node, so a long poll repeats an
+//! ordinary quorum read. That read is cheap, because equal copies travel only as a digest. The
+//! pauses double from 50 ms to one second. So a change to a busy key is seen quickly, and an idle
+//! key costs one read per second for each waiter.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -13,13 +13,12 @@ use super::failure::KvError;
 use crate::messages::Overloaded;
 use crate::metrics::KvMetrics;
 
-/// The pause behind the first look.
+/// The pause after the first read.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 
-/// No pause is longer.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How long to pause behind each look.
+/// The sequence of pauses between reads.
 pub(super) struct Pauses(Duration);
 
 impl Pauses {
@@ -38,15 +37,14 @@ impl Iterator for Pauses {
     }
 }
 
-/// Who waits on one worker.
+/// Counts and limits the long polls of one worker.
 pub(super) struct Waiters {
     waiting: Cell<usize>,
     max: usize,
     pub(super) metrics: KvMetrics,
 }
 
-/// A place among those who wait, until it is dropped: when there is an answer, or the client has
-/// gone.
+/// The slot of one long poll. It is released on drop, when the poll ends or the client disconnects.
 pub(super) struct Waiter(Rc<Waiters>);
 
 impl Waiters {
@@ -54,11 +52,7 @@ impl Waiters {
         Rc::new(Self { waiting: Cell::new(0), max, metrics })
     }
 
-    /// One more, if there is room.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::Overloaded`].
+    /// Takes a slot, or fails with [`KvError::Overloaded`] if none is free.
     pub(super) fn enter(self: &Rc<Self>) -> Result<Waiter, KvError> {
         if self.waiting.get() >= self.max {
             let limit = "limits.long_polls".to_owned();
@@ -89,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_wait_and_who_goes_makes_room() {
+    fn long_polls_are_limited_and_a_dropped_one_frees_its_slot() {
         let waiters = Waiters::new(2, Metrics::new().kv.clone());
         let (first, _second) = (waiters.enter().unwrap(), waiters.enter().unwrap());
         let refused = waiters.enter().map(|_| ()).unwrap_err();

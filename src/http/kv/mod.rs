@@ -1,22 +1,22 @@
-//! The KV API: items of any table, siblings and all, for whatever speaks HTTP. What clients see is
-//! described in `docs/kv.md`.
+//! The KV API: plain HTTP access to the items of any table, including their siblings. `docs/kv.md`
+//! describes it for clients.
 //!
 //! ```text
-//!   GET | PUT | DELETE /kv/{table}/{key}[/{sort}]      X-Slipring-Context: what was seen
-//!   GET /kv/{table}                                    what fulfils a condition
+//!   GET | PUT | DELETE /kv/{table}/{key}[/{sort}]      X-Slipring-Context: the versions seen
+//!   GET /kv/{table}                                    the items that match a condition
 //!     │
-//!     ├ endpoint    body within bounds, signature or origin, the answer's headers
-//!     ├ address     table and key of a path, by the key's declared type
-//!     ├ parameters  what a query may say
+//!     ├ endpoint    reads the body, checks signature or origin, sets the reply's headers
+//!     ├ address     the table and key of a path, parsed by the key's declared type
+//!     ├ parameters  the query parameters
 //!     ├ operations  Get, Put, Delete, Query
-//!     ├ long_poll   how often a read that waits looks, and how many may wait
-//!     ├ range, cursor   which items of a partition key, and where it goes on
-//!     ├ search      the items of a table that fulfil a condition
+//!     ├ long_poll   the intervals between reads, and the limit on concurrent polls
+//!     ├ range, cursor   the bounds of a range read, and where it resumes
+//!     ├ search      the items of a table that match a condition
 //!     ├ document    items as JSON, in two dialects
-//!     └ failure     KvError: status, code and text, and what became of a write
+//!     └ failure     KvError: status, code, message, and whether a write was applied
 //! ```
 //!
-//! Nothing that a client sends makes this code panic or answer with a status of 500 and above.
+//! No client input makes this code panic or reply with a 5xx status.
 
 mod address;
 mod cursor;

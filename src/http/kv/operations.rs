@@ -1,11 +1,11 @@
-//! What the methods do: a request becomes a message to the actors, and their answer one of HTTP.
+//! Executes KV requests. Each becomes a message to the actors, and their result becomes the reply.
 //!
 //! ```text
-//!   GET an item           Get, repeated while it waits for news   siblings, context
+//!   GET an item           Get, repeated during a long poll        siblings, context
 //!   GET a partition key   Query                                   items, next
-//!   GET a table           what `search` sends                     items, next
+//!   GET a table           the messages of `search`                items, next
 //!   PUT                   Put                                     number of siblings, context
-//!   DELETE                Delete                                  the same
+//!   DELETE                Delete                                  number of siblings, context
 //!   with a precondition   Modify                                  number of siblings
 //! ```
 //!
@@ -18,11 +18,11 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::address::{self, Address, Place};
+use super::address::{self, Address, AddressedItems};
 use super::document::{self, Form};
 use super::failure::KvError;
 use super::long_poll::{Pauses, Waiters};
-use super::parameters::{Basics, DeleteParameters, PutParameters, RangeParameters, ReadParameters, SearchParameters};
+use super::parameters::{SharedParameters, DeleteParameters, PutParameters, RangeParameters, ReadParameters, SearchParameters};
 use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
@@ -34,50 +34,50 @@ use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Qu
 use crate::messages::cluster::View;
 use crate::messages::modify::Modify;
 
-/// What is answered, but for failures.
+/// The result of a successful request.
 #[derive(Debug, PartialEq)]
-pub(super) enum Done {
-    /// A body, and the context of its key if it is about one.
+pub(super) enum KvReply {
+    /// A body, with the context and entity tag if the request is about one key.
     Body { body: Value, context: Option<Context>, tag: Option<String> },
-    /// There is nothing that the context of the request has not seen.
-    NoNews,
+    /// A long poll ended without a version that the request's context has not seen.
+    NotModified,
 }
 
-/// A request that has passed the door.
-pub(super) struct Asked<'a> {
+/// A request that has been admitted.
+pub(super) struct KvRequest<'a> {
     pub(super) store: &'a Store,
     pub(super) waiters: &'a Rc<Waiters>,
-    /// The server is about to end: nothing waits for news any more.
+    /// Set when the server is shutting down, which ends long polls.
     pub(super) closing: &'a AtomicBool,
     pub(super) trace: TraceId,
     pub(super) path: &'a str,
     pub(super) query: &'a str,
-    /// What the client has seen of the key.
+    /// The versions of the key that the client has seen.
     pub(super) context: Option<Context>,
-    /// What must hold for a write.
+    /// The condition of a write.
     pub(super) precondition: Option<Precondition>,
 }
 
-impl Asked<'_> {
-    pub(super) async fn get(self) -> Result<Done, KvError> {
+impl KvRequest<'_> {
+    pub(super) async fn get(self) -> Result<KvReply, KvError> {
         if let Some(name) = address::of_table(self.path)? {
             let asked = SearchParameters::parse(self.query)?;
             let view = self.store.view_with(&name).await;
             let table = known(&view, &name)?;
             check_n(&view, table, asked.basics)?;
             let body = search::page(self.store, self.trace, &view, table, &asked).await?;
-            return Ok(Done::Body { body, context: None, tag: None });
+            return Ok(KvReply::Body { body, context: None, tag: None });
         }
         let address = Address::parse(self.path)?;
         let view = self.store.view_with(&address.table).await;
         let table = known(&view, &address.table)?;
         match address.place(table)? {
-            Place::Item(key) => {
+            AddressedItems::Item(key) => {
                 let asked = ReadParameters::parse(self.query)?;
                 check_n(&view, table, asked.basics)?;
                 self.get_item(table, &key, asked).await
             }
-            Place::Range(partition) => {
+            AddressedItems::Range(partition) => {
                 let asked = RangeParameters::parse(self.query)?;
                 check_n(&view, table, asked.basics)?;
                 self.get_range(table, partition, &asked).await
@@ -85,7 +85,7 @@ impl Asked<'_> {
         }
     }
 
-    pub(super) async fn put(self, body: &[u8]) -> Result<Done, KvError> {
+    pub(super) async fn put(self, body: &[u8]) -> Result<KvReply, KvError> {
         let address = Address::parse(self.path)?;
         let asked = PutParameters::parse(self.query)?;
         let view = self.store.view_with(&address.table).await;
@@ -103,7 +103,7 @@ impl Asked<'_> {
                 None => Step::Change(modification),
             };
             self.modify(table, &key, step, asked.basics).await?;
-            return Ok(Done::Body { body: document::of_change(1), context: None, tag: Some(tag) });
+            return Ok(KvReply::Body { body: document::of_change(1), context: None, tag: Some(tag) });
         }
         let tag = (table.conflict == Conflict::Lww).then(|| entity_tag(&item));
         let put = Put {
@@ -120,8 +120,8 @@ impl Asked<'_> {
         written(reply, tag)
     }
 
-    /// Writes where the key's writes are put in order, if its item is then as it must be.
-    async fn modify(&self, table: &TableSchema, key: &Key, step: Step, basics: Basics) -> Result<(), KvError> {
+    /// Sends a conditional write to the key's sequencer.
+    async fn modify(&self, table: &TableSchema, key: &Key, step: Step, basics: SharedParameters) -> Result<(), KvError> {
         let modify = Modify {
             trace: self.trace,
             table: table.name.to_string(),
@@ -132,7 +132,7 @@ impl Asked<'_> {
         self.store.modify.send(modify).await.map_err(|_| failure::lost())?.map(drop).map_err(KvError::from)
     }
 
-    pub(super) async fn delete(self) -> Result<Done, KvError> {
+    pub(super) async fn delete(self) -> Result<KvReply, KvError> {
         let address = Address::parse(self.path)?;
         let asked = DeleteParameters::parse(self.query)?;
         let view = self.store.view_with(&address.table).await;
@@ -143,7 +143,7 @@ impl Asked<'_> {
             check_without_w(asked.w)?;
             let modification = Modification { condition: Some(precondition.in_table(table)?), action: Action::Delete };
             self.modify(table, &key, Step::Change(modification), asked.basics).await?;
-            return Ok(Done::Body { body: document::of_change(0), context: None, tag: None });
+            return Ok(KvReply::Body { body: document::of_change(0), context: None, tag: None });
         }
         let delete = Delete {
             trace: self.trace,
@@ -157,7 +157,7 @@ impl Asked<'_> {
         written(reply, None)
     }
 
-    async fn get_item(self, table: &TableSchema, key: &Key, asked: ReadParameters) -> Result<Done, KvError> {
+    async fn get_item(self, table: &TableSchema, key: &Key, asked: ReadParameters) -> Result<KvReply, KvError> {
         let get = Get {
             trace: self.trace,
             table: table.name.to_string(),
@@ -168,26 +168,26 @@ impl Asked<'_> {
         let form = asked.basics.form;
         match asked.wait {
             None => found(form, table.conflict, self.look(&get).await?),
-            Some(wait) => self.get_news(&get, wait, form, table.conflict).await,
+            Some(wait) => self.poll_for_change(&get, wait, form, table.conflict).await,
         }
     }
 
-    /// Looks until there is something that the context has not seen, or the time is over. A failure
-    /// of the first look is the answer; a later one that may pass is waited out.
-    async fn get_news(self, get: &Get, wait: Duration, form: Form, conflict: Conflict) -> Result<Done, KvError> {
+    /// Reads repeatedly until it finds a version that the context has not seen, or `wait` has
+    /// passed. An error of the first read is returned at once. Later transient errors are retried.
+    async fn poll_for_change(self, get: &Get, wait: Duration, form: Form, conflict: Conflict) -> Result<KvReply, KvError> {
         let _waiter = self.waiters.enter()?;
         let deadline = Instant::now() + wait;
         let mut pauses = Pauses::begin();
         let mut last: Result<GetReply, KvError> = Ok(self.look(get).await?);
         loop {
             match last {
-                Ok(reply) if self.is_news(&reply)? => return found(form, conflict, reply),
+                Ok(reply) if self.has_unseen_version(&reply)? => return found(form, conflict, reply),
                 Err(error) if !error.is_transient() => return Err(error),
                 outcome => last = outcome,
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || self.closing.load(Ordering::Relaxed) {
-                return last.map(|_| Done::NoNews);
+                return last.map(|_| KvReply::NotModified);
             }
             sleep(pauses.next().map_or(left, |pause| pause.min(left))).await;
             self.waiters.metrics.looks.inc();
@@ -195,7 +195,7 @@ impl Asked<'_> {
         }
     }
 
-    fn is_news(&self, reply: &GetReply) -> Result<bool, KvError> {
+    fn has_unseen_version(&self, reply: &GetReply) -> Result<bool, KvError> {
         let Some(seen) = &self.context else { return Ok(!reply.context.is_empty()) };
         let dots = reply.versions.iter().map(|version| &version.dot);
         Ok(!seen.covers(&reply.context, dots)?)
@@ -211,7 +211,7 @@ impl Asked<'_> {
         table: &TableSchema,
         partition: KeyValue,
         asked: &RangeParameters,
-    ) -> Result<Done, KvError> {
+    ) -> Result<KvReply, KvError> {
         let range = Range::of(table, partition, asked)?;
         let query = Query {
             trace: self.trace,
@@ -226,19 +226,18 @@ impl Asked<'_> {
         let items = reply.items.iter().map(|versions| asked.basics.form.siblings(versions));
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let next = reply.next.map(|last| cursor::to_text(&table.storage_name(), asked.descends, &last));
-        Ok(Done::Body { body: document::of_range(items, next), context: None, tag: None })
+        Ok(KvReply::Body { body: document::of_range(items, next), context: None, tag: None })
     }
 }
 
-/// The table of transactions is not for clients.
+/// Finds a table. The internal table of transactions is hidden from clients.
 fn known<'a>(view: &'a View, name: &str) -> Result<&'a TableSchema, KvError> {
     let known = view.table(name).filter(|table| table.id != TableId::TRANSACTIONS);
     known.ok_or_else(|| KvError::NoSuchTable { table: name.to_owned() })
 }
 
-/// How many replicas an item has is the table's, from when it was created: a request can only
-/// agree.
-fn check_n(view: &View, table: &TableSchema, basics: Basics) -> Result<(), KvError> {
+/// Checks that a request's `n` equals the table's N, which is fixed when the table is created.
+fn check_n(view: &View, table: &TableSchema, basics: SharedParameters) -> Result<(), KvError> {
     let n = table.n.map_or(view.quorum.n(), usize::from);
     match basics.n {
         Some(asked) if usize::from(asked) != n => Err(KvError::InvalidQuorum {
@@ -251,18 +250,18 @@ fn check_n(view: &View, table: &TableSchema, basics: Basics) -> Result<(), KvErr
     }
 }
 
-/// The key of a write.
+/// Returns the key of a write, which must include the sort key if the table has one.
 fn whole_key(address: &Address, table: &TableSchema) -> Result<Key, KvError> {
     match (address.place(table)?, &table.sort_key) {
-        (Place::Item(key), _) => Ok(key),
-        (Place::Range(_), sort) => {
+        (AddressedItems::Item(key), _) => Ok(key),
+        (AddressedItems::Range(_), sort) => {
             let attribute = sort.as_ref().map(|sort| sort.name.clone()).unwrap_or_default();
             Err(KeyError::MissingSortKey { attribute }.into())
         }
     }
 }
 
-/// The item with the key that the path says, which it may have already.
+/// Adds the key from the path to the item. If the item already has key attributes, they must match.
 fn with_key(mut item: Item, table: &TableSchema, key: Key) -> Result<Item, KvError> {
     let other = |error: crate::item::OtherKey| KvError::InvalidKey { reason: error.to_string() };
     table.partition_key.fill(&mut item, key.partition).map_err(other)?;
@@ -281,7 +280,7 @@ fn check_without_w(w: Option<u8>) -> Result<(), KvError> {
     }
 }
 
-fn found(form: Form, conflict: Conflict, reply: GetReply) -> Result<Done, KvError> {
+fn found(form: Form, conflict: Conflict, reply: GetReply) -> Result<KvReply, KvError> {
     let GetReply { versions, context } = reply;
     if versions.is_empty() {
         return Err(KvError::NoSuchItem { context });
@@ -289,10 +288,10 @@ fn found(form: Form, conflict: Conflict, reply: GetReply) -> Result<Done, KvErro
     let value = versions.iter().find_map(|version| version.value.as_deref()).filter(|_| conflict == Conflict::Lww);
     let tag = value.map(Item::from_bytes).transpose()?.as_ref().map(entity_tag);
     let body = document::of_key(form.siblings(&versions)?, &context);
-    Ok(Done::Body { body, context: Some(context), tag })
+    Ok(KvReply::Body { body, context: Some(context), tag })
 }
 
-fn written(reply: Result<PutReply, PutError>, tag: Option<String>) -> Result<Done, KvError> {
+fn written(reply: Result<PutReply, PutError>, tag: Option<String>) -> Result<KvReply, KvError> {
     let PutReply { context, siblings } = reply?;
-    Ok(Done::Body { body: document::of_key(siblings, &context), context: Some(context), tag })
+    Ok(KvReply::Body { body: document::of_key(siblings, &context), context: Some(context), tag })
 }

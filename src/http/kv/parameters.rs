@@ -1,9 +1,8 @@
-//! The parameters of a query, by what is asked for. Values only.
+//! Parses the query parameters of each kind of request.
 //!
-//! Strict on purpose: a parameter that is unknown, doubled or does not belong to the request is
-//! refused, for one that is passed over (a time to live, say, with a slip in its name) would be a
-//! write that was not meant. A bare plus is refused, too: half of the world's clients mean a blank
-//! by it.
+//! Parsing is strict on purpose. An unknown, repeated or inapplicable parameter is refused, because
+//! ignoring one (such as a misspelled TTL) would cause an unintended write. A bare plus sign is
+//! refused too, because many clients use it to mean a space.
 
 use std::time::Duration;
 
@@ -11,45 +10,45 @@ use super::address::percent_decoded;
 use super::document::Form;
 use super::failure::KvError;
 
-/// No read waits for longer.
+/// The maximum duration of a long poll.
 const WAIT_MAX_MS: u64 = 60_000;
 
-/// A hundred years: more is a mistake, and would not fit the clock.
+/// A hundred years. A longer TTL is a mistake, and would overflow the clock.
 const TTL_MAX_MS: u64 = 100 * 366 * 24 * 3_600_000;
 
-/// How many items a range read gives at once, unless asked for more or fewer.
+/// The default number of items in a page.
 const LIMIT_DEFAULT: u32 = 100;
 
-/// The most that can be asked for at once.
+/// The maximum number of items in a page.
 const LIMIT_MAX: u32 = 1_000;
 
-/// What a presigned request has in its query.
+/// The prefix of the query parameters of a presigned request.
 const SIGNATURE_PREFIX: &str = "X-Amz-";
 
-/// What every request may say.
+/// The parameters that every request accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Basics {
+pub(super) struct SharedParameters {
     /// The dialect of items in bodies.
     pub(super) form: Form,
-    /// How many replicas the table has, in the client's opinion.
+    /// The number of replicas that the client expects the table to have.
     pub(super) n: Option<u8>,
     /// Give up after this many milliseconds.
     pub(super) timeout_ms: Option<u32>,
 }
 
-/// Of the read of an item.
+/// The parameters of a GET of one item.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReadParameters {
-    pub(super) basics: Basics,
+    pub(super) basics: SharedParameters,
     pub(super) r: Option<u8>,
-    /// How long to wait for what the context has not seen.
+    /// How long to poll for a version that the context has not seen.
     pub(super) wait: Option<Duration>,
 }
 
-/// Of a range read.
+/// The parameters of a range read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RangeParameters {
-    pub(super) basics: Basics,
+    pub(super) basics: SharedParameters,
     pub(super) r: Option<u8>,
     /// The least sort key, as text.
     pub(super) from: Option<String>,
@@ -61,13 +60,13 @@ pub(super) struct RangeParameters {
     pub(super) cursor: Option<String>,
 }
 
-/// Of a search.
+/// The parameters of a search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SearchParameters {
-    pub(super) basics: Basics,
-    /// What the items must fulfil.
+    pub(super) basics: SharedParameters,
+    /// The condition that items must match.
     pub(super) condition: Option<String>,
-    /// The index to go by.
+    /// The index to use.
     pub(super) index: Option<String>,
     pub(super) limit: u32,
     pub(super) descends: bool,
@@ -75,18 +74,18 @@ pub(super) struct SearchParameters {
     pub(super) cursor: Option<String>,
 }
 
-/// Of a put.
+/// The parameters of a PUT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PutParameters {
-    pub(super) basics: Basics,
+    pub(super) basics: SharedParameters,
     pub(super) w: Option<u8>,
     pub(super) ttl_ms: Option<u64>,
 }
 
-/// Of a delete.
+/// The parameters of a DELETE.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct DeleteParameters {
-    pub(super) basics: Basics,
+    pub(super) basics: SharedParameters,
     pub(super) w: Option<u8>,
 }
 
@@ -118,7 +117,7 @@ impl RangeParameters {
 
 impl SearchParameters {
     pub(super) fn parse(query: &str) -> Result<Self, KvError> {
-        // Conditions have blanks, and clients that encode them write a plus for each.
+        // Conditions contain spaces, which URL encoders write as plus signs.
         let is_condition = |pair: &&str| pair.starts_with("where=");
         let query: Vec<String> = query
             .split('&')
@@ -184,15 +183,15 @@ impl Fields {
         Some(self.0.swap_remove(at).1)
     }
 
-    fn basics(&mut self) -> Result<Basics, KvError> {
+    fn basics(&mut self) -> Result<SharedParameters, KvError> {
         let form = match self.take("form") {
             None => Form::default(),
             Some(name) => Form::named(&name).ok_or_else(|| KvError::parameter("form", "must be plain or dynamodb"))?,
         };
-        Ok(Basics { form, n: self.replicas("n")?, timeout_ms: self.number("timeout_ms", 1, u32::MAX)? })
+        Ok(SharedParameters { form, n: self.replicas("n")?, timeout_ms: self.number("timeout_ms", 1, u32::MAX)? })
     }
 
-    /// A number of replicas. Which ones can be had is the table's to say.
+    /// Parses a number of replicas. It is checked against the table later.
     fn replicas(&mut self, name: &'static str) -> Result<Option<u8>, KvError> {
         self.number(name, 1, u8::MAX)
     }
@@ -230,28 +229,28 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{
-        Basics, DeleteParameters, Duration, Form, PutParameters, RangeParameters, ReadParameters, SearchParameters,
+        SharedParameters, DeleteParameters, Duration, Form, PutParameters, RangeParameters, ReadParameters, SearchParameters,
     };
 
     #[test]
     fn each_request_has_its_parameters() {
         let read = ReadParameters::parse("r=2&wait_ms=30000&form=dynamodb&n=3&timeout_ms=7").unwrap();
-        let basics = Basics { form: Form::Dynamodb, n: Some(3), timeout_ms: Some(7) };
+        let basics = SharedParameters { form: Form::Dynamodb, n: Some(3), timeout_ms: Some(7) };
         assert_eq!(read, ReadParameters { basics, r: Some(2), wait: Some(Duration::from_secs(30)) });
         let range = RangeParameters::parse("from=a%20b&to=c%2B&limit=5&descending=true&cursor=x").unwrap();
         let (from, to, cursor) = (Some("a b".to_owned()), Some("c+".to_owned()), Some("x".to_owned()));
-        let basics = Basics::default();
+        let basics = SharedParameters::default();
         assert_eq!(range, RangeParameters { basics, r: None, from, to, limit: 5, descends: true, cursor });
         assert_eq!(RangeParameters::parse("").unwrap().limit, 100);
         let search = SearchParameters::parse("where=a+%3D+%22b%2B%22&index=i").unwrap();
         assert_eq!((search.condition.as_deref(), search.index.as_deref()), (Some("a = \"b+\""), Some("i")));
         let put = PutParameters::parse("w=3&&ttl_ms=1000&X-Amz-Signature=a+b").unwrap();
-        assert_eq!(put, PutParameters { basics: Basics::default(), w: Some(3), ttl_ms: Some(1000) });
+        assert_eq!(put, PutParameters { basics: SharedParameters::default(), w: Some(3), ttl_ms: Some(1000) });
         assert_eq!(DeleteParameters::parse("w=1").unwrap().w, Some(1));
     }
 
     #[test]
-    fn what_nobody_can_have_meant_is_refused_by_name() {
+    fn invalid_parameters_are_refused_by_name() {
         let cases = [
             ("ttl=5", "ttl: a PUT takes form, n, w, timeout_ms, ttl_ms"),
             ("r=2", "r: a PUT takes form, n, w, timeout_ms, ttl_ms"),

@@ -1,8 +1,7 @@
-//! What must hold for a write of an item in a table where the last write wins: `If-Match` and
-//! `If-None-Match`. Values only.
+//! `If-Match` and `If-None-Match` on writes to a last-write-wins table.
 //!
 //! The entity tag of an item is a fingerprint of all its attributes. A client that has read the
-//! item sends it back with a write that is to replace just this version.
+//! item sends the tag back to replace exactly that version.
 
 use actix_web::http::header::{HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 
@@ -10,24 +9,23 @@ use super::failure::KvError;
 use crate::item::expression::{Condition, DocumentPath, Test};
 use crate::item::{Conflict, Fingerprint, Item, TableSchema};
 
-/// What a write asks for.
+/// The condition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Precondition {
-    /// The item is this one: `If-Match: "..."`.
+    /// The item has this fingerprint: `If-Match: "..."`.
     Is(Fingerprint),
-    /// There is an item: `If-Match: *`.
+    /// The item exists: `If-Match: *`.
     Exists,
-    /// There is none: `If-None-Match: *`.
+    /// The item does not exist: `If-None-Match: *`.
     Absent,
 }
 
 impl Precondition {
-    /// What the headers say.
+    /// Parses the precondition headers, if any.
     ///
     /// # Errors
     ///
-    /// [`KvError::InvalidParameter`] for a tag that this server does not give out, and for two
-    /// conditions.
+    /// [`KvError::InvalidParameter`] for a malformed tag, or if both headers are present.
     pub(super) fn of(headers: &HeaderMap) -> Result<Option<Self>, KvError> {
         let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default().trim());
         match (text(&IF_MATCH), text(&IF_NONE_MATCH)) {
@@ -42,11 +40,8 @@ impl Precondition {
         }
     }
 
-    /// The same as a condition that is looked at when it is the write's turn.
-    ///
-    /// # Errors
-    ///
-    /// [`KvError::InvalidParameter`] where the table keeps siblings.
+    /// Converts the precondition to a condition that the sequencer evaluates. Fails if the table
+    /// keeps siblings.
     pub(super) fn in_table(self, table: &TableSchema) -> Result<Condition, KvError> {
         if table.conflict != Conflict::Lww {
             let reason =

@@ -1,4 +1,4 @@
-//! Which items a range read gives: bounds and cursor as the message has them. Values only.
+//! Converts the bounds and the cursor of a range read to a key range.
 
 use std::ops::{Bound, RangeBounds as _};
 
@@ -14,19 +14,20 @@ use crate::item::{Key, KeyAttribute, KeyValue, TableSchema};
 /// Items of one partition key, in the order of their sort keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Range {
-    /// The partition key, as `Key::partition_bytes` has it.
+    /// The partition key, in the form of `Key::partition_bytes`.
     pub(super) partition_key: Bytes,
-    /// Which of its items are left.
+    /// The keys that remain to be read.
     pub(super) keys: KeyRange,
 }
 
 impl Range {
-    /// The items from the one sort key to the other, both included, behind what a cursor says has
-    /// been read.
+    /// Returns the range between two inclusive sort keys, starting after the cursor if there is
+    /// one.
     ///
     /// # Errors
     ///
-    /// [`KvError::InvalidKey`] for bounds, [`KvError::InvalidCursor`].
+    /// [`KvError::InvalidKey`] for an invalid bound, and [`KvError::InvalidCursor`] for a foreign
+    /// cursor.
     pub(super) fn of(table: &TableSchema, partition: KeyValue, asked: &RangeParameters) -> Result<Self, KvError> {
         let bound = |text: &Option<String>| bound(table.sort_key.as_ref(), &partition, text.as_deref());
         let (from, to) = (bound(&asked.from)?, bound(&asked.to)?);

@@ -1,4 +1,4 @@
-//! The items of a table that fulfil a condition, page by page.
+//! Finds the items of a table that match a condition, page by page.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,17 +15,13 @@ use crate::messages::cluster::View;
 use crate::messages::index::QueryIndexError;
 use crate::messages::search::{Found, Search, SearchPlace, Slice};
 
-/// So many items are read at once.
+/// The maximum number of items in one read from the replicas.
 const SLICE: u32 = 300;
 
-/// A page ends once so many items were looked at, whatever was found.
+/// A page ends after this many items have been evaluated, however few matched.
 const READ_MAX: usize = 10_000;
 
-/// The next page of a search.
-///
-/// # Errors
-///
-/// [`KvError`]: of parameters, or the items cannot be read.
+/// Returns the next page of a search.
 pub(super) async fn page(
     store: &Store,
     trace: TraceId,
@@ -49,11 +45,11 @@ pub(super) async fn page(
             "items have an order only by a partition key or an index; `index` names one",
         ));
     }
-    // Items that are read one after the other have no order.
+    // A full scan has no order. So it can replace an unfinished index only if no order is expected.
     let may_read_all = asked.index.is_none() && !asked.descends && asked.cursor.is_none();
     let scope = format!("{}\0{}", table.storage_name(), asked.condition.as_deref().unwrap_or_default());
     if let Some(text) = &asked.cursor {
-        let place = cursor::from_text(&scope, asked.descends, text).and_then(|place| Resumed::read(&place, view));
+        let place = cursor::from_text(&scope, asked.descends, text).and_then(|place| SearchCursor::read(&place, view));
         place.ok_or(KvError::InvalidCursor)?.go_on(&mut search)?;
     }
     let partition_of = |key: &Key| view.ring().partition_of(&key.partition_bytes());
@@ -84,19 +80,19 @@ pub(super) async fn page(
             next => break next,
         }
     };
-    let next = next.map(|place| Resumed { index: index_of(&search), place }.to_bytes()).transpose()?;
+    let next = next.map(|place| SearchCursor { index: index_of(&search), place }.to_bytes()).transpose()?;
     let next = next.map(|place| cursor::to_text(&scope, asked.descends, &place));
     Ok(document::of_range(items, next))
 }
 
-/// What a cursor says: where the search was, and in what.
+/// The contents of a search cursor: the position, and the index that it refers to.
 #[derive(Serialize, Deserialize)]
-struct Resumed {
+struct SearchCursor {
     index: Option<String>,
     place: SearchPlace,
 }
 
-impl Resumed {
+impl SearchCursor {
     fn to_bytes(&self) -> Result<Vec<u8>, KvError> {
         rmp_serde::to_vec(self).map_err(|_| KvError::Damaged)
     }
@@ -110,7 +106,8 @@ impl Resumed {
         is_there.then_some(resumed)
     }
 
-    /// An index that has come or gone since may have changed the way.
+    /// Resumes a search. The cursor is invalid if a new or dropped index has changed the access
+    /// path.
     fn go_on(self, search: &mut Search) -> Result<(), KvError> {
         match self.place {
             SearchPlace::Scanned(_) => search.read_all(),
@@ -131,7 +128,7 @@ fn index_of(search: &Search) -> Option<String> {
     }
 }
 
-/// `None`: the index is still being built.
+/// Reads one slice. Returns `None` if the index is still being built.
 async fn ask(store: &Store, slice: Slice) -> Result<Option<Found>, KvError> {
     let stopping = |_| KvError::NotServing;
     Ok(Some(match slice {

@@ -1,4 +1,4 @@
-//! The resource `/`: HTTP around an [`Api`].
+//! The HTTP handler of `/`, which serves an [`Api`].
 //!
 //! ```text
 //!   request ── body::read ── OPTIONS: preflight     GET: health      not POST or not JSON: 404
@@ -8,10 +8,10 @@
 //!   reply <── request id, CORS, crc32, gzip ── Reply or ApiError <── Api::run ── Request┘
 //! ```
 //!
-//! The body is read whole before anything is answered, so that a client that is still sending
-//! learns what is wrong; where it is too large or too slow the connection is closed. The order of
-//! the checks is the service's, but that a signature, where one is asked for, is checked before the
-//! body is unpacked and parsed: strangers shall not cost more than a hash.
+//! The whole body is read before any reply, so that a client that is still sending receives the
+//! error. If the body is too large or too slow, the connection is closed. The checks run in
+//! DynamoDB's order, with one exception: a required signature is verified before the body is
+//! decompressed and parsed. So an unauthenticated request costs no more than a hash.
 
 mod reply;
 
@@ -40,23 +40,23 @@ use crate::http::front_page::front_page;
 use crate::http::origins::Origins;
 use crate::http::pages::{ForeignPage, Pages};
 use crate::http::surface::{self, Surface};
-use reply::Answer;
+use reply::HttpReply;
 
-/// Which operation is meant.
+/// The header that names the operation.
 const TARGET: HeaderName = HeaderName::from_static("x-amz-target");
 
-/// What carries out operations: on the thread that has the connection, so it needs not be `Send`.
+/// Executes operations. It runs on the connection's thread, so it need not be `Send`.
 pub trait Api {
-    /// Carries out an operation and says what to reply.
+    /// Executes an operation and returns its reply.
     fn run(&self, request: Request, caller: &Caller<'_>) -> impl Future<Output = Result<Reply, ApiError>>;
 
-    /// The time to go by, for the age of signatures.
+    /// Returns the current time, for checking the age of signatures.
     fn time(&self) -> SystemTime {
         SystemTime::now()
     }
 }
 
-/// What a request says of where it goes.
+/// The host and region to which a request is addressed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller<'a> {
     /// The host that the client has sent the request to, with its port.
@@ -70,7 +70,7 @@ pub struct Caller<'a> {
 pub struct Reply(Vec<u8>);
 
 impl Reply {
-    /// An object with the names and values that `fields` writes.
+    /// Builds a JSON object from the members that `fields` writes.
     #[must_use]
     pub fn object(fields: impl FnOnce(&mut JsonWriter)) -> Self {
         let mut out = JsonWriter::default();
@@ -78,7 +78,7 @@ impl Reply {
         Self(out.into_bytes())
     }
 
-    /// `{}`.
+    /// Returns `{}`.
     #[must_use]
     pub fn empty() -> Self {
         Self(b"{}".to_vec())
@@ -89,7 +89,7 @@ impl Reply {
         Self(Vec::new())
     }
 
-    /// The JSON.
+    /// Returns the JSON body.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -114,7 +114,7 @@ pub struct Endpoint<A> {
 }
 
 impl<A: Api + 'static> Endpoint<A> {
-    /// An endpoint that asks for no signatures and lets no web page in.
+    /// Creates an endpoint that requires no signatures and refuses all web pages.
     pub fn new(api: A) -> Self {
         Self {
             api,
@@ -127,38 +127,38 @@ impl<A: Api + 'static> Endpoint<A> {
         }
     }
 
-    /// Requests must be signed with one of these keys, unless there is none.
+    /// Requires requests to be signed with one of these keys. An empty list disables the check.
     #[must_use]
     pub fn keys(self, keys: Vec<AccessKey>) -> Self {
         Self { keys, ..self }
     }
 
-    /// Web pages of these origins may use it.
+    /// Allows requests from web pages of these origins.
     #[must_use]
     pub fn origins(mut self, origins: Origins) -> Self {
         self.pages.origins = origins;
         self
     }
 
-    /// These web pages may use it.
+    /// Sets the allowed origins and host names.
     #[must_use]
     pub fn pages(self, pages: Pages) -> Self {
         Self { pages, ..self }
     }
 
-    /// Whether the node serves, for clients that only look.
+    /// Sets the health state that `GET /` reports.
     #[must_use]
     pub fn health(self, health: Health) -> Self {
         Self { health, ..self }
     }
 
-    /// How long a body may take to arrive.
+    /// Sets the timeout for receiving a body.
     #[must_use]
     pub fn body_deadline(self, body_deadline: Duration) -> Self {
         Self { body_deadline, ..self }
     }
 
-    /// What time it is, for the age of signatures.
+    /// Overrides the clock for checking the age of signatures.
     #[must_use]
     pub fn clock(self, clock: fn() -> SystemTime) -> Self {
         Self { clock: Some(clock), ..self }
@@ -169,26 +169,26 @@ impl<A: Api + 'static> Endpoint<A> {
         surface::register(self, web::service("/"), config);
     }
 
-    async fn answer(&self, request: &HttpRequest, body: &Bytes) -> Answer {
+    async fn answer(&self, request: &HttpRequest, body: &Bytes) -> HttpReply {
         match *request.method() {
-            Method::OPTIONS if request.headers().contains_key(header::ORIGIN) => Answer::preflight(),
-            Method::GET | Method::HEAD => self.look(request),
+            Method::OPTIONS if request.headers().contains_key(header::ORIGIN) => HttpReply::preflight(),
+            Method::GET | Method::HEAD => self.status_reply(request),
             Method::POST if body.is_empty() || is_json(request) => match self.run(request, body).await {
-                Ok(Reply(json)) => Answer::json(200, json),
-                Err(error) => Answer::error(&error),
+                Ok(Reply(json)) => HttpReply::json(200, json),
+                Err(error) => HttpReply::error(&error),
             },
-            _ => Answer::not_found(),
+            _ => HttpReply::not_found(),
         }
     }
 
-    /// People get a page, machines the line that the service has.
-    fn look(&self, request: &HttpRequest) -> Answer {
+    /// Answers `GET /` with an HTML page for browsers, and with DynamoDB's health line otherwise.
+    fn status_reply(&self, request: &HttpRequest) -> HttpReply {
         let (host, held_up) = (host(request), self.health.held_up());
         let is_person = value(request, &header::ACCEPT).is_some_and(|types| types.starts_with(b"text/html"));
         match (is_person, held_up) {
-            (true, held_up) => Answer::page(held_up.is_none(), front_page(&host, held_up.as_deref())),
-            (false, None) => Answer::healthy(&host),
-            (false, Some(why)) => Answer::unhealthy(&why),
+            (true, held_up) => HttpReply::page(held_up.is_none(), front_page(&host, held_up.as_deref())),
+            (false, None) => HttpReply::healthy(&host),
+            (false, Some(why)) => HttpReply::unhealthy(&why),
         }
     }
 
@@ -223,13 +223,13 @@ impl<A: Api + 'static> Surface for Endpoint<A> {
     async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
         let (answer, unread) = match body::read(request, &mut payload, self.body_deadline).await {
             Ok(body) => (self.answer(request, &body).await, None),
-            Err(error) => (Answer::error(&error.into()), Some(payload)),
+            Err(error) => (HttpReply::error(&error.into()), Some(payload)),
         };
         answer.into_response(request, unread, &self.pages.origins, &mut self.request_ids.borrow_mut())
     }
 }
 
-/// Whether the body is called JSON, by one of the two names that the service knows.
+/// Returns whether the `Content-Type` is one of the two JSON types that DynamoDB accepts.
 fn is_json(request: &HttpRequest) -> bool {
     matches!(body::content_type(request), b"application/json" | b"application/x-amz-json-1.0")
 }
@@ -251,7 +251,6 @@ impl From<BodyError> for ApiError {
     }
 }
 
-/// The value of a header, if there is one.
 fn value<'a>(request: &'a HttpRequest, name: &HeaderName) -> Option<&'a [u8]> {
     request.headers().get(name).map(HeaderValue::as_bytes)
 }
@@ -261,7 +260,8 @@ fn host(request: &HttpRequest) -> Cow<'_, str> {
     named.or_else(|| request.uri().authority().map(|host| host.as_str().into())).unwrap_or_default()
 }
 
-/// Chance for the ids of requests. They need only be different, so without chance the time will do.
+/// Returns a random seed for request ids. They only need to differ, so the time is a sufficient
+/// fallback.
 fn seed() -> [u8; 32] {
     let mut seed = [0; 32];
     if getrandom::fill(&mut seed).is_err() {

@@ -1,11 +1,11 @@
-//! Replies, with the headers that clients of the service look at.
+//! Replies, with the headers that DynamoDB clients expect.
 //!
-//! | header | what |
+//! | header | value |
 //! |---|---|
-//! | `x-amzn-RequestId` | 52 letters and digits, other ones each time |
-//! | `x-amz-crc32` | over the body as sent, packed or not |
-//! | `Access-Control-*` | for browsers, where a page's origin is allowed |
-//! | `Content-Encoding` | `gzip`, for large replies to clients that ask for it |
+//! | `x-amzn-RequestId` | 52 random letters and digits |
+//! | `x-amz-crc32` | the checksum of the body as sent, after any compression |
+//! | `Access-Control-*` | CORS headers, if the page's origin is allowed |
+//! | `Content-Encoding` | `gzip`, for large replies to clients that accept it |
 
 use std::io::Write;
 
@@ -19,19 +19,19 @@ use rand::Rng;
 
 use crate::http::body::{self, Unread};
 use crate::http::dynamodb::error::ApiError;
-use crate::http::origins::{Origins, allow_what_is_asked};
+use crate::http::origins::{Origins, grant_preflight};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
 
-/// Packing less costs more than it saves.
-const PACKED_BYTES_MIN: usize = 1024;
+/// Compressing a smaller body costs more than it saves.
+const COMPRESSED_BYTES_MIN: usize = 1024;
 
-/// What a script of a web page may see of a reply.
+/// The reply headers that a script in a web page may read.
 const EXPOSED_HEADERS: &str = "x-amzn-RequestId, x-amz-crc32";
 
-/// A reply before its headers.
-pub(super) struct Answer {
+/// A reply to which the headers have not been added yet.
+pub(super) struct HttpReply {
     status: u16,
     kind: Kind,
     body: Vec<u8>,
@@ -45,7 +45,7 @@ enum Kind {
     Preflight,
 }
 
-impl Answer {
+impl HttpReply {
     pub(super) fn json(status: u16, body: Vec<u8>) -> Self {
         Self { status, kind: Kind::Json, body }
     }
@@ -59,11 +59,11 @@ impl Answer {
     }
 
     pub(super) fn healthy(host: &str) -> Self {
-        // The space at the end is the service's.
+        // DynamoDB sends the trailing space too.
         Self { status: 200, kind: Kind::Plain, body: format!("healthy: {host} ").into_bytes() }
     }
 
-    /// The same words as `/health`.
+    /// Uses the same text as `/health`.
     pub(super) fn unhealthy(why: &str) -> Self {
         Self { status: 503, kind: Kind::Plain, body: format!("unhealthy: {why} ").into_bytes() }
     }
@@ -76,7 +76,8 @@ impl Answer {
         Self { status: 404, kind: Kind::Plain, body: b"<UnknownOperationException/>\n".to_vec() }
     }
 
-    /// With what is unread of the request, if there is something: then the connection is closed.
+    /// Builds the response. If part of the request is `unread`, the connection is closed
+    /// afterwards.
     pub(super) fn into_response(
         self,
         request: &HttpRequest,
@@ -90,7 +91,7 @@ impl Answer {
         let allowed = origins.name_in(&mut response, request, EXPOSED_HEADERS);
         match self.kind {
             Kind::Preflight if !allowed => return HttpResponse::Forbidden().finish(),
-            Kind::Preflight => allow_what_is_asked(request, &mut response),
+            Kind::Preflight => grant_preflight(request, &mut response),
             Kind::Json => {
                 response.insert_header((header::CONTENT_TYPE, json_type(request)));
             }
@@ -103,7 +104,7 @@ impl Answer {
                     .insert_header((header::CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'"));
             }
         }
-        let body = match self.body.len() >= PACKED_BYTES_MIN && takes_gzip(request) {
+        let body = match self.body.len() >= COMPRESSED_BYTES_MIN && takes_gzip(request) {
             true => packed(self.body, &mut response),
             false => self.body,
         };
@@ -117,7 +118,7 @@ impl Answer {
     }
 }
 
-/// The reply is called what the request was called.
+/// The reply uses the same JSON content type as the request.
 fn json_type(request: &HttpRequest) -> HeaderValue {
     match body::content_type(request) {
         b"application/x-amz-json-1.0" => const { HeaderValue::from_static("application/x-amz-json-1.0") },
@@ -138,7 +139,7 @@ fn packed(body: Vec<u8>, response: &mut HttpResponseBuilder) -> Vec<u8> {
     }
 }
 
-/// Whether `Accept-Encoding` names gzip, and not with a weight of zero.
+/// Returns whether `Accept-Encoding` lists gzip with a nonzero weight.
 fn takes_gzip(request: &HttpRequest) -> bool {
     let accepts = |value: &HeaderValue| {
         value.to_str().is_ok_and(|list| {
@@ -160,6 +161,6 @@ fn request_id(ids: &mut impl Rng) -> HeaderValue {
     let mut random = [0; 52];
     ids.fill_bytes(&mut random);
     let id = random.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]);
-    // Letters and digits can be sent.
+    // Letters and digits are always a valid header value.
     HeaderValue::from_bytes(&id).unwrap_or(HeaderValue::from_static(""))
 }

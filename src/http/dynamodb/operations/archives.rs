@@ -1,6 +1,6 @@
-//! Continuous backups, which are called archives elsewhere in this program.
+//! Continuous backups (point-in-time recovery), which the rest of this crate calls archives.
 
-use super::backups::{no_such_table, of_place};
+use super::backups::{no_such_table, from_backup_location};
 use super::overrides::overridden;
 use crate::calendar::utc;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
@@ -22,7 +22,7 @@ impl Store {
         let days = wanted.is_enabled.then_some(asked.or(present).unwrap_or(Archiving::DEFAULT_DAYS));
         if days != present {
             if present.is_none() {
-                self.needs_place()?;
+                self.require_backup_location()?;
             }
             self.run_task(self.traces.next().0, BackupTask::Archive { table: name.clone(), days }).await?;
             let is_so = |table: &TableSchema| table.settings.later.archive.map(|archive| archive.days) == days;
@@ -74,7 +74,7 @@ impl Store {
         let target = restore.target_table_name;
         let invalid = |message: String| ApiError::InvalidRestoreTime { message: message.into() };
         let (table, at_ms) = self.archived_time(table_of(source), restore.restore_date_time, invalid).await?;
-        self.refuse_if_there(&target).await?;
+        self.refuse_if_exists(&target).await?;
         let overrides = RestoreTableFromBackup {
             target_table_name: target.clone(),
             backup_arn: String::new(),
@@ -90,7 +90,8 @@ impl Store {
         self.begin_restore(task, &target, caller).await
     }
 
-    /// The table as its archive has it, and the time that is asked for, or else the latest.
+    /// Returns the archived schema of a table, and the requested time or else the latest restorable
+    /// one.
     pub(super) async fn archived_time(
         &self,
         name: &str,
@@ -102,8 +103,8 @@ impl Store {
         self.time_in(name, &archives, at_ms, invalid)
     }
 
-    /// The table and the time of an export. A restore may read an archive that has ended, but an
-    /// export would pass its items off as those of the present table.
+    /// Returns the schema and the time for an export. A restore may read an archive that has ended.
+    /// An export may not, because it would present those items as items of the current table.
     pub(super) async fn export_time(&self, name: &str, at: Option<Timestamp>) -> Result<(TableSchema, u64), ApiError> {
         self.table_to_back_up(name).await?;
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
@@ -124,7 +125,8 @@ impl Store {
             if let Some([_, until]) = archive.spans.iter().rfind(holds) {
                 return Ok((archive.table.clone(), at_ms.unwrap_or(*until)));
             }
-            // An earlier archive has no latest time of this table.
+            // Do not fall back to an older archive, because it does not hold the table's latest
+            // time.
             if at_ms.is_none() && archive.is_on {
                 break;
             }
@@ -148,7 +150,7 @@ impl Store {
 
     async fn archives(&self, name: &str, up_to_ms: Option<u64>) -> Result<Vec<ArchiveSummary>, ApiError> {
         let listed = self.backups.archives.send(ListArchives { table: Some(name.to_owned()), up_to_ms }).await?;
-        let mut archives = of_place(listed)?;
+        let mut archives = from_backup_location(listed)?;
         archives.retain(|archive| archive.table.conflict == Conflict::Lww);
         Ok(archives)
     }

@@ -1,8 +1,8 @@
-//! Backups of tables. One that was taken otherwise, of several tables, is shown once for each of
-//! them.
+//! Table backups. A backup of several tables, which this API cannot create, is listed once for each
+//! table.
 //!
-//! The node that is asked has the backups in its `backup.directory`. Nodes that share one show the
-//! same.
+//! A node shows the backups in its own `backup.directory`. Nodes that share the directory show the
+//! same backups.
 
 use std::time::Duration;
 
@@ -26,22 +26,22 @@ use crate::messages::backup::{
     BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ShowBackup, StartBackupTask,
 };
 
-/// A request does not wait longer for a task: it goes on by itself.
+/// How long a request waits for a task. After that, the task continues in the background.
 const TASK_WAIT: Duration = Duration::from_secs(10);
 
-/// The pause between two looks at a task.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// The interval at which a task's progress is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The most backups that one reply to `ListBackups` has.
+/// The maximum number of backups in one `ListBackups` reply.
 const LISTED_MAX: usize = 100;
 
-/// What an ARN names: a backup, and one of its tables.
-struct Named<'a> {
+/// The parts of a backup's ARN: the backup, and one of its tables.
+struct BackupArn<'a> {
     table: &'a str,
     backup: &'a str,
 }
 
-impl<'a> Named<'a> {
+impl<'a> BackupArn<'a> {
     fn by(arn: &'a str) -> Result<Self, ApiError> {
         let named = arn.strip_prefix("arn:").and_then(|rest| rest.split_once(":table/")?.1.split_once("/backup/"));
         match named {
@@ -51,11 +51,11 @@ impl<'a> Named<'a> {
     }
 }
 
-/// What there is of a backup that is asked for.
-enum Found {
-    /// All of it, with the table that was named.
+/// The result of looking up a backup.
+enum BackupLookup {
+    /// The backup is complete. Includes the schema of the requested table.
     Whole(BackupSummary, Box<TableSchema>),
-    /// It is being taken.
+    /// The backup is still being taken.
     Begun,
     Nothing,
 }
@@ -72,13 +72,13 @@ pub(super) fn no_such_table(name: &str) -> ApiError {
     ApiError::TableNotFound { message: format!("Table not found: {name}").into() }
 }
 
-/// What was read in the place for backups.
-pub(super) fn of_place<T>(answer: Result<Result<T, String>, AdminError>) -> Result<T, ApiError> {
+/// Converts the errors of a read from the backup location.
+pub(super) fn from_backup_location<T>(answer: Result<Result<T, String>, AdminError>) -> Result<T, ApiError> {
     let read = answer.map_err(of_manager)?;
     read.map_err(|why| ApiError::InternalServerError { message: why.into() })
 }
 
-/// The error that a client gets when the backup manager does not take a request.
+/// Converts the backup manager's refusal of a request to an API error.
 fn of_manager(error: AdminError) -> ApiError {
     let message = error.to_string().into();
     match error {
@@ -87,7 +87,7 @@ fn of_manager(error: AdminError) -> ApiError {
     }
 }
 
-/// The error that a client gets for a task that has failed.
+/// Converts the failure of a task to an API error.
 fn of_task(kind: Option<FailureKind>, why: String) -> ApiError {
     let message = why.into();
     match kind.unwrap_or(FailureKind::Internal) {
@@ -101,17 +101,17 @@ fn of_task(kind: Option<FailureKind>, why: String) -> ApiError {
         FailureKind::TableInUse => ApiError::TableInUse { message },
         FailureKind::LimitExceeded => ApiError::LimitExceeded { message },
         FailureKind::LocationUnavailable | FailureKind::ClusterUnavailable => ApiError::ServiceUnavailable { message },
-        // The service has no error type for a damaged backup.
+        // DynamoDB has no error type for a damaged backup.
         FailureKind::Damaged | FailureKind::Internal => ApiError::InternalServerError { message },
     }
 }
 
-/// Stands for the task that takes the backup of this name.
+/// Returns the number of the task that takes the backup with this name.
 fn task_of(name: &str) -> u64 {
     xxh3_64(name.as_bytes())
 }
 
-/// `BackupDetails`, or a `BackupSummary`, of one table.
+/// Writes the members of `BackupDetails` or `BackupSummary` for one table.
 fn write_details(out: &mut JsonWriter, table: &str, summary: &BackupSummary, status: &str, caller: &Caller<'_>) {
     out.name("BackupArn").text(&backup_arn(table, &summary.name, caller));
     out.name("BackupName").text(if summary.title.is_empty() { &summary.name } else { &summary.title });
@@ -121,7 +121,7 @@ fn write_details(out: &mut JsonWriter, table: &str, summary: &BackupSummary, sta
     out.name("BackupCreationDateTime").float(summary.taken_at_ms as f64 / 1000.0);
 }
 
-/// `SourceTableDetails`.
+/// Writes `SourceTableDetails`.
 fn write_source(out: &mut JsonWriter, table: &TableSchema, summary: &BackupSummary, caller: &Caller<'_>) {
     let name = table.name.as_str();
     out.object(|out| {
@@ -147,7 +147,7 @@ impl Store {
             || self.view().table(&create.table_name).is_some_and(|table| table.settings.later.is_restoring);
         let table = self.table_to_back_up(&create.table_name).await;
         let table = table.map_err(|error| if is_restoring() { being_restored(&create.table_name) } else { error })?;
-        self.needs_place()?;
+        self.require_backup_location()?;
         let (now_ms, drawn) = ((self.wall)(), self.traces.next().0 as u32);
         let name = format!("{now_ms:014}-{drawn:08x}");
         let (tables, title) = (vec![table.name.to_string()], create.backup_name);
@@ -160,7 +160,7 @@ impl Store {
         let summary = ended.unwrap_or(begun);
         Ok(Reply::object(|out| {
             out.name("BackupDetails").object(|out| {
-                // As the service has it, which never answers later.
+                // DynamoDB always reports `CREATING` here, so a finished backup does too.
                 write_details(out, table.name.as_str(), &summary, "CREATING", caller);
             });
         }))
@@ -171,10 +171,10 @@ impl Store {
         DescribeBackup { backup_arn: arn }: DescribeBackup,
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
-        let named = Named::by(&arn)?;
+        let named = BackupArn::by(&arn)?;
         match self.look_for(&named).await? {
-            Found::Whole(summary, table) => Ok(description(&summary, &table, "AVAILABLE", caller)),
-            Found::Begun => {
+            BackupLookup::Whole(summary, table) => Ok(description(&summary, &table, "AVAILABLE", caller)),
+            BackupLookup::Begun => {
                 let summary = BackupSummary { name: named.backup.to_owned(), ..BackupSummary::default() };
                 Ok(Reply::object(|out| {
                     out.name("BackupDescription").object(|out| {
@@ -183,7 +183,7 @@ impl Store {
                     });
                 }))
             }
-            Found::Nothing => Err(no_such_backup(&arn)),
+            BackupLookup::Nothing => Err(no_such_backup(&arn)),
         }
     }
 
@@ -192,7 +192,7 @@ impl Store {
         DeleteBackup { backup_arn: arn }: DeleteBackup,
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
-        let named = Named::by(&arn)?;
+        let named = BackupArn::by(&arn)?;
         let (summary, table) = self.finished(&named).await?.ok_or_else(|| no_such_backup(&arn))?;
         if summary.tables.len() > 1 {
             return Err(ApiError::validation(format!(
@@ -228,8 +228,9 @@ impl Store {
             tables.filter(|table| wanted.is_none_or(|wanted| wanted == *table)).map(move |table| (backup, table))
         });
         let all: Vec<(&BackupSummary, &str)> = tables.collect();
-        let begin = match list.exclusive_start_backup_arn.as_deref().map(Named::by).transpose()? {
-            // One that was deleted meanwhile is not found: then the listing begins behind its time.
+        let begin = match list.exclusive_start_backup_arn.as_deref().map(BackupArn::by).transpose()? {
+            // If the start backup has since been deleted, resume at the next name. Names begin with
+            // the time.
             Some(start) => {
                 match all.iter().position(|(backup, table)| backup.name == start.backup && *table == start.table) {
                     Some(at) => at + 1,
@@ -262,9 +263,9 @@ impl Store {
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         let (arn, target) = (restore.backup_arn.as_str(), restore.target_table_name.as_str());
-        let named = Named::by(arn)?;
+        let named = BackupArn::by(arn)?;
         let (summary, source) = self.finished(&named).await?.ok_or_else(|| no_such_backup(arn))?;
-        self.refuse_if_there(target).await?;
+        self.refuse_if_exists(target).await?;
         let settings = overridden(&source, &restore)?;
         let tables = vec![[source.name.to_string(), target.to_owned()]];
         let task = BackupTask::Restore { name: summary.name.clone(), tables, settings: Some(Box::new(settings)) };
@@ -278,12 +279,12 @@ impl Store {
         })
     }
 
-    pub(super) fn needs_place(&self) -> Result<(), ApiError> {
+    pub(super) fn require_backup_location(&self) -> Result<(), ApiError> {
         let missing = || ApiError::validation("This node has no place for backups: set backup.directory");
         self.backups.is_ready.then_some(()).ok_or_else(missing)
     }
 
-    pub(super) async fn refuse_if_there(&self, target: &str) -> Result<(), ApiError> {
+    pub(super) async fn refuse_if_exists(&self, target: &str) -> Result<(), ApiError> {
         match self.view_with(target).await.table(target) {
             None => Ok(()),
             Some(table) if table.settings.later.is_restoring => Err(being_restored(target)),
@@ -291,7 +292,7 @@ impl Store {
         }
     }
 
-    /// Answers once the task has created the table `target`.
+    /// Starts a restore, and replies once the task has created the table `target`.
     pub(super) async fn begin_restore(
         &self,
         task: BackupTask,
@@ -314,48 +315,49 @@ impl Store {
                     message: format!("the table {target} is still being created: look for it later").into(),
                 });
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         let table = self.known_table(target).await?;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &describe::Standing::just("CREATING"), caller);
+            describe::write(out, &table, &describe::TableState::just("CREATING"), caller);
         }))
     }
 
-    /// A backup and one of its tables, if they are there.
-    async fn shown(&self, named: &Named<'_>) -> Result<Option<Found>, ApiError> {
+    /// Reads a complete backup and one of its tables, if both exist.
+    async fn shown(&self, named: &BackupArn<'_>) -> Result<Option<BackupLookup>, ApiError> {
         let shown = self.backups.show.send(ShowBackup { name: named.backup.to_owned() }).await?;
         let Some(shown) = shown.map_err(of_manager)? else { return Ok(None) };
         let table = shown.tables.into_iter().find(|table| table.name.as_str() == named.table);
-        Ok(table.map(|table| Found::Whole(shown.summary, Box::new(table))))
+        Ok(table.map(|table| BackupLookup::Whole(shown.summary, Box::new(table))))
     }
 
-    /// Most are in the folder, so the members are asked for open tasks only where it has none.
-    async fn look_for(&self, named: &Named<'_>) -> Result<Found, ApiError> {
+    /// Looks up a backup. Most are in the backup location, so the members are asked for a running
+    /// task only if it is not there.
+    async fn look_for(&self, named: &BackupArn<'_>) -> Result<BackupLookup, ApiError> {
         if let Some(whole) = self.shown(named).await? {
             return Ok(whole);
         }
         let known = self.backups.describe.send(DescribeBackupTask { number: task_of(named.backup) }).await?;
         match known.ok().flatten().map(|progress| (progress.ended, progress.failure)) {
-            Some((None, _)) => return Ok(Found::Begun),
+            Some((None, _)) => return Ok(BackupLookup::Begun),
             Some((Some(Err(why)), Some(FailureKind::TableNotFound))) => {
                 return Err(ApiError::BackupNotFound { message: format!("Backup not found: {why}").into() });
             }
             _ => {}
         }
-        // It may have become whole between the two questions.
-        Ok(self.shown(named).await?.unwrap_or(Found::Nothing))
+        // The backup may have completed between the two lookups.
+        Ok(self.shown(named).await?.unwrap_or(BackupLookup::Nothing))
     }
 
-    /// A backup and one of its tables. The end of one that is still being taken is waited for.
-    async fn finished(&self, named: &Named<'_>) -> Result<Option<(BackupSummary, TableSchema)>, ApiError> {
+    /// Returns a backup and one of its tables. Waits up to `TASK_WAIT` if it is still being taken.
+    async fn finished(&self, named: &BackupArn<'_>) -> Result<Option<(BackupSummary, TableSchema)>, ApiError> {
         let began = Instant::now();
         loop {
             match self.look_for(named).await? {
-                Found::Whole(summary, table) => return Ok(Some((summary, *table))),
-                Found::Begun if began.elapsed() <= TASK_WAIT => sleep(LOOK_EVERY).await,
-                Found::Begun | Found::Nothing => return Ok(None),
+                BackupLookup::Whole(summary, table) => return Ok(Some((summary, *table))),
+                BackupLookup::Begun if began.elapsed() <= TASK_WAIT => sleep(POLL_INTERVAL).await,
+                BackupLookup::Begun | BackupLookup::Nothing => return Ok(None),
             }
         }
     }
@@ -365,7 +367,8 @@ impl Store {
         begun.map_err(of_manager)
     }
 
-    /// Fails unless the node has noted the backup, and will try until it has taken it.
+    /// Fails unless the node has recorded the request, after which it retries until the backup is
+    /// taken.
     async fn confirm_accepted(&self, number: u64) -> Result<(), ApiError> {
         let known = self.backups.describe.send(DescribeBackupTask { number }).await?;
         if known.ok().flatten().is_some_and(|progress| progress.percent.is_some()) {
@@ -374,14 +377,15 @@ impl Store {
         Err(ApiError::ServiceUnavailable { message: "The place for backups has not taken the request in time".into() })
     }
 
-    /// What came of a task, if it is over.
+    /// Returns the result of a task, if it has ended.
     async fn outcome(&self, number: u64) -> Result<Option<Result<BackupSummary, ApiError>>, ApiError> {
         let known = self.backups.describe.send(DescribeBackupTask { number }).await?;
         let Some(progress) = known.ok().flatten() else { return Ok(None) };
         Ok(progress.ended.map(|ended| ended.map_err(|why| of_task(progress.failure, why))))
     }
 
-    /// Begins a task, and waits for its end for a while; `None`: it goes on.
+    /// Starts a task and waits up to `TASK_WAIT` for it to end. Returns `None` if it is still
+    /// running.
     pub(super) async fn run_task(&self, number: u64, task: BackupTask) -> Result<Option<BackupSummary>, ApiError> {
         self.begin(number, task).await?;
         let began = Instant::now();
@@ -389,7 +393,7 @@ impl Store {
             if let Some(ended) = self.outcome(number).await? {
                 return ended.map(Some);
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(None)
     }

@@ -1,4 +1,5 @@
-//! Many items in one request, each by itself: what could not be done now is handed back.
+//! `BatchGetItem` and `BatchWriteItem`. Items are independent, and those that can be retried are
+//! returned as unprocessed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,17 +18,17 @@ use crate::http::dynamodb::shapes::table_of;
 use crate::item::expression::Projection;
 use crate::item::{Action, Item, Key};
 
-/// The most keys of a `BatchGetItem`.
+/// The maximum number of keys in a `BatchGetItem`.
 const GETS_MAX: usize = 100;
 
-/// The most requests of a `BatchWriteItem`.
+/// The maximum number of requests in a `BatchWriteItem`.
 const WRITES_MAX: usize = 25;
 
-/// A reply to `BatchGetItem` holds no more bytes of items.
+/// The maximum total size of the items in a `BatchGetItem` reply.
 const REPLY_MAX_BYTES: usize = 16 * 1024 * 1024;
 
-/// What is to be read of one table.
-struct Reading {
+/// The reads of a batch in one table.
+struct TableReads {
     name: String,
     asked: KeysAndAttributes,
     projection: Option<Projection>,
@@ -35,17 +36,17 @@ struct Reading {
     keys: Vec<Key>,
 }
 
-/// What was read of it.
+/// The results of the reads in one table.
 #[derive(Default)]
-struct Found {
+struct TableResults {
     items: Vec<Item>,
-    /// Places of keys.
+    /// The positions of the unprocessed keys in the request.
     unprocessed: Vec<usize>,
     cost: Cost,
 }
 
-/// What is to be done in one table.
-struct Writing {
+/// The writes of a batch in one table.
+struct TableWrites {
     name: String,
     table: Table,
     requests: Vec<(WriteRequest, Key)>,
@@ -57,7 +58,7 @@ impl Store {
         if batch.request_items.values().map(|asked| asked.keys.len()).sum::<usize>() > GETS_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchGetItem call"));
         }
-        // Before any table is looked for.
+        // Duplicate keys are reported before any table is looked up.
         batch.request_items.values().try_for_each(|asked| check_distinct(&asked.keys))?;
         for (name, asked) in batch.request_items {
             let given = [("ProjectionExpression", asked.projection_expression.is_some())];
@@ -70,7 +71,7 @@ impl Store {
             placeholders.check_all_used()?;
             let table = self.table(table_of(&name)).await?;
             let keys = asked.keys.iter().map(|key| table.key(key)).collect::<Result<Vec<_>, _>>()?;
-            readings.push(Reading { name, asked, projection, table, keys });
+            readings.push(TableReads { name, asked, projection, table, keys });
         }
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
@@ -90,14 +91,14 @@ impl Store {
                 }
             });
             let costs = readings.iter().zip(&found).map(|(reading, found)| (reading.name.as_str(), &found.cost));
-            capacity::write_all(out, batch.return_consumed_capacity, costs, capacity::Kind::Unsaid);
+            capacity::write_all(out, batch.return_consumed_capacity, costs, capacity::Kind::Unlabelled);
         }))
     }
 
-    async fn read_all(&self, reading: &Reading, room: &mut usize) -> Result<Found, ApiError> {
+    async fn read_all(&self, reading: &TableReads, room: &mut usize) -> Result<TableResults, ApiError> {
         let consistent = reading.asked.consistent_read;
         let read = reading.keys.iter().map(|key| self.read(&reading.table, key, consistent));
-        let mut found = Found::default();
+        let mut found = TableResults::default();
         for (at, outcome) in join_all(read).await.into_iter().enumerate() {
             let item = match outcome {
                 Ok(item) => item,
@@ -158,12 +159,12 @@ impl Store {
                 }
             });
             let costs = costs.iter().map(|(table, cost)| (*table, cost));
-            capacity::write_all(out, batch.return_consumed_capacity, costs, capacity::Kind::Unsaid);
+            capacity::write_all(out, batch.return_consumed_capacity, costs, capacity::Kind::Unlabelled);
             collections.write(out, batch.return_item_collection_metrics);
         }))
     }
 
-    async fn writings(&self, asked: BTreeMap<String, Vec<WriteRequest>>) -> Result<Vec<Writing>, ApiError> {
+    async fn writings(&self, asked: BTreeMap<String, Vec<WriteRequest>>) -> Result<Vec<TableWrites>, ApiError> {
         let mut writings = Vec::with_capacity(asked.len());
         for (name, requests) in asked {
             if requests.iter().any(|request| request.put_request.is_some() == request.delete_request.is_some()) {
@@ -186,7 +187,7 @@ impl Store {
                 checked.push((request, key));
             }
             check_distinct(checked.iter().map(|(_, key)| key))?;
-            writings.push(Writing { name, table, requests: checked });
+            writings.push(TableWrites { name, table, requests: checked });
         }
         Ok(writings)
     }
@@ -221,7 +222,7 @@ fn may_be_tried_again(error: &ApiError) -> bool {
     matches!(error, ApiError::Throttling { .. } | ApiError::ServiceUnavailable { .. } | ApiError::TransactionConflict)
 }
 
-fn write_unprocessed_keys(out: &mut JsonWriter, reading: &Reading, places: &[usize]) {
+fn write_unprocessed_keys(out: &mut JsonWriter, reading: &TableReads, places: &[usize]) {
     out.object(|out| {
         let keys = places.iter().filter_map(|at| reading.asked.keys.get(*at));
         out.name("Keys").array(|out| keys.for_each(|key| out.item(key)));

@@ -1,5 +1,5 @@
-//! What a request would have cost: capacity units by the rules of the developer guide, "Read and
-//! write capacity units".
+//! Computes the capacity units that a request would consume in DynamoDB. Source: developer guide,
+//! "Read and write capacity units".
 
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Mul};
@@ -10,32 +10,32 @@ use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::item::Item;
 
-/// What one write unit covers.
+/// The bytes that one write unit covers.
 const WRITE_UNIT_BYTES: usize = 1024;
 
-/// What one read unit covers, if all writes before are seen; else half of one.
+/// The bytes that one read unit covers. An eventually consistent read costs half as much.
 const READ_UNIT_BYTES: usize = 4096;
 
-/// What requests cost in one table, in units.
+/// The capacity units that requests consume in one table.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Cost {
     table: f64,
-    /// By the names of local indexes.
+    /// The units of each local index, by name.
     local: BTreeMap<String, f64>,
-    /// By the names of global ones.
+    /// The units of each global index, by name.
     global: BTreeMap<String, f64>,
 }
 
 impl Cost {
-    /// In an index, and nowhere else.
+    /// Returns a cost that falls on one index only.
     pub(super) fn of_index(name: &str, is_global: bool, units: f64) -> Self {
         let mut cost = Self::default();
         cost.index(name, is_global, units);
         cost
     }
 
-    /// Of the change of an item: each index costs what changes in it. What is taken out of an index
-    /// and entered at another place costs both.
+    /// Returns the cost of changing an item. Each index is charged for what changes in it. An entry
+    /// whose index key changes is charged for both its removal and its insertion.
     pub(super) fn of_write(table: &Table, old: Option<&Item>, new: Option<&Item>) -> Self {
         let size = |item: Option<&Item>| item.map_or(0, Item::size);
         let mut cost = Self::from(units_of_write(size(old).max(size(new))));
@@ -65,7 +65,7 @@ impl Cost {
 }
 
 impl From<f64> for Cost {
-    /// In the table itself.
+    /// Returns a cost that falls on the table only.
     fn from(table: f64) -> Self {
         Self { table, ..Self::default() }
     }
@@ -89,37 +89,34 @@ impl Mul<f64> for Cost {
     }
 }
 
-/// Of an item that had, or has, so many bytes.
+/// Returns the write units for an item of this size.
 fn units_of_write(bytes: usize) -> f64 {
     bytes.div_ceil(WRITE_UNIT_BYTES).max(1) as f64
 }
 
-/// Of a read of so many bytes.
+/// Returns the read units for this many bytes.
 pub(super) fn of_read(bytes: usize, consistent: Option<bool>) -> f64 {
     let units = bytes.div_ceil(READ_UNIT_BYTES).max(1) as f64;
     if consistent.unwrap_or(false) { units } else { units / 2.0 }
 }
 
-/// Which kind of units it was. Only transactions say it.
+/// Whether a reply labels its units as read or write units. Only transactions do.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
-    /// Not said.
-    Unsaid,
-    /// It read.
+    Unlabelled,
     Read,
-    /// It wrote.
     Write,
 }
 
-/// Writes `ConsumedCapacity`, where it was asked for.
+/// Writes `ConsumedCapacity`, if the request asked for it.
 pub(super) fn write(out: &mut JsonWriter, asked: Option<ReturnConsumedCapacity>, table: &str, cost: &Cost) {
     if is_asked(asked) {
         out.name("ConsumedCapacity");
-        write_one(out, asked, table, cost, Kind::Unsaid);
+        write_one(out, asked, table, cost, Kind::Unlabelled);
     }
 }
 
-/// Writes `ConsumedCapacity` of several tables, where it was asked for.
+/// Writes `ConsumedCapacity` for several tables, if the request asked for it.
 pub(super) fn write_all<'a>(
     out: &mut JsonWriter,
     asked: Option<ReturnConsumedCapacity>,
@@ -132,7 +129,7 @@ pub(super) fn write_all<'a>(
     }
 }
 
-/// Whether the reply says what it cost: that depends on what was there.
+/// Returns whether the reply reports capacity, which depends on the stored item.
 pub(super) fn is_asked(asked: Option<ReturnConsumedCapacity>) -> bool {
     !matches!(asked, None | Some(ReturnConsumedCapacity::None))
 }
@@ -141,7 +138,7 @@ fn write_one(out: &mut JsonWriter, asked: Option<ReturnConsumedCapacity>, table:
     let write_units = |out: &mut JsonWriter, units: f64| {
         out.name("CapacityUnits").float(units);
         match kind {
-            Kind::Unsaid => {}
+            Kind::Unlabelled => {}
             Kind::Read => out.name("ReadCapacityUnits").float(units),
             Kind::Write => out.name("WriteCapacityUnits").float(units),
         }

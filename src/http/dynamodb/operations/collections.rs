@@ -1,7 +1,8 @@
-//! `ItemCollectionMetrics`: the items with one partition key, of tables with local indexes.
+//! `ItemCollectionMetrics`. An item collection is the set of items with one partition key in a
+//! table that has local indexes.
 //!
-//! The service limits them to 10 GB and tells how far a table is from that. There is no such limit
-//! here, so they are always told as small.
+//! DynamoDB limits a collection to 10 GB and reports its estimated size. This server has no such
+//! limit, so it always reports a small size.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnItemCollectionMetrics;
 use crate::item::{Key, KeyValue};
 
-/// What is told, in GB.
+/// The size range that is always reported.
 const SIZE_GB: [f64; 2] = [0.0, 1.0];
 
 /// The collections that a request has changed, by the names of their tables.
@@ -18,7 +19,7 @@ const SIZE_GB: [f64; 2] = [0.0, 1.0];
 pub(super) struct Collections<'a>(BTreeMap<&'a str, (String, BTreeSet<KeyValue>)>);
 
 impl<'a> Collections<'a> {
-    /// This item was changed.
+    /// Records that the item with this key was changed.
     pub(super) fn add(&mut self, name: &'a str, table: &Table, key: &Key) {
         if has_collections(table) {
             let of_table = self.0.entry(name).or_insert_with(|| (table.partition_key.name.clone(), BTreeSet::new()));
@@ -26,7 +27,7 @@ impl<'a> Collections<'a> {
         }
     }
 
-    /// Writes them, where they were asked for.
+    /// Writes the metrics, if the request asked for them.
     pub(super) fn write(&self, out: &mut JsonWriter, asked: Option<ReturnItemCollectionMetrics>) {
         if asked == Some(ReturnItemCollectionMetrics::Size) && !self.0.is_empty() {
             out.name("ItemCollectionMetrics").object(|out| {
@@ -39,7 +40,7 @@ impl<'a> Collections<'a> {
     }
 }
 
-/// Writes the one of the item that was changed, where it was asked for.
+/// Writes the metrics for a single changed item, if the request asked for them.
 pub(super) fn write(out: &mut JsonWriter, asked: Option<ReturnItemCollectionMetrics>, table: &Table, key: &Key) {
     if asked == Some(ReturnItemCollectionMetrics::Size) && has_collections(table) {
         out.name("ItemCollectionMetrics");

@@ -1,4 +1,4 @@
-//! What a request says of a table and its indexes, checked and put into the table's settings.
+//! Validates the table and index definitions of a request, and stores them in the table's settings.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use crate::item::{
     Projected, SettingError, TableSettings,
 };
 
-/// The most local indexes of a table: quota of the developer guide.
+/// The maximum number of local indexes of a table, from DynamoDB's quotas.
 const MAX_LOCAL_INDEXES: usize = 5;
 
-/// The table has these local indexes, and no others.
+/// Replaces the table's local indexes.
 pub(super) fn set_local_indexes(settings: &mut TableSettings, asked: &[LocalSecondaryIndex]) -> Result<(), ApiError> {
     let schema = |index: &LocalSecondaryIndex| {
         index_schema(&index.index_name, &index.key_schema, &index.projection, Billing::default())
@@ -25,7 +25,7 @@ pub(super) fn set_local_indexes(settings: &mut TableSettings, asked: &[LocalSeco
     Ok(())
 }
 
-/// The table has these global indexes, and no others. Each is paid for as `billing` says.
+/// Replaces the table's global indexes. `billing` gives the billing of each.
 pub(super) fn set_global_indexes(
     settings: &mut TableSettings,
     asked: &[GlobalSecondaryIndex],
@@ -59,7 +59,7 @@ pub(super) fn keys(schema: &[KeySchemaElement]) -> Result<(&str, Option<&str>), 
             invalid("Invalid KeySchema: The second KeySchemaElement is not a RANGE key type")
         }
         [first, second] if first.attribute_name == second.attribute_name => {
-            // The service has no other words for it.
+            // DynamoDB reports a duplicate name with this message.
             invalid("Invalid KeySchema: Some index key attribute have no definition")
         }
         [first] => Ok((&first.attribute_name, None)),
@@ -68,8 +68,8 @@ pub(super) fn keys(schema: &[KeySchemaElement]) -> Result<(&str, Option<&str>), 
     }
 }
 
-/// The key of a global index may have several attributes in each part, the partition key's first.
-/// The first one of each, and the others, if there are any.
+/// Splits the key of a global index, which may have several partition key attributes followed by
+/// several sort key attributes. Returns the first attribute of each part, and any further ones.
 pub(super) fn first_of_parts(
     schema: &[KeySchemaElement],
 ) -> Result<(Vec<KeySchemaElement>, Option<FurtherKeys>), ApiError> {
@@ -77,7 +77,7 @@ pub(super) fn first_of_parts(
     let is_in_order = schema.is_sorted_by_key(|element| element.key_type != KeyType::Hash);
     let names: BTreeSet<&String> = schema.iter().map(|element| &element.attribute_name).collect();
     if schema.len() <= 1 || partition.is_empty() || !is_in_order || names.len() < schema.len() {
-        // Said as for any other key.
+        // `index_schema` validates these cases like any other key.
         return Ok((schema.to_vec(), None));
     }
     if partition.len() > MAX_KEY_ATTRIBUTES || sort.len() > MAX_KEY_ATTRIBUTES {
@@ -140,7 +140,7 @@ pub(super) fn echoed(
     Ok(next)
 }
 
-/// A stream can only be off.
+/// Refuses to enable a stream, because streams are not supported.
 pub(super) fn check_stream(asked: Option<&StreamSpecification>) -> Result<(), ApiError> {
     let Some(asked) = asked else { return Ok(()) };
     if asked.stream_enabled {
@@ -168,13 +168,13 @@ pub(super) fn check_defined_once(defined: &[KeyAttribute]) -> Result<(), ApiErro
     }
 }
 
-/// The first name that comes a second time.
+/// Returns the first name that occurs twice.
 fn repeated<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a String> {
     let mut seen = BTreeSet::new();
     names.into_iter().find(|name| !seen.insert(*name))
 }
 
-/// Every key is defined, and whatever is defined is part of a key.
+/// Checks that every key attribute is defined, and that every definition is part of a key.
 pub(super) fn check_definitions(partition: &str, sort: Option<&str>, settings: &TableSettings) -> Result<(), ApiError> {
     let defined = &settings.attributes;
     let invalid = |what: String| Err(ApiError::invalid_parameter(what));

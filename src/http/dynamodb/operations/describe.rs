@@ -1,4 +1,4 @@
-//! A table as `TableDescription` shows it.
+//! Writes a table's `TableDescription`.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use crate::item::{Billing, IndexSchema, Projected, RestoreSource, TableSchema, T
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
 
-/// The region in names, where a request was not signed for any.
+/// The region in ARNs, if the request's signature names none.
 const REGION: &str = "us-east-1";
 
-/// Reads and writes per second for which the service prepares a new table that is paid by request.
+/// DynamoDB's default warm throughput for a new on-demand table, in reads and writes per second.
 const WARM_ON_DEMAND: (u64, u64) = (12_000, 4_000);
 
-/// The name of a table in the world.
+/// Returns the ARN of a table.
 pub(super) fn arn(table: &str, caller: &Caller<'_>) -> String {
     let region = caller.region.as_deref().unwrap_or(REGION);
     format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{table}")
@@ -35,17 +35,17 @@ pub(super) fn table_of_arn(arn: &str) -> Option<&str> {
     is_ours.then_some(name).filter(|name| !name.is_empty() && !name.contains('/'))
 }
 
-/// What a description says of a table beside its schema.
-pub(super) struct Standing {
-    /// The table's status.
+/// The parts of a table's description that are not in its schema.
+pub(super) struct TableState {
     pub(super) status: &'static str,
     pub(super) counts: Counts,
-    /// Indexes that are not whole yet.
+    /// The indexes that are still being built.
     pub(super) building: BTreeSet<String>,
 }
 
-impl Standing {
-    /// Of a table that is new, or that has just changed.
+impl TableState {
+    /// Returns a state with no counts and no unfinished indexes, for a table that was just created
+    /// or changed.
     pub(super) fn just(status: &'static str) -> Self {
         Self { status, counts: Counts::default(), building: BTreeSet::new() }
     }
@@ -55,7 +55,7 @@ fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
     let (name, settings) = (table.name.as_str(), &table.settings);
     let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
     out.name("AttributeDefinitions").array(|out| {
-        // The settings of a table that was not created over this API lack its own key.
+        // If a table was not created through this API, its settings lack its own key attributes.
         let undefined = own.filter(|key| !settings.attributes.iter().any(|known| known.name == key.name));
         for attribute in undefined.chain(&settings.attributes) {
             out.object(|out| {
@@ -70,9 +70,9 @@ fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
     write_keys(out, &[vec![&table.partition_key.name], sort.into_iter().collect()]);
 }
 
-/// Writes what a table is created with.
+/// Writes the `TableCreationParameters` of an import.
 pub(super) fn write_creation(out: &mut JsonWriter, table: &TableSchema, caller: &Caller<'_>) {
-    let (settings, arn, standing) = (&table.settings, arn(table.name.as_str(), caller), Standing::just("CREATING"));
+    let (settings, arn, state) = (&table.settings, arn(table.name.as_str(), caller), TableState::just("CREATING"));
     out.object(|out| {
         write_name_and_keys(out, table);
         let by_request = settings.billing == Billing::PayPerRequest;
@@ -91,29 +91,29 @@ pub(super) fn write_creation(out: &mut JsonWriter, table: &TableSchema, caller: 
         }
         if !settings.global_indexes.is_empty() {
             out.name("GlobalSecondaryIndexes").array(|out| {
-                settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, &standing))
+                settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, &state))
             });
         }
     });
 }
 
-/// Writes a description.
-pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, standing: &Standing, caller: &Caller<'_>) {
+/// Writes a `TableDescription`.
+pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, state: &TableState, caller: &Caller<'_>) {
     let settings = &table.settings;
     let arn = arn(table.name.as_str(), caller);
     out.object(|out| {
         write_name_and_keys(out, table);
         out.name("CreationDateTime").float(settings.created_ms as f64 / 1000.0);
-        write_summary(out, table, standing, caller);
+        write_summary(out, table, state, caller);
         write_restore_summary(out, settings, caller);
         if !settings.local_indexes.is_empty() {
             out.name("LocalSecondaryIndexes").array(|out| {
-                settings.local_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, standing))
+                settings.local_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, state))
             });
         }
         if !settings.global_indexes.is_empty() {
             out.name("GlobalSecondaryIndexes").array(|out| {
-                settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, standing))
+                settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, state))
             });
         }
     });
@@ -140,17 +140,17 @@ fn write_restore_summary(out: &mut JsonWriter, settings: &TableSettings, caller:
 pub(super) fn write_deleted(out: &mut JsonWriter, table: &TableSchema, caller: &Caller<'_>) {
     out.object(|out| {
         out.name("TableName").text(table.name.as_str());
-        write_summary(out, table, &Standing::just("DELETING"), caller);
+        write_summary(out, table, &TableState::just("DELETING"), caller);
     });
 }
 
 /// Writes the members that every description of a table has.
-fn write_summary(out: &mut JsonWriter, table: &TableSchema, standing: &Standing, caller: &Caller<'_>) {
+fn write_summary(out: &mut JsonWriter, table: &TableSchema, state: &TableState, caller: &Caller<'_>) {
     let settings = &table.settings;
-    out.name("TableStatus").text(standing.status);
+    out.name("TableStatus").text(state.status);
     write_billing(out, settings.billing);
-    out.name("TableSizeBytes").integer(standing.counts.table.bytes);
-    out.name("ItemCount").integer(standing.counts.table.items);
+    out.name("TableSizeBytes").integer(state.counts.table.bytes);
+    out.name("ItemCount").integer(state.counts.table.items);
     out.name("TableArn").text(&arn(table.name.as_str(), caller));
     out.name("TableId").text(&uuid::Uuid::from_u128(settings.uuid).to_string());
     let mode = if settings.billing == Billing::PayPerRequest { "PAY_PER_REQUEST" } else { "PROVISIONED" };
@@ -194,7 +194,7 @@ fn write_on_demand(out: &mut JsonWriter, units: Units) {
     }
 }
 
-/// The names of the attributes of a partition key, and of a sort key.
+/// Writes a `KeySchema` from the attribute names of the partition key and of the sort key.
 pub(super) fn write_keys(out: &mut JsonWriter, [partition, sort]: &[Vec<&str>; 2]) {
     out.array(|out| {
         let partition = partition.iter().map(|name| (name, "HASH"));
@@ -219,8 +219,8 @@ pub(super) fn write_billing(out: &mut JsonWriter, billing: Billing) {
     });
 }
 
-/// What may be asked at once without being throttled, in the service's units; nothing is throttled
-/// here. Terraform waits after creating a table until this is active.
+/// Writes `WarmThroughput`, which limits nothing here. After creating a table, Terraform waits
+/// until its status is `ACTIVE`.
 fn write_warm_throughput(out: &mut JsonWriter, billing: Billing, asked: Units) {
     let (read, write) = match billing {
         Billing::PayPerRequest => WARM_ON_DEMAND,
@@ -240,18 +240,18 @@ fn write_index(
     settings: &TableSettings,
     index: &IndexSchema,
     table_arn: &str,
-    standing: &Standing,
+    state: &TableState,
 ) {
     let is_global = settings.global_indexes.iter().any(|global| global.name == index.name);
     let (billing, limits) = (in_mode_of(settings.billing, index.billing), limits_in_force(settings, index));
-    let Count { items, bytes } = standing.counts.indexes.get(&index.name).copied().unwrap_or_default();
+    let Count { items, bytes } = state.counts.indexes.get(&index.name).copied().unwrap_or_default();
     out.object(|out| {
         out.name("IndexName").text(&index.name);
         out.name("KeySchema");
         write_keys(out, &settings.key_names(index));
         write_projection(out, &index.projection);
         if is_global {
-            let is_building = standing.building.contains(&index.name);
+            let is_building = state.building.contains(&index.name);
             out.name("IndexStatus").text(if is_building { "CREATING" } else { "ACTIVE" });
             if is_building {
                 out.name("Backfilling").boolean(true);
@@ -266,7 +266,7 @@ fn write_index(
     });
 }
 
-/// Writes what a backup says of its table's indexes and expiry.
+/// Writes the indexes and the TTL setting of a backup's table.
 pub(super) fn write_features(out: &mut JsonWriter, settings: &TableSettings) {
     out.object(|out| {
         let mut indexes = |name: &str, indexes: &[IndexSchema], is_global: bool| {

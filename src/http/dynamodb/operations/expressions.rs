@@ -1,4 +1,4 @@
-//! What the expressions of a request say, old and new.
+//! Parses the expressions of a request.
 
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{ExpressionNames, ExpressionValues};
@@ -6,7 +6,8 @@ use crate::item::expression::{
     Condition, ExpressionError, ExpressionKind, KeyConditionError, Parameters, Placeholders, Projection, UpdateError,
 };
 
-/// The placeholders of a request, whose expressions are there or not.
+/// Builds the placeholders of a request. `expressions` lists each expression parameter and whether
+/// it is present.
 pub(super) fn placeholders(
     names: Option<ExpressionNames>,
     values: Option<ExpressionValues>,
@@ -17,7 +18,7 @@ pub(super) fn placeholders(
     Ok(Placeholders::new(names, values.map(|values| values.0))?)
 }
 
-/// A condition or filter, if there is one.
+/// Parses a condition or filter, if present.
 pub(super) fn condition(
     kind: ExpressionKind,
     text: Option<&String>,
@@ -26,7 +27,7 @@ pub(super) fn condition(
     Ok(text.map(|text| Condition::parse(kind, text, placeholders)).transpose()?)
 }
 
-/// A projection, if there is one.
+/// Parses a projection, if present.
 pub(super) fn projection(
     text: Option<&String>,
     placeholders: &mut Placeholders,

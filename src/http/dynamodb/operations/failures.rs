@@ -1,4 +1,4 @@
-//! What the actors answer where something went wrong, as errors of the API.
+//! Converts the errors of the actors to API errors.
 
 use actix::MailboxError;
 
@@ -12,18 +12,19 @@ use crate::messages::modify::ModifyError;
 use crate::messages::transaction::TransactGetError;
 use crate::metadata::CommandError;
 
-/// The node is ending.
+/// Returns the error for a node that is shutting down.
 pub(super) fn stopped<E>(_: E) -> ApiError {
     ApiError::ServiceUnavailable { message: "the node is stopping".into() }
 }
 
-/// What is stored cannot be read.
+/// Returns the error for a stored item that cannot be decoded.
 pub(super) fn damaged<E>(_: E) -> ApiError {
     ApiError::InternalServerError { message: "a stored item is damaged on all replicas that answered".into() }
 }
 
-/// A table that was found is unknown to the replicas: it has just been created or deleted, or a
-/// node has just started, and not all have heard of it. The next attempt learns which.
+/// Returns a retryable error for a table that this node knows but the replicas do not. Either the
+/// table was just created or deleted, or a node has just started and its metadata is behind. A
+/// retry finds out which.
 pub(super) fn unsettled() -> ApiError {
     ApiError::ServiceUnavailable { message: "the table is not known everywhere yet: ask again".into() }
 }
@@ -67,7 +68,7 @@ pub(super) fn of_put(error: PutError) -> ApiError {
     }
 }
 
-/// `shows`: the item as it is goes with the refusal.
+/// If `shows` is set, a failed condition includes the current item.
 pub(super) fn of_modify(error: ModifyError, shows: bool) -> ApiError {
     let message = error.to_string();
     match error {
@@ -106,7 +107,7 @@ pub(super) fn of_transact_get(error: TransactGetError) -> ApiError {
     }
 }
 
-/// Of a change of a table with this name.
+/// Converts the error of a change to the table `name`.
 pub(super) fn of_change(error: ChangeError, name: &str) -> ApiError {
     let message = error.to_string();
     match error {

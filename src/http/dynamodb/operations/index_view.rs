@@ -1,4 +1,4 @@
-//! An index as requests see it: which attributes of an item it has, and where a page goes on.
+//! An index as a request sees it: the attributes that it projects, and where a page resumes.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub(super) struct IndexView<'a> {
 }
 
 impl<'a> IndexView<'a> {
-    /// Finds the index, and checks what can be asked of it.
+    /// Finds the index, and checks that it supports `select` and `consistent`.
     pub(super) fn find(
         table: &'a Table,
         name: &str,
@@ -52,7 +52,7 @@ impl<'a> IndexView<'a> {
         self.keys.attributes().map(|part| part.name.as_str())
     }
 
-    /// The attributes that the index has of an item; `None`: the item is not in it.
+    /// Returns the projected attributes of an item, or `None` if the item is not in the index.
     pub(super) fn projected(&self, item: &Item) -> Option<Item> {
         self.keys.of_item(item)?;
         let kept = item.iter().filter(|(name, _)| self.projects(name));
@@ -93,23 +93,25 @@ impl<'a> IndexView<'a> {
         (!missing.is_empty()).then(|| Vec::from_iter(missing).join(", "))
     }
 
-    /// What expressions see of an item: a local index reads the rest from the table.
+    /// Returns the attributes that expressions can see. A local index reads unprojected ones from
+    /// the table.
     pub(super) fn seen(&self, item: Item, projected: &Item) -> Item {
         if self.is_global { projected.clone() } else { item }
     }
 
-    /// What is shown of it where no attributes are named.
+    /// Returns the attributes for the reply when the request names none.
     pub(super) fn shown(&self, seen: Item, projected: Item) -> Item {
         if self.wants_all { seen } else { projected }
     }
 
-    /// What a page ends with: the keys of the table and of the index.
+    /// Returns the attributes of a `LastEvaluatedKey`: the keys of the table and of the index.
     pub(super) fn place_attributes(&self, item: &Item) -> Item {
         let names = self.table.key_names().chain(self.key_names());
         names.filter_map(|name| Some((name.to_owned(), item.get(name)?.clone()))).collect()
     }
 
-    /// The stretch of the index that a query reads, and the partitions that it may lie in.
+    /// Returns the index range that a query reads and, for a local index, the partition that holds
+    /// it.
     pub(super) fn range(
         &self,
         terms: KeyTerms,
@@ -150,7 +152,7 @@ impl<'a> IndexView<'a> {
         sort.iter().chain(next).try_for_each(|value| check_size(&key(&partition[0], Some(value))))
     }
 
-    /// The place in the index of a key after which to go on.
+    /// Returns the position of an `ExclusiveStartKey` in the index.
     pub(super) fn place(&self, StartKey(start): &StartKey) -> Result<Bytes, ApiError> {
         let invalid = || ApiError::validation("The provided starting key is invalid");
         let index_key = self.keys.of_item(start).ok_or_else(invalid)?;
@@ -161,7 +163,7 @@ impl<'a> IndexView<'a> {
         Ok(EntryPlace::new(&index_key, &record).as_bytes().clone())
     }
 
-    /// The same key as one of the table.
+    /// Reduces the start key of an index to the table's key attributes.
     pub(super) fn start_in_table(&self, start: &StartKey) -> Result<StartKey, ApiError> {
         self.place(start)?;
         let names = self.table.key_names();
@@ -169,7 +171,7 @@ impl<'a> IndexView<'a> {
         Ok(StartKey(own.collect()))
     }
 
-    /// The record of an item.
+    /// Returns the record key of an item.
     fn record(&self, item: &Item) -> Option<RecordKey> {
         let key = self.table.key_of(item).ok()?;
         Some(RecordKey::new(self.table.partition_of(&key), &self.table.stored_as(), &key.to_bytes()))

@@ -20,7 +20,7 @@ use crate::item::{Action, CodecError, Item, Key, Modification, Step};
 use crate::messages::client::{Get, GetFromPrimaries};
 use crate::messages::modify::{Modified, Modify, ReadSurely};
 
-/// What a write says of the item before and after.
+/// The item before and after a write.
 pub(super) struct Returned {
     pub(super) old: Option<Item>,
     pub(super) new: Option<Item>,
@@ -37,7 +37,7 @@ impl Returned {
         if is_needed { Self::of(modified) } else { Ok(Self { old: None, new: None }) }
     }
 
-    /// What the write cost, where that is told.
+    /// Returns the cost of the write, if the reply reports it.
     fn cost(&self, table: &Table, asked: Option<ReturnConsumedCapacity>) -> Cost {
         match capacity::is_asked(asked) {
             true => Cost::of_write(table, self.old.as_ref(), self.new.as_ref()),
@@ -76,7 +76,7 @@ impl Store {
 
     pub(super) async fn put_item(&self, put: PutItem) -> Result<Reply, ApiError> {
         let returns = only_old(put.return_values)?;
-        let asked = AskedCondition {
+        let asked = ConditionParameters {
             text: put.condition_expression,
             names: put.expression_attribute_names,
             values: put.expression_attribute_values,
@@ -102,7 +102,7 @@ impl Store {
 
     pub(super) async fn delete_item(&self, delete: DeleteItem) -> Result<Reply, ApiError> {
         let returns = only_old(delete.return_values)?;
-        let asked = AskedCondition {
+        let asked = ConditionParameters {
             text: delete.condition_expression,
             names: delete.expression_attribute_names,
             values: delete.expression_attribute_values,
@@ -155,7 +155,7 @@ impl Store {
         stored.map(|bytes| Item::from_bytes(&bytes)).transpose().map_err(failures::damaged)
     }
 
-    /// The item as it is stored.
+    /// Reads the stored bytes of an item.
     async fn read_stored(&self, table: &Table, key: &Key, consistent: Option<bool>) -> Result<Option<Bytes>, ApiError> {
         let (trace, name, key) = (self.traces.next(), table.name.as_str().to_owned(), key.to_bytes());
         let reply = if consistent == Some(true) {
@@ -193,9 +193,9 @@ impl Store {
     }
 }
 
-/// The reply to a get of the whole item, written from the bytes in which it is stored.
+/// Builds the reply to a get without a projection directly from the stored bytes.
 fn whole(stored: Option<&[u8]>) -> Result<Reply, CodecError> {
-    /// What JSON has besides: braces, quotes and types, and few escapes.
+    /// Extra capacity for JSON's braces, quotes, type names and a few escapes.
     const MARKS: usize = 128;
     let Some(stored) = stored else { return Ok(Reply::empty()) };
     let mut out = JsonWriter::with_capacity(stored.len() + stored.len() / 8 + MARKS);
@@ -204,8 +204,8 @@ fn whole(stored: Option<&[u8]>) -> Result<Reply, CodecError> {
     written.map(|()| out.into())
 }
 
-/// The condition of a put or delete, in either form.
-pub(super) struct AskedCondition {
+/// The condition of a put or delete, as an expression or in the legacy form.
+pub(super) struct ConditionParameters {
     pub(super) text: Option<String>,
     pub(super) names: Option<ExpressionNames>,
     pub(super) values: Option<ExpressionValues>,
@@ -213,7 +213,7 @@ pub(super) struct AskedCondition {
     pub(super) operator: Option<ConditionalOperator>,
 }
 
-impl AskedCondition {
+impl ConditionParameters {
     pub(super) fn parsed(self) -> Result<Option<Condition>, ApiError> {
         let given = [("ConditionExpression", self.text.is_some())];
         let mut placeholders = expressions::placeholders(self.names, self.values, &given)?;
@@ -226,8 +226,8 @@ impl AskedCondition {
     }
 }
 
-/// What an update changes and on what condition, in either form. Without any change the item is
-/// only made, if there is none.
+/// Parses an update and its condition, as expressions or in the legacy form. An empty update only
+/// creates the item if it is missing.
 fn update_of(asked: &mut UpdateItem) -> Result<(Update, Option<Condition>), ApiError> {
     let given = [
         ("UpdateExpression", asked.update_expression.is_some()),
@@ -247,7 +247,7 @@ fn update_of(asked: &mut UpdateItem) -> Result<(Update, Option<Condition>), ApiE
     Ok((update.unwrap_or(Update::nothing(UpdateStyle::Expression)), condition))
 }
 
-/// Whether what was there is returned. Puts and deletes have nothing else to return.
+/// Returns whether the reply includes the old item. Puts and deletes can return nothing else.
 fn only_old(returns: Option<ReturnValues>) -> Result<bool, ApiError> {
     match returns {
         None | Some(ReturnValues::None) => Ok(false),
@@ -260,7 +260,7 @@ pub(super) fn shows_item(asked: Option<ReturnValuesOnConditionCheckFailure>) -> 
     asked == Some(ReturnValuesOnConditionCheckFailure::AllOld)
 }
 
-/// What an update returns, if anything.
+/// Returns the attributes that `ReturnValues` selects for an update, if any.
 fn changed(returns: Option<ReturnValues>, update: &Update, returned: Returned) -> Option<Item> {
     let touched = |item: Option<Item>| item.map(|item| update.touched(&item)).filter(|item| !item.is_empty());
     match returns {

@@ -1,4 +1,4 @@
-//! The parameters that expressions have replaced, as the same values.
+//! Converts the legacy parameters to the same types that expressions are parsed into.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::item::expression::{
     LegacyError, Projection, Update, UpdateAction,
 };
 
-/// What `Expected` asks for, if anything.
+/// Converts `Expected` to a condition.
 pub(super) fn expected(
     expected: Option<BTreeMap<String, ExpectedAttributeValue>>,
     operator: Option<requests::ConditionalOperator>,
@@ -23,7 +23,7 @@ pub(super) fn expected(
     Ok(Condition::of_expected(attributes.collect(), operator.map(conditional))?)
 }
 
-/// What a filter asks for, if anything.
+/// Converts `QueryFilter` or `ScanFilter` to a condition.
 pub(super) fn filter(
     filter: Option<BTreeMap<String, requests::Condition>>,
     operator: Option<requests::ConditionalOperator>,
@@ -31,7 +31,7 @@ pub(super) fn filter(
     Ok(Condition::of_filter(conditions(filter.unwrap_or_default()), operator.map(conditional))?)
 }
 
-/// What `KeyConditions` ask for.
+/// Converts `KeyConditions`.
 pub(super) fn key_conditions(
     asked: BTreeMap<String, requests::Condition>,
     of_index: bool,
@@ -40,7 +40,7 @@ pub(super) fn key_conditions(
     Ok(terms(conditions(asked))?)
 }
 
-/// What `AttributeUpdates` change, if they are there.
+/// Converts `AttributeUpdates` to an update.
 pub(super) fn updates(asked: Option<BTreeMap<String, AttributeValueUpdate>>) -> Result<Option<Update>, ApiError> {
     let Some(asked) = asked else { return Ok(None) };
     let update = |(attribute, AttributeValueUpdate { action, value })| {
@@ -54,7 +54,7 @@ pub(super) fn updates(asked: Option<BTreeMap<String, AttributeValueUpdate>>) -> 
     Ok(Some(Update::of_attribute_updates(asked.into_iter().map(update).collect())?))
 }
 
-/// What `AttributesToGet` show, if they are there.
+/// Converts `AttributesToGet` to a projection.
 pub(super) fn attributes(asked: Option<&Vec<String>>) -> Result<Option<Projection>, ApiError> {
     Ok(asked.map(|names| Projection::of_attributes_to_get(names.clone())).transpose()?)
 }

@@ -1,28 +1,27 @@
-//! What the operations do: requests as types become messages to the actors, and their answers
-//! replies.
+//! Executes the operations. Typed requests become messages to the actors, and the actors' results
+//! become replies.
 //!
 //! ```text
-//!   Request ── check what needs the table
+//!   Request ── validate against the table's schema
 //!           ──▶ Get, Put, Delete, Query, Scan, Modify, ChangeTables ──▶ Reply
 //! ```
 //!
-//! | file | idea |
+//! | file | contents |
 //! |---|---|
-//! | `table` | a table as this API shows it, and keys in the service's words |
+//! | `table` | a table's schema, and key validation with DynamoDB's messages |
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
-//! | `items`, `queries`, `batches`, `transactions` | items |
-//! | `page`, `index_view` | what a query or scan has read, and what an index shows of it |
-//! | `tables`, `definitions`, `describe`, `settings` | tables |
-//! | `table_update`, `throughput` | what `UpdateTable` changes; billing modes and their units |
-//! | `backups`, `overrides` | backups of tables, and what a restored table has of its own |
-//! | `archives` | recovery to any second |
+//! | `items`, `queries`, `batches`, `transactions` | item operations |
+//! | `page`, `index_view` | one page of a query or scan; an index as a request sees it |
+//! | `tables`, `definitions`, `describe`, `settings` | table operations |
+//! | `table_update`, `throughput` | `UpdateTable`; billing modes and their units |
+//! | `backups`, `overrides` | table backups; the settings that a restore overrides |
+//! | `archives` | point-in-time recovery |
 //! | `transfers`, `transfer_view` | exports and imports |
-//! | `capacity`, `collections` | what it would have cost, and which item collections changed |
-//! | `failures` | what the actors answer, as errors of this API |
+//! | `capacity`, `collections` | consumed capacity; item collection metrics |
+//! | `failures` | converts the actors' errors to API errors |
 //!
-//! Nothing here knows how items are replicated. A write that depends on nothing is a put by quorum;
-//! one that has a condition, changes an item or returns what was there goes to where the writes of
-//! its key are put in order.
+//! Nothing here knows how items are replicated. Every write goes to the sequencer of its key, which
+//! serializes the writes of that key.
 
 mod archives;
 mod backups;
@@ -59,7 +58,7 @@ impl Api for Store {
         match request {
             Request::PutItem(put) => self.put_item(*put).await,
             Request::GetItem(get) => self.get_item(*get).await,
-            // Boxed, because otherwise each put and get would carry a future as large as the largest.
+            // Boxed, so that puts and gets do not carry a future as large as the largest one.
             request => Box::pin(self.run_any(request, caller)).await,
         }
     }
@@ -107,12 +106,12 @@ impl Store {
         }
     }
 
-    /// The table, if it is one of this API's.
+    /// Finds a table that this API can serve, even one that is being restored.
     async fn any_table(&self, name: &str) -> Result<Table, ApiError> {
         Table::find(self.view_with(name).await, name)
     }
 
-    /// The same for requests on items, for which there is no table before it has all of them.
+    /// Finds a table for an item operation. A table that is still being restored counts as missing.
     async fn table(&self, name: &str) -> Result<Table, ApiError> {
         let mut table = self.any_table(name).await?;
         if table.settings.later.is_restoring {

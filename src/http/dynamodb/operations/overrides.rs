@@ -1,4 +1,4 @@
-//! What a request to restore a table changes of its settings.
+//! Applies the overrides of a restore request to a table's settings.
 
 use super::definitions::{check_definitions, echoed, set_global_indexes, set_local_indexes};
 use super::throughput::{index_billing, provisioned};
@@ -6,12 +6,12 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{BillingMode, RestoreTableFromBackup};
 use crate::item::{Billing, IndexSchema, KeyAttribute, TableSchema, TableSettings};
 
-/// The settings of the restored table. It has the indexes that are named, each as it is described,
-/// and all of the backup where none are named.
+/// Returns the settings of the restored table. If the request lists indexes, the table gets only
+/// those, as the request defines them. Otherwise it gets all indexes of the backup.
 pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup) -> Result<TableSettings, ApiError> {
     let before = &source.settings;
     let mut next = before.clone();
-    // The service restores no tags. The restore itself turns expiry off.
+    // DynamoDB restores no tags. The restore task itself turns TTL off.
     next.tags.clear();
     next.billing = billing(before.billing, restore)?;
     next.echoed = echoed(
@@ -34,7 +34,7 @@ pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup)
         })?;
     }
     let own: Vec<&KeyAttribute> = std::iter::once(&source.partition_key).chain(&source.sort_key).collect();
-    // A table that was not created over this API need not have defined its own key.
+    // If a table was not created through this API, its settings may lack its own key attributes.
     let undefined = own.iter().filter(|key| !before.attributes.iter().any(|known| known.name == key.name));
     next.attributes.extend(undefined.map(|key| (*key).clone()));
     let names: Vec<&str> = own.iter().map(|key| key.name.as_str()).collect();

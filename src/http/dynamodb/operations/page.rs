@@ -1,4 +1,4 @@
-//! What a query or scan has looked at, until the page is full.
+//! Collects the items of a query or scan until the page is full.
 
 use super::capacity::Cost;
 use super::index_view::IndexView;
@@ -12,44 +12,45 @@ use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::item::Item;
 use crate::item::expression::{Condition, Projection};
 
-/// A page ends before it holds more bytes than this, by `Item::size`.
+/// The size limit of a page, measured by `Item::size`.
 const PAGE_MAX_BYTES: usize = 1024 * 1024;
 
-/// So many items are read at once.
+/// The maximum number of items in one read from the replicas.
 const SLICE_ITEMS: u32 = 300;
 
-/// What a request wants to see.
-pub(super) struct Wanted<'a> {
-    /// The index that it reads.
+/// The parameters of a request that decide what a page contains.
+pub(super) struct PageSpec<'a> {
+    /// The index that the request reads, if any.
     pub(super) index: Option<&'a IndexView<'a>>,
     pub(super) filter: Option<Condition>,
     pub(super) projection: Option<Projection>,
-    /// The most items to look at.
+    /// The maximum number of items to evaluate.
     pub(super) limit: Option<u32>,
 }
 
-/// The items that a request has looked at.
+/// The items that a request has evaluated so far.
 pub(super) struct Page<'a> {
     pub(super) table: &'a Table,
-    wanted: Wanted<'a>,
+    wanted: PageSpec<'a>,
     items: Vec<Item>,
     scanned: u32,
     bytes: usize,
-    /// The keys of the last item looked at; none once all have been.
+    /// The keys of the last evaluated item. `None` once there are no more items.
     last: Option<Item>,
 }
 
 impl<'a> Page<'a> {
-    pub(super) fn new(table: &'a Table, wanted: Wanted<'a>) -> Self {
+    pub(super) fn new(table: &'a Table, wanted: PageSpec<'a>) -> Self {
         Self { table, wanted, items: Vec::new(), scanned: 0, bytes: 0, last: None }
     }
 
-    /// How many more are wanted at once.
+    /// Returns how many items to read next.
     pub(super) fn room(&self) -> u32 {
         self.wanted.limit.map_or(SLICE_ITEMS, |limit| limit.saturating_sub(self.scanned).clamp(1, SLICE_ITEMS))
     }
 
-    /// Looks at items, and says where to go on if there are more and they are wanted.
+    /// Evaluates a slice of items. Returns where to continue, unless the page is full or no items
+    /// remain.
     pub(super) fn take<P>(
         &mut self,
         slice: impl IntoIterator<Item = Vec<Version>>,
@@ -82,7 +83,7 @@ impl<'a> Page<'a> {
         Ok(next)
     }
 
-    /// The keys after which a later page goes on.
+    /// Returns the keys after which the next page resumes.
     fn place(&self, item: &Item) -> Result<Item, ApiError> {
         match self.wanted.index {
             Some(index) => Ok(index.place_attributes(item)),
@@ -90,7 +91,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Adds what is shown of an item, unless the filter leaves it out.
+    /// Adds the projection of an item to the page, unless the filter rejects the item.
     fn keep(&mut self, item: Item, projected: Option<Item>) {
         let seen = match (self.wanted.index, &projected) {
             (Some(index), Some(projected)) => index.seen(item, projected),

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::index_view::IndexView;
-use super::page::{Page, Wanted};
+use super::page::{Page, PageSpec};
 use super::table::{Table, check_size};
 use super::{Store, expressions, failures, legacy};
 use crate::dynamo::key_range::KeyRange;
@@ -64,7 +64,7 @@ impl Store {
             let (filter, limit) = (filter.or(old_filter), query.limit);
             index.check_projection(projection.as_ref())?;
             index.check_filter(filter.as_ref())?;
-            let mut page = Page::new(&table, Wanted { index: Some(&index), filter, projection, limit });
+            let mut page = Page::new(&table, PageSpec { index: Some(&index), filter, projection, limit });
             self.read_index(&mut page, &index, range, partitions, r).await?;
             return Ok(page.reply(counts, query.return_consumed_capacity, query.consistent_read));
         }
@@ -81,7 +81,7 @@ impl Store {
             range = range.after(start_within(&table, &keys, start)?.to_bytes());
         }
         let (filter, limit) = (filter.or(old_filter), query.limit);
-        let mut page = Page::new(&table, Wanted { index: None, filter, projection, limit });
+        let mut page = Page::new(&table, PageSpec { index: None, filter, projection, limit });
         let partition_key = Key { partition: keys.partition.clone(), sort: None }.partition_bytes();
         loop {
             let message = client::Query {
@@ -129,7 +129,7 @@ impl Store {
         let index = index.map(|name| IndexView::find(&table, name, scan.select, scan.consistent_read)).transpose()?;
         index.as_ref().map_or(Ok(()), |index| index.check_projection(projection.as_ref()))?;
         let [begin, until] = segment.partitions(table.partitions());
-        let mut page = Page::new(&table, Wanted { index: index.as_ref(), filter, projection, limit: scan.limit });
+        let mut page = Page::new(&table, PageSpec { index: index.as_ref(), filter, projection, limit: scan.limit });
         if let Some(index) = index.as_ref().filter(|index| index.is_global) {
             let place = scan.exclusive_start_key.as_ref().map(|start| index.place(start)).transpose()?;
             let range = place.into_iter().fold(KeyRange::default(), KeyRange::after);
@@ -138,7 +138,7 @@ impl Store {
         }
         let mut cursor = ScanCursor { partition: begin, after: None };
         if let Some(start) = &scan.exclusive_start_key {
-            // The items of a local index are gone through in the order of the table.
+            // A local index is scanned in the order of the table.
             let start = index.as_ref().map_or(Ok(start.clone()), |index| index.start_in_table(start))?;
             cursor = segment.resumed(&table, &start)?;
         }
@@ -190,8 +190,8 @@ impl Store {
     }
 }
 
-/// Whether only numbers are wanted. `shown`: the parameters that say which attributes are shown,
-/// and whether they are there.
+/// Validates `Select`, and returns whether the reply has only counts. `shown` lists the projection
+/// parameters and whether each is present.
 fn counts_only(select: Option<Select>, shown: [(&str, bool); 2], of_index: bool) -> Result<bool, ApiError> {
     let given = shown.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| name);
     let together = |parameter: &str, what: &str| {
@@ -211,7 +211,7 @@ fn counts_only(select: Option<Select>, shown: [(&str, bool); 2], of_index: bool)
     }
 }
 
-/// Whether what keys are compared with could be keys.
+/// Checks that the values in a key condition are within the size limits of keys.
 fn check_sizes(keys: &KeyCondition) -> Result<(), ApiError> {
     let key = |sort: Option<&KeyValue>| Key { partition: keys.partition.clone(), sort: sort.cloned() };
     let values = match keys.sort.as_ref().map(|(_, test)| test) {
@@ -229,7 +229,7 @@ fn check_sizes(keys: &KeyCondition) -> Result<(), ApiError> {
     values.into_iter().try_for_each(|sort| check_size(&key(sort)))
 }
 
-/// The keys that a condition allows.
+/// Returns the key range that a condition selects.
 fn range_of(keys: &KeyCondition, forward: bool) -> KeyRange {
     let key = |sort: &KeyValue| Key { partition: keys.partition.clone(), sort: Some(sort.clone()) };
     let bytes = |sort: &KeyValue| key(sort).to_bytes();
@@ -250,9 +250,9 @@ fn range_of(keys: &KeyCondition, forward: bool) -> KeyRange {
     }
 }
 
-/// The key after which a query goes on. It must be one that the query could have shown.
+/// Returns the key after which a query resumes. The key must satisfy the query's key condition.
 fn start_within(table: &Table, keys: &KeyCondition, StartKey(start): &StartKey) -> Result<Key, ApiError> {
-    // A scan says what is wrong with it.
+    // Unlike a scan, a query does not say why the key is invalid.
     let key = table.key(start).map_err(|_| ApiError::validation("The provided starting key is invalid"))?;
     if key.partition != keys.partition {
         return Err(ApiError::validation(
@@ -267,7 +267,7 @@ fn start_within(table: &Table, keys: &KeyCondition, StartKey(start): &StartKey) 
     Ok(key)
 }
 
-/// Whether a sort key is one that is asked for. Both are of the type of the key.
+/// Returns whether a sort key passes the test. Both must have the key's type.
 fn admits(test: &SortTest<KeyValue>, sort: &KeyValue) -> bool {
     match test {
         SortTest::Equal(value) => sort == value,
@@ -284,7 +284,7 @@ fn admits(test: &SortTest<KeyValue>, sort: &KeyValue) -> bool {
     }
 }
 
-/// A part of a table that is scanned by itself: some partitions of the ring.
+/// One segment of a parallel scan: a range of the ring's partitions.
 struct Segment {
     number: u32,
     of: u32,
@@ -307,8 +307,8 @@ impl Segment {
         }
     }
 
-    /// The first partition of the segment, and the first behind it. Where there are more segments
-    /// than partitions, some have none.
+    /// Returns the segment's partitions as a half-open range. If there are more segments than
+    /// partitions, some segments are empty.
     fn partitions(&self, count: u32) -> [PartitionId; 2] {
         let border = |number: u32| {
             let place = u64::from(number) * u64::from(count) / u64::from(self.of);

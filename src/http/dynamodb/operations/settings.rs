@@ -1,4 +1,4 @@
-//! Tags, expiry, and what the service says of itself.
+//! Tags, TTL, `DescribeLimits` and `DescribeEndpoints`.
 
 use super::{Store, describe};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
@@ -9,14 +9,14 @@ use crate::http::dynamodb::requests::{
 use crate::item::{SettingChange, TableSettings};
 use crate::metadata::TableChange;
 
-/// Capacity units that the service lets an account, and a table, have.
+/// DynamoDB's capacity quotas for an account and for a table.
 const UNITS_OF_ACCOUNT: u32 = 80_000;
 const UNITS_OF_TABLE: u32 = 40_000;
 
 /// How long a client may remember an endpoint, in minutes.
 const ENDPOINT_MINUTES: u32 = 1_440;
 
-/// `DescribeLimits`: the service's own. They limit nothing here.
+/// Answers `DescribeLimits` with DynamoDB's quotas. They limit nothing here.
 pub(super) fn limits() -> Reply {
     Reply::object(|out| {
         out.name("AccountMaxReadCapacityUnits").integer(UNITS_OF_ACCOUNT);
@@ -26,7 +26,7 @@ pub(super) fn limits() -> Reply {
     })
 }
 
-/// `DescribeEndpoints`: this one.
+/// Answers `DescribeEndpoints` with the address that the client used.
 pub(super) fn endpoints(caller: &Caller<'_>) -> Reply {
     Reply::object(|out| {
         out.name("Endpoints").array(|out| {

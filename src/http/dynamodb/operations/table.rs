@@ -1,4 +1,4 @@
-//! A table as the API shows it: its schema, and keys taken from items in the service's words.
+//! A table's schema, and the validation of keys against it with DynamoDB's error messages.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::item::{
 };
 use crate::messages::cluster::View;
 
-/// A table in the view in which it was found.
+/// A table, with the cluster view in which it was found.
 pub(super) struct Table {
     view: Arc<View>,
     at: usize,
@@ -25,7 +25,7 @@ impl Deref for Table {
 }
 
 impl Table {
-    /// The table of transactions is none of this API's.
+    /// Finds a table by name. Refuses tables that keep siblings, which this API cannot show.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
         let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
         let at = at.map_err(|_| ApiError::table_not_found())?;
@@ -37,8 +37,8 @@ impl Table {
         Ok(Self { view, at })
     }
 
-    /// So many replicas are asked that one of them holds whatever was acknowledged; `None`: as many
-    /// as the table says.
+    /// Returns R for a read. A consistent read asks enough replicas to overlap every acknowledged
+    /// write. `None` means the table's default.
     pub(super) fn replicas_to_read(&self, consistent: Option<bool>) -> Option<u8> {
         let quorum = self.view.quorum_for(Some(self));
         let consistent = consistent.unwrap_or(false);
@@ -50,7 +50,7 @@ impl Table {
         self.view.ring().partitions()
     }
 
-    /// The place of a key's partition.
+    /// Returns the ring partition of a key.
     pub(super) fn partition_of(&self, key: &Key) -> crate::dynamo::ring::PartitionId {
         self.view.ring().partition_of(&key.partition_bytes())
     }
@@ -64,7 +64,7 @@ impl Table {
         key_parts(self).map(|part| part.name.as_str())
     }
 
-    /// A key that stands by itself: it has the key attributes and no others.
+    /// Validates a `Key` parameter, which must have the key attributes and no others.
     pub(super) fn key(&self, key: &Item) -> Result<Key, ApiError> {
         let parts = key_parts(self).count();
         if key.len() != parts {
@@ -77,20 +77,19 @@ impl Table {
         self.key_of(key).map_err(|error| size_error(&error).unwrap_or_else(no_match))
     }
 
-    /// The key of a whole item that comes with others. The service has fewer words for what is
-    /// wrong with it then.
+    /// Returns the key of an item in a batch. DynamoDB's error messages are less specific there.
     pub(super) fn key_within(&self, item: &Item) -> Result<Key, ApiError> {
         if self.has_key_in(item) { self.key_of_item(item) } else { Err(no_match()) }
     }
 
-    /// Whether all parts of the key are there, of the right types.
+    /// Returns whether the item has all key attributes, with the right types.
     fn has_key_in(&self, item: &Item) -> bool {
         let fits =
             |part: &KeyAttribute| item.get(&part.name).is_some_and(|value| value.type_name() == part.kind.type_name());
         key_parts(self).all(fits)
     }
 
-    /// The key of a whole item.
+    /// Returns the key of a whole item, after validating its table and index keys.
     pub(super) fn key_of_item(&self, item: &Item) -> Result<Key, ApiError> {
         for part in key_parts(self) {
             let invalid =
@@ -110,8 +109,7 @@ impl Table {
         Ok(key)
     }
 
-    /// No attribute that is part of a key, the table's or an index's, is an empty text or empty
-    /// bytes.
+    /// Checks that no key attribute of the table or of an index is an empty string or empty binary.
     pub(super) fn check_not_empty(&self, item: &Item) -> Result<(), ApiError> {
         let of = |part: &KeyAttribute| item.get(&part.name).map_or(Ok(()), |value| check_not_empty(part, value));
         key_parts(self).try_for_each(of)?;
@@ -120,8 +118,8 @@ impl Table {
         empty.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// An update leaves the table's key as it is, and makes of the keys of indexes only what they
-    /// can be.
+    /// Checks that an update leaves the table's key unchanged, and restricts the index keys that it
+    /// sets to their types.
     pub(super) fn bind(&self, update: &mut Update) -> Result<(), ApiError> {
         update.check_keys(self.key_names())?;
         let rules = self.index_key_rules();
@@ -156,7 +154,7 @@ fn check_not_empty(part: &KeyAttribute, value: &AttributeValue) -> Result<(), Ap
     )))
 }
 
-/// Whether the parts of a key have the lengths that they may have.
+/// Checks the size limits of the partition key and the sort key.
 pub(super) fn check_size(key: &Key) -> Result<(), ApiError> {
     key.check_size().map_err(|error| size_error(&error).unwrap_or_else(no_match))
 }
@@ -173,7 +171,7 @@ fn size_error(error: &KeyError) -> Option<ApiError> {
     }))
 }
 
-/// A key value as that of an attribute.
+/// Converts a key value to an attribute value.
 pub(super) fn attribute(value: &KeyValue) -> AttributeValue {
     AttributeValue::from(value.clone())
 }

@@ -98,7 +98,8 @@ fn echoed_after(
     Ok(next)
 }
 
-/// Each element has one action and names another index, which exists unless it is created.
+/// Checks that each element has one action and names a different index. That index must exist,
+/// unless the action creates it.
 fn check_actions(settings: &TableSettings, actions: &[GlobalSecondaryIndexUpdate]) -> Result<(), ApiError> {
     let mut named = BTreeSet::new();
     for action in actions {

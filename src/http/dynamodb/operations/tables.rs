@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::definitions::{
     check_definitions, check_stream, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, undefined,
 };
-use super::describe::Standing;
+use super::describe::TableState;
 use super::{Store, describe, failures, table_update, throughput};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -17,10 +17,10 @@ use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
-/// The most names that one reply to `ListTables` has.
+/// The maximum number of names in one `ListTables` reply.
 const NAMES_MAX: usize = 100;
 
-/// The shortest name that requests may have.
+/// The minimum length of a table name in this API.
 const NAME_CHARS_MIN: usize = 3;
 
 impl Store {
@@ -28,10 +28,10 @@ impl Store {
         // The answer describes this schema, because another client may delete the table at once.
         let table = self.schema(&create)?;
         self.change(&create.table_name, TableChange::Create(table.clone())).await?;
-        self.hear_of(&create.table_name, crate::http::store::CREATED).await;
+        self.wait_for_table(&create.table_name, crate::http::store::LOCAL_UPDATE_TIMEOUT).await;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &Standing::just("ACTIVE"), caller);
+            describe::write(out, &table, &TableState::just("ACTIVE"), caller);
         }))
     }
 
@@ -41,10 +41,10 @@ impl Store {
         let counts = self.census.look(&table, partitions, &self.scan, self.traces.next());
         let building = self.unfinished_indexes(&table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
-        let standing = Standing { status, counts, building };
+        let state = TableState { status, counts, building };
         Ok(Reply::object(|out| {
             out.name("Table");
-            describe::write(out, &table, &standing, caller);
+            describe::write(out, &table, &state, caller);
         }))
     }
 
@@ -65,18 +65,18 @@ impl Store {
             SettingChange::AddIndex(index, _) => Some(index.name.clone()),
             _ => None,
         });
-        // A new index is not whole before this answer.
+        // A new index cannot have been built by the time of this reply.
         let building: BTreeSet<String> = added.collect();
         let table = if changes.is_empty() { table } else { self.configured(table, changes).await? };
         let status = if building.is_empty() { "ACTIVE" } else { "UPDATING" };
-        let standing = Standing { building, ..Standing::just(status) };
+        let state = TableState { building, ..TableState::just(status) };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &standing, caller);
+            describe::write(out, &table, &state, caller);
         }))
     }
 
-    /// The names of the global indexes that not all nodes have built.
+    /// Returns the global indexes that some node has not finished building.
     async fn unfinished_indexes(&self, table: &super::Table) -> BTreeSet<String> {
         if table.settings.global_indexes.is_empty() {
             return BTreeSet::new();
@@ -86,13 +86,13 @@ impl Store {
         rows.into_iter().filter(|row| !row.is_built()).map(|row| row.index).collect()
     }
 
-    /// The table after the changes.
+    /// Applies the changes, and returns the updated table.
     async fn configured(&self, table: super::Table, changes: Vec<SettingChange>) -> Result<super::Table, ApiError> {
         let name = table.name.as_str();
         let would_change = table.configured(&changes).is_ok_and(|next| next != table.settings);
         self.change(name, TableChange::Configure { table: table.name.clone(), changes }).await?;
         if would_change {
-            // This worker hears of it a moment later than the log.
+            // This worker's view is updated slightly after the metadata log commits the change.
             self.wait_until(|view| view.table(name).is_none_or(|now| now.settings != table.settings)).await;
         }
         self.known_table(name).await
@@ -103,7 +103,7 @@ impl Store {
         let start = list.exclusive_start_table_name.as_deref().unwrap_or_default();
         let limit = list.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(NAMES_MAX).min(NAMES_MAX);
         let shown = view.tables.iter().filter(|table| table.conflict == Conflict::Lww);
-        // A shorter name can be chosen elsewhere, and no operation of this API takes it.
+        // Other interfaces can create shorter names, but no operation of this API accepts them.
         let shown = shown.map(|table| table.name.as_str()).filter(|name| name.len() >= NAME_CHARS_MIN);
         let mut names = shown.filter(|name| *name > start);
         let page: Vec<&str> = names.by_ref().take(limit).collect();
@@ -116,7 +116,7 @@ impl Store {
         })
     }
 
-    /// A table, or what operations on tables say where there is none.
+    /// Finds a table, with the error that table operations report if it is missing.
     pub(super) async fn known_table(&self, name: &str) -> Result<super::Table, ApiError> {
         self.any_table(name).await.map_err(|error| match error {
             ApiError::ResourceNotFound { .. } => ApiError::no_such_table(name),

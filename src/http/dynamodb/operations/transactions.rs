@@ -1,5 +1,5 @@
-//! Several items as one: all of them change, or none; all of them are read as they were at one
-//! time.
+//! `TransactWriteItems`, which changes all items or none, and `TransactGetItems`, which reads items
+//! as of one instant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::capacity::Cost;
 use super::collections::Collections;
-use super::items::{AskedCondition, shows_item};
+use super::items::{ConditionParameters, shows_item};
 use super::table::Table;
 use super::{Store, capacity, expressions, failures};
 use crate::http::dynamodb::endpoint::Reply;
@@ -21,31 +21,31 @@ use crate::item::expression::{Condition, ExpressionKind, Projection, Update, Upd
 use crate::item::{Action, IndexKeyError, Item, Key, MAX_ITEM_BYTES, Modification, Token};
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
 
-/// Whatever a transaction does costs twice as much as without one.
-const FACTOR: f64 = 2.0;
+/// A transactional read or write consumes twice the usual capacity.
+const CAPACITY_FACTOR: f64 = 2.0;
 
-/// The most bytes that the items of one transaction may have together.
+/// The maximum total size of the items in one transaction.
 const TRANSACTION_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 const ONE_EACH: &str = "Transaction request cannot include multiple operations on one item";
 
-/// One action of a transaction, as far as it can be understood without its table.
-struct Asked {
+/// One action of a transaction, parsed but not yet checked against its table.
+struct ParsedAction {
     table: String,
-    place: Place,
+    place: KeySource,
     modification: Modification,
     shows: bool,
 }
 
-/// Where an action says which item it is about.
-enum Place {
+/// Where an action has the key of its item.
+enum KeySource {
     Key(Item),
-    /// In the item itself.
+    /// The key is part of the item that is put.
     Item,
 }
 
-/// What is read of one item.
-struct Reading {
+/// One read of a `TransactGetItems`.
+struct ItemRead {
     table: String,
     projection: Option<Projection>,
 }
@@ -77,10 +77,10 @@ impl Store {
         let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
         for (at, (one, (table, key))) in asked.iter().zip(&places).enumerate() {
             let cost = transacted.items.get(at).map_or(Cost::from(1.0), |change| cost_of(table, change));
-            *costs.entry(&one.table).or_default() += cost * FACTOR;
+            *costs.entry(&one.table).or_default() += cost * CAPACITY_FACTOR;
             collections.add(&one.table, table, key);
         }
-        // What had been done before was only looked up.
+        // A replay of a committed transaction only looks up its outcome, which counts as a read.
         let kind = if transacted.items.is_empty() { capacity::Kind::Read } else { capacity::Kind::Write };
         Ok(Reply::object(|out| {
             let costs = costs.iter().map(|(table, cost)| (*table, cost));
@@ -105,7 +105,7 @@ impl Store {
                 }
                 Err(error) => reasons.push(unfit(&error)),
             }
-            readings.push(Reading { table: get.table_name, projection });
+            readings.push(ItemRead { table: get.table_name, projection });
         }
         check_fit(reasons)?;
         if keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
@@ -122,7 +122,7 @@ impl Store {
         let mut costs: BTreeMap<&str, Cost> = BTreeMap::new();
         for (reading, item) in readings.iter().zip(&items) {
             let size = item.as_ref().map_or(0, Item::size);
-            *costs.entry(&reading.table).or_default() += Cost::from(FACTOR * capacity::of_read(size, Some(true)));
+            *costs.entry(&reading.table).or_default() += Cost::from(CAPACITY_FACTOR * capacity::of_read(size, Some(true)));
         }
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {
@@ -145,7 +145,7 @@ impl Store {
     }
 }
 
-fn asked(action: TransactWriteItem) -> Result<Asked, ApiError> {
+fn asked(action: TransactWriteItem) -> Result<ParsedAction, ApiError> {
     match (action.condition_check, action.put, action.delete, action.update) {
         (Some(check), None, None, None) => of_check(check),
         (None, Some(put), None, None) => of_put(put),
@@ -158,8 +158,8 @@ fn asked(action: TransactWriteItem) -> Result<Asked, ApiError> {
     }
 }
 
-fn of_check(check: ConditionCheck) -> Result<Asked, ApiError> {
-    let condition = AskedCondition {
+fn of_check(check: ConditionCheck) -> Result<ParsedAction, ApiError> {
+    let condition = ConditionParameters {
         text: Some(check.condition_expression),
         names: check.expression_attribute_names,
         values: check.expression_attribute_values,
@@ -168,11 +168,11 @@ fn of_check(check: ConditionCheck) -> Result<Asked, ApiError> {
     };
     let modification = Modification { condition: condition.parsed()?, action: Action::Keep };
     let shows = check.return_values_on_condition_check_failure;
-    Ok(Asked::new(check.table_name, Place::Key(check.key), modification, shows))
+    Ok(ParsedAction::new(check.table_name, KeySource::Key(check.key), modification, shows))
 }
 
-fn of_put(put: TransactPut) -> Result<Asked, ApiError> {
-    let condition = AskedCondition {
+fn of_put(put: TransactPut) -> Result<ParsedAction, ApiError> {
+    let condition = ConditionParameters {
         text: put.condition_expression,
         names: put.expression_attribute_names,
         values: put.expression_attribute_values,
@@ -181,11 +181,11 @@ fn of_put(put: TransactPut) -> Result<Asked, ApiError> {
     };
     let modification = Modification { condition: condition.parsed()?, action: Action::Put(put.item) };
     let shows = put.return_values_on_condition_check_failure;
-    Ok(Asked::new(put.table_name, Place::Item, modification, shows))
+    Ok(ParsedAction::new(put.table_name, KeySource::Item, modification, shows))
 }
 
-fn of_delete(delete: TransactDelete) -> Result<Asked, ApiError> {
-    let condition = AskedCondition {
+fn of_delete(delete: TransactDelete) -> Result<ParsedAction, ApiError> {
+    let condition = ConditionParameters {
         text: delete.condition_expression,
         names: delete.expression_attribute_names,
         values: delete.expression_attribute_values,
@@ -194,10 +194,10 @@ fn of_delete(delete: TransactDelete) -> Result<Asked, ApiError> {
     };
     let modification = Modification { condition: condition.parsed()?, action: Action::Delete };
     let shows = delete.return_values_on_condition_check_failure;
-    Ok(Asked::new(delete.table_name, Place::Key(delete.key), modification, shows))
+    Ok(ParsedAction::new(delete.table_name, KeySource::Key(delete.key), modification, shows))
 }
 
-fn of_update(asked: TransactUpdate) -> Result<Asked, ApiError> {
+fn of_update(asked: TransactUpdate) -> Result<ParsedAction, ApiError> {
     let given = [("UpdateExpression", true), ("ConditionExpression", asked.condition_expression.is_some())];
     let (names, values) = (asked.expression_attribute_names, asked.expression_attribute_values);
     let mut placeholders = expressions::placeholders(names, values, &given)?;
@@ -207,13 +207,13 @@ fn of_update(asked: TransactUpdate) -> Result<Asked, ApiError> {
     placeholders.check_all_used()?;
     let modification = Modification { condition, action: Action::Update(update) };
     let shows = asked.return_values_on_condition_check_failure;
-    Ok(Asked::new(asked.table_name, Place::Key(asked.key), modification, shows))
+    Ok(ParsedAction::new(asked.table_name, KeySource::Key(asked.key), modification, shows))
 }
 
-impl Asked {
+impl ParsedAction {
     fn new(
         table: String,
-        place: Place,
+        place: KeySource,
         modification: Modification,
         shows: Option<ReturnValuesOnConditionCheckFailure>,
     ) -> Self {
@@ -221,15 +221,15 @@ impl Asked {
     }
 }
 
-/// What is wrong with the request as a whole, although it is in one of its actions.
-fn check_request(table: &Table, asked: &Asked) -> Result<(), ApiError> {
+/// Checks an action for errors that fail the whole request instead of cancelling the transaction.
+fn check_request(table: &Table, asked: &ParsedAction) -> Result<(), ApiError> {
     match (&asked.place, &asked.modification.action) {
-        (Place::Item, Action::Put(item)) => {
+        (KeySource::Item, Action::Put(item)) => {
             table.check_not_empty(item)?;
             item.validate()?;
             Ok(())
         }
-        (Place::Key(key), Action::Update(update)) => {
+        (KeySource::Key(key), Action::Update(update)) => {
             table.check_not_empty(key)?;
             for error in table.index_key_rules().violations(None, &update.assigned()) {
                 if let IndexKeyError::Empty { what, .. } = error {
@@ -238,12 +238,12 @@ fn check_request(table: &Table, asked: &Asked) -> Result<(), ApiError> {
             }
             Ok(())
         }
-        (Place::Key(key), _) => table.check_not_empty(key),
-        (Place::Item, _) => Ok(()),
+        (KeySource::Key(key), _) => table.check_not_empty(key),
+        (KeySource::Item, _) => Ok(()),
     }
 }
 
-/// An action that does not fit its table is a reason to cancel all.
+/// An action that does not match its table's schema cancels the transaction.
 fn unfit(error: &ApiError) -> CancellationReason {
     CancellationReason::validation(error.message().unwrap_or_default())
 }
@@ -255,12 +255,12 @@ fn check_fit(reasons: Vec<CancellationReason>) -> Result<(), ApiError> {
     }
 }
 
-/// The key of an action, if the action fits its table.
-fn key(table: &Table, asked: &mut Asked) -> Result<Key, ApiError> {
+/// Checks an action against its table's schema, and returns its key.
+fn key(table: &Table, asked: &mut ParsedAction) -> Result<Key, ApiError> {
     let key = match (&asked.place, &asked.modification.action) {
-        (Place::Item, Action::Put(item)) => table.key_of_item(item)?,
-        (Place::Key(key), _) => table.key(key)?,
-        (Place::Item, _) => return Err(ApiError::validation("The action has no key")),
+        (KeySource::Item, Action::Put(item)) => table.key_of_item(item)?,
+        (KeySource::Key(key), _) => table.key(key)?,
+        (KeySource::Item, _) => return Err(ApiError::validation("The action has no key")),
     };
     if let Action::Update(update) = &mut asked.modification.action {
         table.bind(update)?;
@@ -269,7 +269,7 @@ fn key(table: &Table, asked: &mut Asked) -> Result<Key, ApiError> {
     Ok(key)
 }
 
-/// The items together are within the limits of a transaction.
+/// Checks that the items are distinct and within the size limit of a transaction.
 fn check_items(writes: &[TransactedWrite]) -> Result<(), ApiError> {
     let distinct: BTreeSet<_> = writes.iter().map(|write| (&write.table, &write.key)).collect();
     if distinct.len() < writes.len() {
@@ -285,7 +285,7 @@ fn check_items(writes: &[TransactedWrite]) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Stands for what is asked: another request under the same token is refused.
+/// Hashes the writes, so that a different request with the same token can be refused.
 fn fingerprint(writes: &[TransactedWrite]) -> Bytes {
     let encoded = rmp_serde::to_vec(writes).expect("validated writes can be encoded");
     Bytes::copy_from_slice(&Sha256::digest(&encoded))
@@ -296,7 +296,7 @@ fn cost_of(table: &Table, (old, new): &(Option<Bytes>, Option<Bytes>)) -> Cost {
     Cost::of_write(table, old.as_ref(), new.as_ref())
 }
 
-fn of_write(error: TransactError, asked: &[Asked]) -> ApiError {
+fn of_write(error: TransactError, asked: &[ParsedAction]) -> ApiError {
     let message = error.to_string();
     match error {
         TransactError::Cancelled { reasons } => {
@@ -313,7 +313,7 @@ fn of_write(error: TransactError, asked: &[Asked]) -> ApiError {
     }
 }
 
-fn of_reason(reason: Option<CancelReason>, asked: &Asked) -> CancellationReason {
+fn of_reason(reason: Option<CancelReason>, asked: &ParsedAction) -> CancellationReason {
     match reason {
         None => CancellationReason::NONE,
         Some(CancelReason::ConditionFailed { present }) => {

@@ -1,4 +1,4 @@
-//! An export or an import as this API describes it.
+//! Writes the descriptions of exports and imports.
 
 use super::describe;
 use crate::http::dynamodb::endpoint::Caller;

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::backups::of_place;
+use super::backups::from_backup_location;
 use super::describe;
 use super::transfer_view::{write_description, write_summary};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
@@ -17,11 +17,11 @@ use crate::http::store::Store;
 use crate::item::TableSchema;
 use crate::messages::transfer::{AskTransfers, Direction, ImportForm, Transfer};
 
-/// The most transfers of one page.
+/// The maximum number of transfers in one page.
 const LISTED_MAX: u32 = 25;
 
-/// What a request to export has in common with one to import.
-struct Asked {
+/// The parameters that export and import requests have in common.
+struct TransferRequest {
     id: u64,
     token: Option<String>,
     request: u64,
@@ -109,8 +109,8 @@ impl Store {
         token: Option<&str>,
         bucket: &str,
         prefix: Option<&str>,
-    ) -> Result<Asked, ApiError> {
-        self.needs_place()?;
+    ) -> Result<TransferRequest, ApiError> {
+        self.require_backup_location()?;
         if !is_name(bucket) || bucket.starts_with('.') {
             return Err(ApiError::validation(format!("S3Bucket is not the name of a bucket: {bucket}")));
         }
@@ -123,7 +123,7 @@ impl Store {
                 "A prefix may have no control character, and no part that is empty, `.` or `..`",
             ));
         }
-        Ok(Asked {
+        Ok(TransferRequest {
             id: token.map_or_else(|| self.traces.next().0, |token| xxh3_64(token.as_bytes())),
             token: token.map(str::to_owned),
             request: xxh3_64(format!("{request:?}").as_bytes()),
@@ -134,7 +134,7 @@ impl Store {
 
     async fn begin_transfer(
         &self,
-        Asked { id, token, request, bucket, prefix }: Asked,
+        TransferRequest { id, token, request, bucket, prefix }: TransferRequest,
         table: TableSchema,
         direction: Direction,
         caller: &Caller<'_>,
@@ -157,7 +157,7 @@ impl Store {
     }
 
     async fn transfers(&self, asked: AskTransfers) -> Result<Vec<Transfer>, ApiError> {
-        if self.backups.is_ready { of_place(self.backups.transfers.send(asked).await?) } else { Ok(Vec::new()) }
+        if self.backups.is_ready { from_backup_location(self.backups.transfers.send(asked).await?) } else { Ok(Vec::new()) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Requests on backups.
+//! The parameters of backup operations.
 
 use super::decode::{Timestamp, enumeration, name_of_table, structure};
 use super::tables::{
@@ -6,15 +6,12 @@ use super::tables::{
 };
 
 enumeration! {
-    /// Who has taken backups.
+    /// The type of backups to list.
     ListedBackupType {
-        /// By users.
         "USER" => User,
-        /// By the service, when a table was deleted.
+        /// Taken by DynamoDB when a table was deleted.
         "SYSTEM" => System,
-        /// By another service.
         "AWS_BACKUP" => AwsBackup,
-        /// Of any type.
         "ALL" => All,
     }
 }
@@ -22,9 +19,7 @@ enumeration! {
 structure! {
     /// Takes a backup of a table.
     CreateBackup {
-        /// The table.
         "TableName" => table_name: String, name_of_table;
-        /// What it shall be called.
         "BackupName" => backup_name: String;
     }
 }
@@ -32,7 +27,6 @@ structure! {
 structure! {
     /// Describes a backup.
     DescribeBackup {
-        /// Its ARN.
         "BackupArn" => backup_arn: String;
     }
 }
@@ -40,7 +34,6 @@ structure! {
 structure! {
     /// Deletes a backup.
     DeleteBackup {
-        /// Its ARN.
         "BackupArn" => backup_arn: String;
     }
 }
@@ -48,95 +41,72 @@ structure! {
 structure! {
     /// Lists the backups.
     ListBackups {
-        /// Only those of this table.
         "TableName" => table_name: Option<String>;
-        /// How many at most, 1..=100.
+        /// The page size, 1..=100.
         "Limit" => limit: Option<u32>;
-        /// Only those that were taken then or later.
+        /// The inclusive lower bound of the creation time.
         "TimeRangeLowerBound" => time_range_lower_bound: Option<Timestamp>;
-        /// Only those that were taken before.
+        /// The exclusive upper bound of the creation time.
         "TimeRangeUpperBound" => time_range_upper_bound: Option<Timestamp>;
-        /// After which to go on.
         "ExclusiveStartBackupArn" => exclusive_start_backup_arn: Option<String>;
-        /// Only those that these have taken.
         "BackupType" => backup_type: Option<ListedBackupType>;
     }
 }
 
 structure! {
-    /// Makes a new table of a backup.
+    /// Restores a backup into a new table.
     RestoreTableFromBackup {
-        /// The name of the new table.
         "TargetTableName" => target_table_name: String;
-        /// The backup.
         "BackupArn" => backup_arn: String;
-        /// How it would be paid for.
         "BillingModeOverride" => billing_mode_override: Option<BillingMode>;
-        /// The global indexes that it keeps.
+        /// The global indexes to restore. The default is all of them.
         "GlobalSecondaryIndexOverride" => global_secondary_index_override: Option<Vec<GlobalSecondaryIndex>>;
-        /// The local indexes that it keeps.
+        /// The local indexes to restore. The default is all of them.
         "LocalSecondaryIndexOverride" => local_secondary_index_override: Option<Vec<LocalSecondaryIndex>>;
-        /// What is provisioned.
         "ProvisionedThroughputOverride" => provisioned_throughput_override: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughputOverride" => on_demand_throughput_override: Option<OnDemandThroughput>;
-        /// Its encryption.
         "SSESpecificationOverride" => sse_specification_override: Option<SseSpecification>;
     }
 }
 
 structure! {
-    /// Whether the changes of a table are archived.
+    /// The point-in-time recovery settings of a table.
     PointInTimeRecoverySpecification {
-        /// They are.
         "PointInTimeRecoveryEnabled" => is_enabled: bool;
-        /// For how many days they are kept.
         "RecoveryPeriodInDays" => days: Option<u32>;
     }
 }
 
 structure! {
-    /// Turns the archive of a table on or off.
+    /// Turns point-in-time recovery of a table on or off.
     UpdateContinuousBackups {
-        /// The table.
         "TableName" => table_name: String, name_of_table;
-        /// What is wanted.
         "PointInTimeRecoverySpecification" => specification: PointInTimeRecoverySpecification;
     }
 }
 
 structure! {
-    /// Says which times of a table can be restored.
+    /// Describes the times to which a table can be restored.
     DescribeContinuousBackups {
-        /// The table.
         "TableName" => table_name: String, name_of_table;
     }
 }
 
 structure! {
-    /// Makes a new table of one as it was at a time.
+    /// Restores a table, as of a point in time, into a new table.
     RestoreTableToPointInTime {
-        /// The table, by its ARN.
         "SourceTableArn" => source_table_arn: Option<String>;
-        /// The table, by its name.
         "SourceTableName" => source_table_name: Option<String>;
-        /// The name of the new table.
         "TargetTableName" => target_table_name: String;
-        /// As late as can be.
         "UseLatestRestorableTime" => use_latest_restorable_time: Option<bool>;
-        /// The time.
         "RestoreDateTime" => restore_date_time: Option<Timestamp>;
-        /// How it would be paid for.
         "BillingModeOverride" => billing_mode_override: Option<BillingMode>;
-        /// The global indexes that it keeps.
+        /// The global indexes to restore. The default is all of them.
         "GlobalSecondaryIndexOverride" => global_secondary_index_override: Option<Vec<GlobalSecondaryIndex>>;
-        /// The local indexes that it keeps.
+        /// The local indexes to restore. The default is all of them.
         "LocalSecondaryIndexOverride" => local_secondary_index_override: Option<Vec<LocalSecondaryIndex>>;
-        /// What is provisioned.
         "ProvisionedThroughputOverride" => provisioned_throughput_override: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughputOverride" => on_demand_throughput_override: Option<OnDemandThroughput>;
-        /// Its encryption.
         "SSESpecificationOverride" => sse_specification_override: Option<SseSpecification>;
     }
 }

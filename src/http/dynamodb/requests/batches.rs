@@ -1,4 +1,4 @@
-//! Requests on items of several tables, each by itself.
+//! The parameters of batch operations.
 
 use std::collections::BTreeMap;
 
@@ -10,25 +10,20 @@ use crate::item::Item;
 structure! {
     /// Reads items by their keys.
     BatchGetItem {
-        /// Which, by table.
+        /// The requests, by table name or ARN.
         "RequestItems" => request_items: BTreeMap<String, KeysAndAttributes>;
-        /// What the reply says of capacity.
         "ReturnConsumedCapacity" => return_consumed_capacity: Option<ReturnConsumedCapacity>;
     }
 }
 
 structure! {
-    /// Which items of a table, and what of them.
+    /// The keys and attributes to read from one table.
     KeysAndAttributes {
-        /// Their keys.
         "Keys" => keys: Vec<Item>;
-        /// Attributes in the old form.
+        /// The legacy form of `ProjectionExpression`.
         "AttributesToGet" => attributes_to_get: Option<Vec<String>>;
-        /// Whether all writes before are seen.
         "ConsistentRead" => consistent_read: Option<bool>;
-        /// Which attributes.
         "ProjectionExpression" => projection_expression: Option<String>;
-        /// Names in the expression.
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
     }
 }
@@ -36,21 +31,17 @@ structure! {
 structure! {
     /// Puts and deletes items.
     BatchWriteItem {
-        /// Which, by table.
+        /// The requests, by table name or ARN.
         "RequestItems" => request_items: BTreeMap<String, Vec<WriteRequest>>;
-        /// What the reply says of capacity.
         "ReturnConsumedCapacity" => return_consumed_capacity: Option<ReturnConsumedCapacity>;
-        /// What the reply says of collections.
         "ReturnItemCollectionMetrics" => return_item_collection_metrics: Option<ReturnItemCollectionMetrics>;
     }
 }
 
 structure! {
-    /// One of the two must be there.
+    /// One write of a batch. Exactly one member must be present.
     WriteRequest {
-        /// Puts an item.
         "PutRequest" => put_request: Option<PutRequest>;
-        /// Deletes an item.
         "DeleteRequest" => delete_request: Option<DeleteRequest>;
     }
 }
@@ -58,7 +49,6 @@ structure! {
 structure! {
     /// Puts an item.
     PutRequest {
-        /// What.
         "Item" => item: Item;
     }
 }
@@ -66,7 +56,6 @@ structure! {
 structure! {
     /// Deletes an item.
     DeleteRequest {
-        /// Which.
         "Key" => key: Item;
     }
 }

@@ -1,8 +1,7 @@
-//! How a type is made of JSON, and the words that declare types which are.
+//! Decodes request types from JSON, and provides the macros that declare those types.
 //!
-//! What arrives here has been checked against the tables of `shapes`, so only the values of
-//! attributes can still be wrong. Should the tables and these types disagree, the request is
-//! refused as one that does not fit, and nothing panics.
+//! The JSON has already been checked against `shapes`, so only attribute values can still be
+//! invalid. If a shape and its type disagree, the request is refused and nothing panics.
 
 use std::collections::BTreeMap;
 
@@ -10,32 +9,32 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::shapes::{boolean_of, table_of, whole_of};
 
-/// In which words a value is refused: the service has two layers that check values, and some
-/// operations go through the one, some through the other.
+/// The wording of the error for an invalid value. DynamoDB has two validation layers with different
+/// messages, and each operation uses one of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Words {
+pub(super) enum Wording {
     Current,
     Older,
 }
 
 /// A type that JSON can be decoded to.
 pub(super) trait Decode: Sized {
-    /// Makes one of a JSON value that is not null.
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError>;
+    /// Decodes a JSON value that is not null.
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError>;
 
-    /// What the absence of a member stands for.
+    /// Returns the value of an absent member, or an error if the member is required.
     fn absent(member: &str) -> Result<Self, ApiError> {
         Err(ApiError::validation(format!("The parameter '{member}' is required but was not present in the request")))
     }
 }
 
-/// The tables let something through that the types do not have.
+/// Returns the error for JSON that passed the shape check but does not fit the Rust type.
 pub(super) fn misfit() -> ApiError {
     ApiError::Serialization { message: None }
 }
 
 impl Decode for String {
-    fn decode(json: Json<'_>, _: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, _: Wording) -> Result<Self, ApiError> {
         match json {
             Json::Text(text) => Ok(text.into_owned()),
             _ => Err(misfit()),
@@ -44,7 +43,7 @@ impl Decode for String {
 }
 
 impl Decode for bool {
-    fn decode(json: Json<'_>, _: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, _: Wording) -> Result<Self, ApiError> {
         match json {
             Json::Boolean(boolean) => Ok(boolean),
             Json::Text(text) => boolean_of(&text).ok_or_else(misfit),
@@ -54,7 +53,7 @@ impl Decode for bool {
 }
 
 impl Decode for i64 {
-    fn decode(json: Json<'_>, _: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, _: Wording) -> Result<Self, ApiError> {
         match json {
             Json::Number(number) => whole_of(&number).ok_or_else(misfit),
             _ => Err(misfit()),
@@ -63,7 +62,7 @@ impl Decode for i64 {
 }
 
 impl Decode for u64 {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         Self::try_from(i64::decode(json, words)?).map_err(|_| misfit())
     }
 }
@@ -73,20 +72,20 @@ impl Decode for u64 {
 pub struct Timestamp(pub u64);
 
 impl Decode for Timestamp {
-    fn decode(json: Json<'_>, _: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, _: Wording) -> Result<Self, ApiError> {
         let Json::Number(number) = json else { return Err(misfit()) };
         number.parse::<f64>().map(|seconds| Self((seconds * 1_000.0).round() as u64)).map_err(|_| misfit())
     }
 }
 
 impl Decode for u32 {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         Self::try_from(i64::decode(json, words)?).map_err(|_| misfit())
     }
 }
 
 impl<T: Decode> Decode for Option<T> {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         T::decode(json, words).map(Some)
     }
 
@@ -96,9 +95,9 @@ impl<T: Decode> Decode for Option<T> {
 }
 
 impl<T: Decode> Decode for Vec<T> {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         match json {
-            // A null in a list counts as nothing, as everywhere.
+            // A null in a list is ignored, like any other null.
             Json::Array(elements) => elements
                 .into_iter()
                 .filter(|element| !element.is_null())
@@ -110,7 +109,7 @@ impl<T: Decode> Decode for Vec<T> {
 }
 
 impl<T: Decode> Decode for BTreeMap<String, T> {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         match json {
             Json::Object(fields) => fields
                 .into_iter()
@@ -123,16 +122,16 @@ impl<T: Decode> Decode for BTreeMap<String, T> {
 }
 
 /// The name of a table, which clients may send within an ARN.
-pub(super) fn name_of_table(json: Json<'_>, _: Words) -> Result<String, ApiError> {
+pub(super) fn name_of_table(json: Json<'_>, _: Wording) -> Result<String, ApiError> {
     match json {
         Json::Text(text) => Ok(table_of(&text).to_owned()),
         _ => Err(misfit()),
     }
 }
 
-/// Declares a structure: the name of each member in JSON, and its field and type here. Members are
-/// decoded in the order of the declaration, whatever their order in the body. A function behind a
-/// type decodes the field in its stead.
+/// Declares a structure with the JSON name, field and type of each member. Members are decoded in
+/// declaration order, whatever their order in the body. A function after the type replaces the
+/// type's own decoder for that field.
 macro_rules! structure {
     (
         $(#[$doc:meta])*
@@ -147,7 +146,7 @@ macro_rules! structure {
         impl $crate::http::dynamodb::requests::decode::Decode for $name {
             fn decode(
                 json: $crate::http::dynamodb::json::Json<'_>,
-                words: $crate::http::dynamodb::requests::decode::Words,
+                words: $crate::http::dynamodb::requests::decode::Wording,
             ) -> Result<Self, $crate::http::dynamodb::error::ApiError> {
                 $(let mut $field = None;)*
                 let $crate::http::dynamodb::json::Json::Object(members) = json else {
@@ -181,7 +180,7 @@ macro_rules! structure {
     };
 }
 
-/// Declares a set of words as JSON has them, and the variants that stand for them.
+/// Declares an enum, and the JSON string of each variant.
 macro_rules! enumeration {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $word:literal => $variant:ident,)+ }) => {
         $(#[$doc])*
@@ -191,7 +190,7 @@ macro_rules! enumeration {
         }
 
         impl $name {
-            /// The word as JSON has it.
+            /// Returns the variant's JSON string.
             #[must_use]
             pub fn word(self) -> &'static str {
                 match self {
@@ -203,7 +202,7 @@ macro_rules! enumeration {
         impl $crate::http::dynamodb::requests::decode::Decode for $name {
             fn decode(
                 json: $crate::http::dynamodb::json::Json<'_>,
-                _: $crate::http::dynamodb::requests::decode::Words,
+                _: $crate::http::dynamodb::requests::decode::Wording,
             ) -> Result<Self, $crate::http::dynamodb::error::ApiError> {
                 match &json {
                     $($crate::http::dynamodb::json::Json::Text(text) if text == $word => Ok(Self::$variant),)+

@@ -1,10 +1,10 @@
-//! Expressions, and the parameters that were there before them, do not go together in one request.
+//! Refuses a request that mixes expressions with the legacy parameters that they replaced.
 
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::operation::Operation;
 
-/// The parameters of the one kind and of the other, in the order in which the service lists them.
+/// The expression and legacy parameters of an operation, in the order in which DynamoDB lists them.
 struct Kinds {
     expressions: &'static [&'static str],
     others: &'static [&'static str],
@@ -27,11 +27,7 @@ const SCAN: Kinds = Kinds {
     others: &["AttributesToGet", "ScanFilter", "ConditionalOperator"],
 };
 
-/// Checks a body whose types are right.
-///
-/// # Errors
-///
-/// [`ApiError::Validation`] when there are parameters of both kinds.
+/// Refuses a body that has parameters of both kinds. Its JSON types must already be checked.
 pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiError> {
     match operation {
         Operation::PutItem | Operation::DeleteItem => check_kinds(body, &WRITE),
@@ -40,7 +36,7 @@ pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiErro
         Operation::Query => check_kinds(body, &QUERY),
         Operation::Scan => check_kinds(body, &SCAN),
         Operation::BatchGetItem => match body.get("RequestItems") {
-            // Not even in different tables.
+            // The two kinds cannot be mixed across tables either.
             Some(Json::Object(tables)) => check_all(&tables.iter().map(|(_, keys)| keys).collect::<Vec<_>>(), &READ),
             _ => Ok(()),
         },
@@ -58,7 +54,7 @@ fn check_all(parameters: &[&Json<'_>], kinds: &Kinds) -> Result<(), ApiError> {
     if expressions.is_empty() {
         return Ok(());
     }
-    // Keys of the old form go with filters and projections of the new.
+    // Legacy `KeyConditions` may be combined with filter and projection expressions.
     let keys_only_of_old_form = !expressions.contains(&"KeyConditionExpression");
     let others: Vec<&str> = kinds
         .others

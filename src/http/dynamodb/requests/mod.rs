@@ -6,17 +6,17 @@
 //!           Serialization           Serialization, Validation             Validation
 //! ```
 //!
-//! | file | idea |
+//! | file | contents |
 //! |---|---|
-//! | `decode` | how a type is made of JSON, and the words that declare such types |
-//! | `values` | values of attributes, in the service's words where they are wrong |
-//! | `items`, `queries`, `batches`, `transactions` | the parameters of requests about items |
-//! | `tables`, `backups`, `transfers` | those of the other requests |
+//! | `decode` | decoding from JSON, and the macros that declare request types |
+//! | `values` | attribute values, with DynamoDB's messages for invalid ones |
+//! | `items`, `queries`, `batches`, `transactions` | the parameters of item operations |
+//! | `tables`, `backups`, `transfers` | the parameters of the other operations |
 //!
-//! Members that the service knows and this server has no use for are checked and dropped, unless
-//! they promise something (`unsupported`). What depends on more than one member, or on a table, is
-//! for the operations to check, but for one rule: expressions and what was there before them do not
-//! go together.
+//! Fields are named after the members in DynamoDB's API reference. Members that this server does
+//! not use are checked and dropped, unless they promise a missing feature (`unsupported`). The
+//! operations check the rules that involve several members or a table. The one exception is that
+//! expressions and legacy parameters cannot be mixed (`mixture`).
 
 mod backups;
 mod batches;
@@ -33,7 +33,7 @@ mod values;
 use super::error::ApiError;
 use super::json::Json;
 use super::operation::Operation;
-use decode::{Decode, Words};
+use decode::{Decode, Wording};
 
 pub use backups::{
     CreateBackup, DeleteBackup, DescribeBackup, DescribeContinuousBackups, ListBackups, ListedBackupType,
@@ -65,7 +65,7 @@ pub use transfers::{
 };
 pub use values::{ExpressionNames, ExpressionValues};
 
-/// Declares the sum of all requests, and how each is decoded.
+/// Declares the enum of all requests, and its decoder.
 macro_rules! requests {
     ($($name:ident),+ $(,)?) => {
         /// The parameters of an operation.
@@ -75,7 +75,7 @@ macro_rules! requests {
         }
 
         impl Request {
-            /// Whose parameters they are.
+            /// Returns the operation that the parameters belong to.
             #[must_use]
             pub fn operation(&self) -> Operation {
                 match self {
@@ -83,7 +83,7 @@ macro_rules! requests {
                 }
             }
 
-            fn decode(operation: Operation, json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+            fn decode(operation: Operation, json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
                 match operation {
                     $(Operation::$name => <$name>::decode(json, words).map(|request| Self::$name(Box::new(request))),)+
                 }
@@ -136,13 +136,13 @@ impl Request {
     ///
     /// # Errors
     ///
-    /// [`ApiError::Serialization`] when it is not JSON or has JSON of another type somewhere, and
-    /// [`ApiError::Validation`] when a parameter is missing or cannot be, in the service's words.
+    /// [`ApiError::Serialization`] if the body is not JSON or a value has the wrong JSON type.
+    /// [`ApiError::Validation`], with DynamoDB's message, if a parameter is missing or invalid.
     pub fn read(operation: Operation, body: &[u8]) -> Result<Self, ApiError> {
         Self::from_json(operation, parsed(body)?)
     }
 
-    /// The same for a body that has been parsed.
+    /// Like [`Self::read`], for a body that is already parsed.
     pub(super) fn from_json(operation: Operation, json: Json<'_>) -> Result<Self, ApiError> {
         operation.shape().check(&json)?;
         let words = match operation {
@@ -151,8 +151,8 @@ impl Request {
             | Operation::DeleteItem
             | Operation::GetItem
             | Operation::BatchGetItem
-            | Operation::Query => Words::Current,
-            _ => Words::Older,
+            | Operation::Query => Wording::Current,
+            _ => Wording::Older,
         };
         let decode = || {
             mixture::check(operation, &json)?;
@@ -167,13 +167,13 @@ impl Request {
 ///
 /// # Errors
 ///
-/// [`ApiError::Serialization`] when it is not JSON. What is nested deeper than can be parsed is
-/// deeper than any item.
+/// [`ApiError::Serialization`] if the body is not JSON. A body that is too deep for the parser is
+/// also too deep for any item, and gets that validation error.
 pub(super) fn parsed(body: &[u8]) -> Result<Json<'_>, ApiError> {
     Json::parse(body).map_err(|error| match error.to_string() {
         text if text.starts_with("recursion limit exceeded") => values::too_deep(),
-        // What is left of an emoji when a program cuts a text by UTF-16 units: clients show the
-        // text, or nothing.
+        // A program that cuts a string by UTF-16 units can leave half of an emoji. Explain that in
+        // a message, because clients would otherwise show nothing.
         text if text.contains("surrogate") || text.contains("hex escape") => {
             ApiError::validation("A text has half of a character (an unpaired surrogate): it was cut in the middle")
         }

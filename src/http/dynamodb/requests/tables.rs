@@ -1,12 +1,12 @@
-//! Requests on tables, their tags and their expiry.
+//! The parameters of operations on tables, tags and TTL.
 
 use std::ops::RangeInclusive;
 
-use super::decode::{Decode, Words, enumeration, name_of_table, structure};
+use super::decode::{Decode, Wording, enumeration, name_of_table, structure};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 
-/// Declares parameters of which this server looks at none.
+/// Declares a request type whose members this server ignores.
 macro_rules! without_members {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -14,7 +14,7 @@ macro_rules! without_members {
         pub struct $name;
 
         impl Decode for $name {
-            fn decode(_: Json<'_>, _: Words) -> Result<Self, ApiError> {
+            fn decode(_: Json<'_>, _: Wording) -> Result<Self, ApiError> {
                 Ok(Self)
             }
         }
@@ -22,12 +22,12 @@ macro_rules! without_members {
 }
 
 without_members! {
-    /// Says how much may be provisioned.
+    /// Describes the capacity quotas.
     DescribeLimits
 }
 
 without_members! {
-    /// Says where to send requests.
+    /// Describes the address to send requests to.
     DescribeEndpoints
 }
 
@@ -39,11 +39,8 @@ without_members! {
 enumeration! {
     /// The type of a key.
     ScalarType {
-        /// Text.
         "S" => S,
-        /// A number.
         "N" => N,
-        /// Bytes.
         "B" => B,
     }
 }
@@ -59,47 +56,37 @@ enumeration! {
 }
 
 enumeration! {
-    /// Which attributes an index has.
+    /// The attributes that an index projects.
     ProjectionType {
-        /// All.
         "ALL" => All,
-        /// The keys.
         "KEYS_ONLY" => KeysOnly,
-        /// The keys and those named.
+        /// The keys and the `NonKeyAttributes`.
         "INCLUDE" => Include,
     }
 }
 
 enumeration! {
-    /// How a table would be paid for.
+    /// How DynamoDB would bill a table.
     BillingMode {
-        /// By what is provisioned.
         "PROVISIONED" => Provisioned,
-        /// By request.
         "PAY_PER_REQUEST" => PayPerRequest,
     }
 }
 
 enumeration! {
-    /// What storage would cost.
+    /// The storage price class of a table in DynamoDB.
     TableClass {
-        /// As usual.
         "STANDARD" => Standard,
-        /// For what is seldom read.
         "STANDARD_INFREQUENT_ACCESS" => StandardInfrequentAccess,
     }
 }
 
 enumeration! {
-    /// What a stream has of an item that changes.
+    /// The images of a changed item that a stream contains.
     StreamViewType {
-        /// How it is.
         "NEW_IMAGE" => NewImage,
-        /// How it was.
         "OLD_IMAGE" => OldImage,
-        /// Both.
         "NEW_AND_OLD_IMAGES" => NewAndOldImages,
-        /// Only its key.
         "KEYS_ONLY" => KeysOnly,
     }
 }
@@ -107,9 +94,7 @@ enumeration! {
 structure! {
     /// The type of a key attribute.
     AttributeDefinition {
-        /// Its name.
         "AttributeName" => attribute_name: String;
-        /// Its type.
         "AttributeType" => attribute_type: ScalarType;
     }
 }
@@ -117,49 +102,39 @@ structure! {
 structure! {
     /// A part of a key.
     KeySchemaElement {
-        /// The attribute.
         "AttributeName" => attribute_name: String;
-        /// The part.
         "KeyType" => key_type: KeyType;
     }
 }
 
 structure! {
-    /// Capacity that is provisioned.
+    /// The provisioned capacity units per second.
     ProvisionedThroughput {
-        /// For reads, per second.
         "ReadCapacityUnits" => read_capacity_units: u64;
-        /// For writes, per second.
         "WriteCapacityUnits" => write_capacity_units: u64;
     }
 }
 
 structure! {
-    /// The most that may be used. -1 stands for no bound.
+    /// The maximum request units per second of an on-demand table. -1 means no limit.
     OnDemandThroughput {
-        /// For reads, per second.
         "MaxReadRequestUnits" => max_read_request_units: Option<i64>;
-        /// For writes, per second.
         "MaxWriteRequestUnits" => max_write_request_units: Option<i64>;
     }
 }
 
 structure! {
-    /// What could be used at once.
+    /// The throughput that DynamoDB would support immediately, without scaling up.
     WarmThroughput {
-        /// For reads, per second.
         "ReadUnitsPerSecond" => read_units_per_second: Option<i64>;
-        /// For writes, per second.
         "WriteUnitsPerSecond" => write_units_per_second: Option<i64>;
     }
 }
 
 structure! {
-    /// Which attributes an index has.
+    /// The attributes that an index projects.
     Projection {
-        /// Which kind.
         "ProjectionType" => projection_type: Option<ProjectionType>;
-        /// Which besides the keys.
         "NonKeyAttributes" => non_key_attributes: Option<Vec<String>>;
     }
 }
@@ -167,9 +142,7 @@ structure! {
 structure! {
     /// Whether and how a table has a stream.
     StreamSpecification {
-        /// Whether.
         "StreamEnabled" => stream_enabled: bool;
-        /// What it shows.
         "StreamViewType" => stream_view_type: Option<StreamViewType>;
     }
 }
@@ -177,9 +150,7 @@ structure! {
 structure! {
     /// Whether a table is encrypted with the client's key.
     SseSpecification {
-        /// Whether.
         "Enabled" => enabled: Option<bool>;
-        /// With which.
         "KMSMasterKeyId" => kms_master_key_id: Option<String>;
     }
 }
@@ -187,11 +158,8 @@ structure! {
 structure! {
     /// An index within a partition key.
     LocalSecondaryIndex {
-        /// Its name.
         "IndexName" => index_name: String;
-        /// Its key.
         "KeySchema" => key_schema: Vec<KeySchemaElement>;
-        /// Which attributes it has.
         "Projection" => projection: Projection;
     }
 }
@@ -199,32 +167,24 @@ structure! {
 structure! {
     /// An index over the table.
     GlobalSecondaryIndex {
-        /// Its name.
         "IndexName" => index_name: String;
-        /// Its key.
         "KeySchema" => key_schema: Vec<KeySchemaElement>;
-        /// Which attributes it has.
         "Projection" => projection: Projection;
-        /// What is provisioned.
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
-        /// What could be used at once.
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
     }
 }
 
-/// A name and value for the client's own use.
+/// A key and value that a client attaches to a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tag {
-    /// Its name.
     pub key: String,
-    /// Its value.
     pub value: String,
 }
 
 impl Decode for Tag {
-    fn decode(json: Json<'_>, _: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, _: Wording) -> Result<Self, ApiError> {
         let text = |name: &str| match json.get(name) {
             Some(Json::Text(text)) => Some(text.as_ref().to_owned()),
             _ => None,
@@ -244,7 +204,8 @@ impl Decode for Tag {
     }
 }
 
-/// Whether a text has a length in this range, and only characters that DynamoDB allows in tags.
+/// Returns whether a string has a length in this range, and only characters that DynamoDB allows in
+/// tags.
 fn is_tag_text(text: &str, chars: RangeInclusive<usize>) -> bool {
     let is_allowed = |char: char| char.is_alphanumeric() || char.is_whitespace() || "+-=._:/@".contains(char);
     chars.contains(&text.chars().count()) && text.chars().all(is_allowed)
@@ -253,47 +214,29 @@ fn is_tag_text(text: &str, chars: RangeInclusive<usize>) -> bool {
 structure! {
     /// Creates a table.
     CreateTable {
-        /// The types of the keys.
         "AttributeDefinitions" => attribute_definitions: Vec<AttributeDefinition>;
-        /// Its name.
         "TableName" => table_name: String, name_of_table;
-        /// Its key.
         "KeySchema" => key_schema: Vec<KeySchemaElement>;
-        /// Its local indexes.
         "LocalSecondaryIndexes" => local_secondary_indexes: Option<Vec<LocalSecondaryIndex>>;
-        /// Its global indexes.
         "GlobalSecondaryIndexes" => global_secondary_indexes: Option<Vec<GlobalSecondaryIndex>>;
-        /// How it would be paid for.
         "BillingMode" => billing_mode: Option<BillingMode>;
-        /// What is provisioned.
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
-        /// What could be used at once.
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
-        /// Its stream.
         "StreamSpecification" => stream_specification: Option<StreamSpecification>;
-        /// Its encryption.
         "SSESpecification" => sse_specification: Option<SseSpecification>;
-        /// Its tags.
         "Tags" => tags: Option<Vec<Tag>>;
-        /// What storage would cost.
         "TableClass" => table_class: Option<TableClass>;
-        /// Whether it can be deleted.
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;
-        /// Who may use it.
         "ResourcePolicy" => resource_policy: Option<String>;
     }
 }
 
 structure! {
-    /// One of the three must be there.
+    /// One change of a global index. Exactly one member must be present.
     GlobalSecondaryIndexUpdate {
-        /// Changes an index.
         "Update" => update: Option<UpdateGlobalSecondaryIndex>;
-        /// Creates an index.
         "Create" => create: Option<CreateGlobalSecondaryIndex>;
-        /// Deletes an index.
         "Delete" => delete: Option<DeleteGlobalSecondaryIndex>;
     }
 }
@@ -301,13 +244,9 @@ structure! {
 structure! {
     /// Changes an index.
     UpdateGlobalSecondaryIndex {
-        /// Its name.
         "IndexName" => index_name: String;
-        /// What is provisioned.
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
-        /// What could be used at once.
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
     }
 }
@@ -315,17 +254,11 @@ structure! {
 structure! {
     /// Creates an index.
     CreateGlobalSecondaryIndex {
-        /// Its name.
         "IndexName" => index_name: String;
-        /// Its key.
         "KeySchema" => key_schema: Vec<KeySchemaElement>;
-        /// Which attributes it has.
         "Projection" => projection: Projection;
-        /// What is provisioned.
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
-        /// What could be used at once.
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
     }
 }
@@ -333,7 +266,6 @@ structure! {
 structure! {
     /// Deletes an index.
     DeleteGlobalSecondaryIndex {
-        /// Its name.
         "IndexName" => index_name: String;
     }
 }
@@ -341,29 +273,18 @@ structure! {
 structure! {
     /// Changes a table.
     UpdateTable {
-        /// The types of new keys.
+        /// The key attributes of new indexes.
         "AttributeDefinitions" => attribute_definitions: Option<Vec<AttributeDefinition>>;
-        /// Its name.
         "TableName" => table_name: String, name_of_table;
-        /// How it would be paid for.
         "BillingMode" => billing_mode: Option<BillingMode>;
-        /// What is provisioned.
         "ProvisionedThroughput" => provisioned_throughput: Option<ProvisionedThroughput>;
-        /// What may be used.
         "OnDemandThroughput" => on_demand_throughput: Option<OnDemandThroughput>;
-        /// What becomes of the global indexes.
         "GlobalSecondaryIndexUpdates" => global_secondary_index_updates: Option<Vec<GlobalSecondaryIndexUpdate>>;
-        /// Its stream.
         "StreamSpecification" => stream_specification: Option<StreamSpecification>;
-        /// Its encryption.
         "SSESpecification" => sse_specification: Option<SseSpecification>;
-        /// Its copies in other regions.
         "ReplicaUpdates" => replica_updates: Option<Vec<ReplicaUpdate>>;
-        /// What storage would cost.
         "TableClass" => table_class: Option<TableClass>;
-        /// Whether it can be deleted.
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;
-        /// What could be used at once.
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
     }
 }
@@ -371,7 +292,6 @@ structure! {
 structure! {
     /// Deletes a table.
     DeleteTable {
-        /// Its name.
         "TableName" => table_name: String, name_of_table;
     }
 }
@@ -379,7 +299,6 @@ structure! {
 structure! {
     /// Describes a table.
     DescribeTable {
-        /// Its name.
         "TableName" => table_name: String, name_of_table;
     }
 }
@@ -387,9 +306,8 @@ structure! {
 structure! {
     /// Lists the tables by name.
     ListTables {
-        /// After which to go on.
         "ExclusiveStartTableName" => exclusive_start_table_name: Option<String>;
-        /// How many at most, 1..=100.
+        /// The page size, 1..=100.
         "Limit" => limit: Option<u32>;
     }
 }
@@ -397,9 +315,7 @@ structure! {
 structure! {
     /// Sets tags of a table.
     TagResource {
-        /// Its ARN.
         "ResourceArn" => resource_arn: String;
-        /// Which.
         "Tags" => tags: Vec<Tag>;
     }
 }
@@ -407,9 +323,7 @@ structure! {
 structure! {
     /// Removes tags of a table.
     UntagResource {
-        /// Its ARN.
         "ResourceArn" => resource_arn: String;
-        /// Their names.
         "TagKeys" => tag_keys: Vec<String>;
     }
 }
@@ -417,27 +331,22 @@ structure! {
 structure! {
     /// Lists the tags of a table.
     ListTagsOfResource {
-        /// Its ARN.
         "ResourceArn" => resource_arn: String;
-        /// Where to go on.
         "NextToken" => next_token: Option<String>;
     }
 }
 
 structure! {
-    /// Says which attribute makes items expire.
+    /// Describes a table's TTL setting.
     DescribeTimeToLive {
-        /// The table.
         "TableName" => table_name: String, name_of_table;
     }
 }
 
 structure! {
-    /// Says which attribute is to make items expire.
+    /// Changes a table's TTL setting.
     UpdateTimeToLive {
-        /// The table.
         "TableName" => table_name: String, name_of_table;
-        /// Which, and whether.
         "TimeToLiveSpecification" => time_to_live_specification: TimeToLiveSpecification;
     }
 }
@@ -445,9 +354,8 @@ structure! {
 structure! {
     /// Whether items expire, and when.
     TimeToLiveSpecification {
-        /// Whether.
         "Enabled" => enabled: bool;
-        /// The attribute that has the time, in seconds since 1970.
+        /// The attribute that holds the expiry time, in seconds since the Unix epoch.
         "AttributeName" => attribute_name: String;
     }
 }

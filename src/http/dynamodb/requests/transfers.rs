@@ -1,24 +1,19 @@
-//! Requests on exports and imports.
+//! The parameters of exports and imports.
 
 use super::decode::{Timestamp, name_of_table, structure};
 use super::tables::CreateTable;
 
 structure! {
-    /// Writes a table into a bucket as it was at a time.
+    /// Exports a table, as of a point in time, to a bucket.
     ExportTableToPointInTime {
-        /// The table.
         "TableArn" => table: String, name_of_table;
-        /// The time; without it, as late as can be.
+        /// The default is the latest restorable time.
         "ExportTime" => time: Option<Timestamp>;
-        /// The same request with the same token is carried out once.
+        /// The idempotency token.
         "ClientToken" => client_token: Option<String>;
-        /// The bucket.
         "S3Bucket" => bucket: String;
-        /// Where in it.
         "S3Prefix" => prefix: Option<String>;
-        /// How items are written.
         "ExportFormat" => format: Option<String>;
-        /// All items, or changes.
         "ExportType" => kind: Option<String>;
     }
 }
@@ -26,7 +21,6 @@ structure! {
 structure! {
     /// Describes an export.
     DescribeExport {
-        /// Its ARN.
         "ExportArn" => arn: String;
     }
 }
@@ -34,11 +28,8 @@ structure! {
 structure! {
     /// Lists the exports.
     ListExports {
-        /// Only those of this table.
         "TableArn" => table: Option<String>;
-        /// How many at most.
         "MaxResults" => limit: Option<u32>;
-        /// Where to go on.
         "NextToken" => next_token: Option<String>;
     }
 }
@@ -46,9 +37,7 @@ structure! {
 structure! {
     /// Where the files of an import are.
     S3BucketSource {
-        /// The bucket.
         "S3Bucket" => bucket: String;
-        /// Their names begin with this.
         "S3KeyPrefix" => prefix: Option<String>;
     }
 }
@@ -56,9 +45,8 @@ structure! {
 structure! {
     /// How CSV is read.
     CsvOptions {
-        /// What stands between columns.
         "Delimiter" => delimiter: Option<String>;
-        /// The names of the columns, where the files do not have them.
+        /// The column names, if the files have no header line.
         "HeaderList" => header: Option<Vec<String>>;
     }
 }
@@ -66,25 +54,19 @@ structure! {
 structure! {
     /// How files are read.
     InputFormatOptions {
-        /// If they are CSV.
         "Csv" => csv: Option<CsvOptions>;
     }
 }
 
 structure! {
-    /// Makes a new table of files in a bucket.
+    /// Imports files from a bucket into a new table.
     ImportTable {
-        /// The same request with the same token is carried out once.
+        /// The idempotency token.
         "ClientToken" => client_token: Option<String>;
-        /// Where they are.
         "S3BucketSource" => source: S3BucketSource;
-        /// What they hold.
         "InputFormat" => format: String;
-        /// How that is read.
         "InputFormatOptions" => options: Option<InputFormatOptions>;
-        /// How they are packed.
         "InputCompressionType" => compression: Option<String>;
-        /// The new table.
         "TableCreationParameters" => table: CreateTable;
     }
 }
@@ -92,7 +74,6 @@ structure! {
 structure! {
     /// Describes an import.
     DescribeImport {
-        /// Its ARN.
         "ImportArn" => arn: String;
     }
 }
@@ -100,11 +81,8 @@ structure! {
 structure! {
     /// Lists the imports.
     ListImports {
-        /// Only those of this table.
         "TableArn" => table: Option<String>;
-        /// How many at most.
         "PageSize" => limit: Option<u32>;
-        /// Where to go on.
         "NextToken" => next_token: Option<String>;
     }
 }

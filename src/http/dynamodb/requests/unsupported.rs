@@ -1,14 +1,14 @@
-//! Parameters that promise what this server does not have: to drop them in silence would be worse
-//! than to refuse the request.
+//! Refuses parameters that ask for features this server lacks, because ignoring them would mislead
+//! the client.
 //!
-//! What only tunes the service's prices and speed (`WarmThroughput`, `OnDemandThroughput`) is
-//! dropped.
+//! Parameters that only tune DynamoDB's price and speed (`WarmThroughput`, `OnDemandThroughput`)
+//! are accepted and limit nothing.
 
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::operation::Operation;
 
-/// Who may do what, copies in other regions, indexes over vectors.
+/// Access policies, global tables and vector indexes.
 const CREATE: &[&str] =
     &["ResourcePolicy", "GlobalTableSourceArn", "GlobalTableSettingsReplicationMode", "VectorIndexes"];
 
@@ -22,11 +22,7 @@ const UPDATE: &[&str] = &[
 
 const EXPORT: &[&str] = &["S3SseAlgorithm", "S3SseKmsKeyId", "IncrementalExportSpecification", "FilterSpecification"];
 
-/// Checks a body whose types are right.
-///
-/// # Errors
-///
-/// [`ApiError::Validation`] for the first such parameter.
+/// Refuses the first unsupported parameter of a body. Its JSON types must already be checked.
 pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiError> {
     let names = match operation {
         Operation::CreateTable => CREATE,
@@ -58,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_dropped_in_silence_is_refused() {
+    fn unsupported_parameters_are_refused_and_not_ignored() {
         let words = "ReplicaUpdates is not supported by this server: leave the parameter out";
         let refused = update("\"ReplicaUpdates\": [{\"Create\": {\"RegionName\": \"eu-west-1\"}}]");
         assert_eq!(refused, Err(ApiError::validation(words)));

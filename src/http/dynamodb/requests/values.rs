@@ -1,4 +1,4 @@
-//! The values of attributes, decoded from JSON, with the service's words for those that cannot be.
+//! Decodes attribute values from JSON, with DynamoDB's messages for invalid ones.
 //!
 //! ```text
 //!   {"S": "x"}              -> S("x")
@@ -7,7 +7,7 @@
 //!   {"N": "x"}              -> The parameter cannot be converted to a numeric value: x
 //! ```
 //!
-//! Nothing here walks deeper than the levels that an item may have.
+//! Recursion stops at the maximum nesting depth of an item.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -16,7 +16,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-use super::decode::{Decode, Words, misfit};
+use super::decode::{Decode, Wording, misfit};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 use crate::item::{AttributeValue, Item, ItemError, MAX_DEPTH, Number, NumberError};
@@ -29,13 +29,13 @@ pub type ExpressionNames = BTreeMap<String, String>;
 pub struct ExpressionValues(pub BTreeMap<String, AttributeValue>);
 
 impl Decode for ExpressionValues {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         let Json::Object(fields) = json else {
             return Err(misfit());
         };
         let decode = |name: String, value| match attribute_value(value, 1, words) {
             Ok(value) => Ok((name, value)),
-            Err(ApiError::Validation { message }) if words == Words::Older => Err(ApiError::validation(format!(
+            Err(ApiError::Validation { message }) if words == Wording::Older => Err(ApiError::validation(format!(
                 "ExpressionAttributeValues contains invalid value: {message} for key {name}"
             ))),
             Err(error) => Err(error),
@@ -45,14 +45,14 @@ impl Decode for ExpressionValues {
 }
 
 impl Decode for AttributeValue {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         attribute_value(json, 1, words)
     }
 }
 
 /// An item, part of one, or a key.
 impl Decode for Item {
-    fn decode(json: Json<'_>, words: Words) -> Result<Self, ApiError> {
+    fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
         match json {
             Json::Object(fields) => entries(fields, 1, words),
             _ => Err(misfit()),
@@ -63,12 +63,12 @@ impl Decode for Item {
 fn entries<C: FromIterator<(String, AttributeValue)>>(
     fields: Vec<(std::borrow::Cow<'_, str>, Json<'_>)>,
     level: usize,
-    words: Words,
+    words: Wording,
 ) -> Result<C, ApiError> {
     fields.into_iter().map(|(name, value)| Ok((name.into_owned(), attribute_value(value, level, words)?))).collect()
 }
 
-fn attribute_value(json: Json<'_>, level: usize, words: Words) -> Result<AttributeValue, ApiError> {
+fn attribute_value(json: Json<'_>, level: usize, words: Wording) -> Result<AttributeValue, ApiError> {
     if level > MAX_DEPTH {
         return Err(too_deep());
     }
@@ -123,7 +123,7 @@ pub(super) fn too_deep() -> ApiError {
     )
 }
 
-fn list(json: Json<'_>, level: usize, words: Words) -> Result<Vec<AttributeValue>, ApiError> {
+fn list(json: Json<'_>, level: usize, words: Wording) -> Result<Vec<AttributeValue>, ApiError> {
     array(json)?.into_iter().map(|element| attribute_value(element, level, words)).collect()
 }
 
@@ -143,10 +143,10 @@ fn text<'a>(json: &'a Json<'_>) -> Result<&'a str, ApiError> {
     }
 }
 
-fn number(json: &Json<'_>, words: Words) -> Result<Number, ApiError> {
+fn number(json: &Json<'_>, words: Wording) -> Result<Number, ApiError> {
     let text = text(json)?;
     text.parse().map_err(|reason| match reason {
-        NumberError::Malformed if text.is_empty() && words == Words::Older => {
+        NumberError::Malformed if text.is_empty() && words == Wording::Older => {
             ApiError::validation("The parameter cannot be converted to a numeric value")
         }
         NumberError::Malformed => {
@@ -168,52 +168,53 @@ fn binary(json: &Json<'_>) -> Result<Bytes, ApiError> {
     STANDARD.decode(text(json)?).map(Bytes::from).map_err(|_| misfit())
 }
 
-fn strings(json: Json<'_>, words: Words) -> Result<BTreeSet<String>, ApiError> {
+fn strings(json: Json<'_>, words: Wording) -> Result<BTreeSet<String>, ApiError> {
     let members = array(json)?;
     if members.is_empty() {
         return Err(invalid("An string set  may not be empty"));
     }
     let texts = members.iter().map(|member| text(member).map(str::to_owned)).collect::<Result<Vec<_>, _>>()?;
     set_of(texts).map_err(|texts| match words {
-        Words::Current => {
+        Wording::Current => {
             let quoted: Vec<String> = texts.iter().map(|text| format!("\"{text}\"")).collect();
             invalid(format!("Input collection [{}] contains duplicates.", shown(quoted, ", ")))
         }
-        Words::Older => invalid(format!("Input collection [{}] contains duplicates.", shown(sent(&members), ", "))),
+        Wording::Older => invalid(format!("Input collection [{}] contains duplicates.", shown(sent(&members), ", "))),
     })
 }
 
-fn numbers(json: Json<'_>, words: Words) -> Result<BTreeSet<Number>, ApiError> {
+fn numbers(json: Json<'_>, words: Wording) -> Result<BTreeSet<Number>, ApiError> {
     let members = array(json)?;
     if members.is_empty() {
         return Err(invalid("An number set  may not be empty"));
     }
     let numbers = members.iter().map(|member| number(member, words)).collect::<Result<Vec<_>, _>>()?;
     set_of(numbers).map_err(|_| match words {
-        Words::Current => invalid("Input collection contains duplicates."),
-        Words::Older => ApiError::validation("Input collection contains duplicates"),
+        Wording::Current => invalid("Input collection contains duplicates."),
+        Wording::Older => ApiError::validation("Input collection contains duplicates"),
     })
 }
 
-fn binaries(json: Json<'_>, words: Words) -> Result<BTreeSet<Bytes>, ApiError> {
+fn binaries(json: Json<'_>, words: Wording) -> Result<BTreeSet<Bytes>, ApiError> {
     let members = array(json)?;
     if members.is_empty() {
         return Err(invalid("Binary sets should not be empty"));
     }
     let binaries = members.iter().map(binary).collect::<Result<Vec<_>, _>>()?;
     set_of(binaries).map_err(|binaries| match words {
-        Words::Current => {
+        Wording::Current => {
             let quoted: Vec<String> = binaries.iter().map(|bytes| format!("\"{}\"", STANDARD.encode(bytes))).collect();
             invalid(format!("Input collection [{}]of type BS contains duplicates.", shown(quoted, ",")))
         }
-        Words::Older => {
+        Wording::Older => {
             invalid(format!("Input collection [{}]of type BS contains duplicates.", shown(sent(&members), ", ")))
         }
     })
 }
 
-/// The set of different members; of others a list as the service shows it: in order what came
-/// before the first that was there already, then this, then the rest as sent.
+/// Collects the members into a set. If there is a duplicate, returns them in the order that
+/// DynamoDB prints: the members before the first duplicate sorted, then the duplicate, then the
+/// rest as sent.
 fn set_of<T: Ord + Clone>(members: Vec<T>) -> Result<BTreeSet<T>, Vec<T>> {
     let mut set = BTreeSet::new();
     let mut members = members.into_iter();
@@ -226,12 +227,12 @@ fn set_of<T: Ord + Clone>(members: Vec<T>) -> Result<BTreeSet<T>, Vec<T>> {
     Ok(set)
 }
 
-/// The members of a set of texts, as sent.
+/// Returns the string members of a set, as sent.
 fn sent(members: &[Json<'_>]) -> Vec<String> {
     members.iter().filter_map(|member| text(member).ok().map(str::to_owned)).collect()
 }
 
-/// The members of a refused set, of a large one only the first.
+/// Joins the members of a refused set for an error message, truncating a large set.
 fn shown(members: Vec<String>, comma: &str) -> String {
     const SHOWN_BYTES_MAX: usize = 4096;
     let mut bytes = 0;
@@ -248,7 +249,7 @@ fn invalid(what: impl Display) -> ApiError {
     ApiError::validation(format!("One or more parameter values were invalid: {what}"))
 }
 
-/// What the service says of an item that breaks a limit.
+/// Gives DynamoDB's message for an item that exceeds a limit.
 impl From<ItemError> for ApiError {
     fn from(error: ItemError) -> Self {
         match error {

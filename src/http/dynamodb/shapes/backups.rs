@@ -1,4 +1,4 @@
-//! Requests on backups.
+//! The shapes of backup requests.
 
 use super::tables::{
     BILLING_MODE, GLOBAL_SECONDARY_INDEXES, LOCAL_SECONDARY_INDEXES, ON_DEMAND_THROUGHPUT, PROVISIONED_THROUGHPUT,

@@ -1,4 +1,4 @@
-//! Requests on items of several tables, each by itself.
+//! The shapes of batch requests.
 
 use super::items::{ATTRIBUTES_TO_GET, COLLECTION_METRICS, CONSUMED_CAPACITY, NAMES};
 use super::words::{BOOLEAN, TEXT, VALUES, list, list_of, map, optional, required, structure};

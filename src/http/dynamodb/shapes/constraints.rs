@@ -1,20 +1,20 @@
-//! Whether a request, whose types are right, has what its shape asks for.
+//! Checks the constraints of a request whose JSON types are correct.
 //!
 //! ```text
-//!   first    the table of a request on tables, where it is not named or its name is too short or
-//!            long
-//!   then     the numbers of a Query or Scan that are out of range, unless something is null
-//!   then     whatever is null, too long, too small, none of a set:
+//!   first    the table name of a table operation, if it is missing, too short or too long
+//!   then     the numbers of a Query or Scan that are out of range, unless a member is null
+//!   then     every member that is null, too long, too small or not in its enum:
 //!            "3 validation errors detected: ..."
-//!   last     the names of tables in a BatchWriteItem
+//!   last     the table names in a BatchWriteItem
 //! ```
 //!
-//! The walk follows the tables, in whose order the service reports. It reports ten at most.
+//! Members are checked in the order of the shape, which is the order in which DynamoDB reports
+//! them. At most ten violations are reported.
 
 use std::borrow::Cow;
 
 use super::echo::echo;
-use super::place::Place;
+use super::place::ValuePath;
 use super::types::whole_of;
 use super::{
     Kind, Lengths, List, Map, Member, NAME_LENGTHS, NAME_PATTERN, Names, Presence, Range, Shape, Structure, Text,
@@ -23,42 +23,38 @@ use super::{
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 
-/// More are not reported.
+/// The maximum number of violations in one error.
 const REPORTED_MAX: usize = 10;
 
-/// Checks a whole body.
-///
-/// # Errors
-///
-/// [`ApiError::Validation`] with all that is wrong, up to ten.
+/// Checks a whole body, and reports up to ten violations in one [`ApiError::Validation`].
 pub(super) fn check(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError> {
     for member in structure.members {
         check_parameter(body, structure, member)?;
     }
-    let mut faults = Faults::default();
-    check_members(body, structure, &Place::BODY, &mut faults);
+    let mut faults = Violations::default();
+    check_members(body, structure, &ValuePath::BODY, &mut faults);
     if matches!(structure.name, "QueryInput" | "ScanInput") && !faults.is_something_null {
         check_numbers(body, structure)?;
     }
     faults.into_result()?;
-    let mut faults = Faults::default();
+    let mut faults = Violations::default();
     check_last(body, structure, &mut faults);
     faults.into_result()
 }
 
-/// What has been found wrong.
+/// The violations found so far.
 #[derive(Default)]
-struct Faults {
-    told: Vec<String>,
+struct Violations {
+    messages: Vec<String>,
     is_something_null: bool,
 }
 
-impl Faults {
+impl Violations {
     fn are_enough(&self) -> bool {
-        self.told.len() >= REPORTED_MAX
+        self.messages.len() >= REPORTED_MAX
     }
 
-    fn add(&mut self, place: &Place<'_>, json: &Json<'_>, shape: Shape, constraint: impl Into<Cow<'static, str>>) {
+    fn add(&mut self, place: &ValuePath<'_>, json: &Json<'_>, shape: Shape, constraint: impl Into<Cow<'static, str>>) {
         if self.are_enough() {
             return;
         }
@@ -69,27 +65,27 @@ impl Faults {
             (_, Shape::List(List { is_shown: false, .. })) => format!("at '{place:#}'"),
             (json, shape) => format!("'{}' at '{place}'", echo(json, shape)),
         };
-        self.told.push(format!("Value {value} failed to satisfy constraint: {constraint}"));
+        self.messages.push(format!("Value {value} failed to satisfy constraint: {constraint}"));
     }
 
     fn into_result(self) -> Result<(), ApiError> {
-        match self.told.len() {
+        match self.messages.len() {
             0 => Ok(()),
             count => {
                 let plural = if count == 1 { "" } else { "s" };
-                let faults = self.told.join("; ");
+                let faults = self.messages.join("; ");
                 Err(ApiError::validation(format!("{count} validation error{plural} detected: {faults}")))
             }
         }
     }
 }
 
-/// Checks what is checked before all else.
+/// Runs the checks that take precedence over all others.
 fn check_parameter(body: &Json<'_>, structure: &Structure, member: &Member) -> Result<(), ApiError> {
     let name = member.name;
     let Some(value) = body.get(name) else {
         return match member.presence {
-            Presence::Told(words) => Err(ApiError::validation(words)),
+            Presence::RequiredFirst(words) => Err(ApiError::validation(words)),
             Presence::Optional | Presence::Required => Ok(()),
         };
     };
@@ -102,15 +98,15 @@ fn check_parameter(body: &Json<'_>, structure: &Structure, member: &Member) -> R
             NAME_LENGTHS.min, NAME_LENGTHS.max
         ))),
         Kind::NewTable => {
-            let mut faults = Faults::default();
-            check_lengths(value, length(text), member.shape, NAME_LENGTHS, &Place::BODY.member(name), &mut faults);
+            let mut faults = Violations::default();
+            check_lengths(value, length(text), member.shape, NAME_LENGTHS, &ValuePath::BODY.member(name), &mut faults);
             faults.into_result()
         }
         _ => Ok(()),
     }
 }
 
-/// A batch must be of something.
+/// Refuses an empty batch.
 fn check_requests(structure: &Structure, member: &Member, value: &Json<'_>) -> Result<(), ApiError> {
     match (member.shape, value) {
         (Shape::Map(Map { names: Names::OfTables | Names::OfTablesLast, .. }), Json::Object(fields))
@@ -123,7 +119,7 @@ fn check_requests(structure: &Structure, member: &Member, value: &Json<'_>) -> R
     }
 }
 
-fn check_members(json: &Json<'_>, structure: &Structure, place: &Place<'_>, faults: &mut Faults) {
+fn check_members(json: &Json<'_>, structure: &Structure, place: &ValuePath<'_>, faults: &mut Violations) {
     for member in structure.members {
         let place = place.member(member.name);
         match json.get(member.name) {
@@ -136,7 +132,7 @@ fn check_members(json: &Json<'_>, structure: &Structure, place: &Place<'_>, faul
     }
 }
 
-fn check_value(json: &Json<'_>, shape: Shape, place: &Place<'_>, faults: &mut Faults) {
+fn check_value(json: &Json<'_>, shape: Shape, place: &ValuePath<'_>, faults: &mut Violations) {
     if faults.are_enough() {
         return;
     }
@@ -152,19 +148,19 @@ fn check_value(json: &Json<'_>, shape: Shape, place: &Place<'_>, faults: &mut Fa
     }
 }
 
-fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &Place<'_>, faults: &mut Faults) {
+fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &ValuePath<'_>, faults: &mut Violations) {
     let shape = Shape::Text(rules);
     let name = match rules.kind {
         Kind::Table | Kind::TableOfItems => table_of(text),
         _ => text,
     };
     let lengths = match rules.kind {
-        // An ARN may be empty no more than a name may, but is only told so.
+        // An empty name or ARN is reported only as empty, without the pattern or the usual minimum.
         Kind::TableOfItems if text.is_empty() => Lengths { min: 1, max: usize::MAX },
         Kind::TableOfItems => NAME_LENGTHS,
         _ => rules.lengths,
     };
-    let check_lengths = |faults: &mut Faults| check_lengths(json, length(name), shape, lengths, place, faults);
+    let check_lengths = |faults: &mut Violations| check_lengths(json, length(name), shape, lengths, place, faults);
     match rules.kind {
         Kind::NewName => {
             check_lengths(faults);
@@ -184,7 +180,7 @@ fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &Place<'_>, fault
     }
 }
 
-fn check_pattern(json: &Json<'_>, name: &str, shape: Shape, place: &Place<'_>, faults: &mut Faults) {
+fn check_pattern(json: &Json<'_>, name: &str, shape: Shape, place: &ValuePath<'_>, faults: &mut Violations) {
     if !is_name(name) {
         faults.add(place, json, shape, pattern());
     }
@@ -194,7 +190,7 @@ fn pattern() -> String {
     format!("Member must satisfy regular expression pattern: {NAME_PATTERN}")
 }
 
-fn check_range(json: &Json<'_>, number: &str, shape: Shape, range: Range, place: &Place<'_>, faults: &mut Faults) {
+fn check_range(json: &Json<'_>, number: &str, shape: Shape, range: Range, place: &ValuePath<'_>, faults: &mut Violations) {
     if let Some(constraint) = whole_of(number).and_then(|value| broken_constraint(value, range)) {
         faults.add(place, json, shape, constraint);
     }
@@ -210,8 +206,8 @@ fn broken_constraint(value: i64, range: Range) -> Option<String> {
     }
 }
 
-/// The service names these members as the request does, and does not repeat their values. Where one
-/// is no 32-bit integer, it goes the way of all other faults.
+/// Checks the numbers of a query or scan. DynamoDB names these members as the request spells them,
+/// and omits their values. If one is not a 32-bit integer, the general check reports them instead.
 fn check_numbers(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError> {
     let mut faults = Vec::new();
     for member in structure.members {
@@ -226,7 +222,7 @@ fn check_numbers(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError>
         }
     }
     faults.sort_unstable();
-    Faults { told: faults, ..Faults::default() }.into_result()
+    Violations { messages: faults, ..Violations::default() }.into_result()
 }
 
 fn check_lengths(
@@ -234,8 +230,8 @@ fn check_lengths(
     length: usize,
     shape: Shape,
     lengths: Lengths,
-    place: &Place<'_>,
-    faults: &mut Faults,
+    place: &ValuePath<'_>,
+    faults: &mut Violations,
 ) {
     if length < lengths.min {
         faults.add(place, json, shape, at_least(lengths));
@@ -253,7 +249,7 @@ fn at_most(lengths: Lengths) -> String {
     format!("Member must have length less than or equal to {}", lengths.max)
 }
 
-fn check_list(json: &Json<'_>, elements: &[Json<'_>], list: &'static List, place: &Place<'_>, faults: &mut Faults) {
+fn check_list(json: &Json<'_>, elements: &[Json<'_>], list: &'static List, place: &ValuePath<'_>, faults: &mut Violations) {
     check_lengths(json, elements.len(), Shape::List(list), list.lengths, place, faults);
     for (index, element) in elements.iter().enumerate() {
         check_value(element, list.element, &place.index(index), faults);
@@ -264,8 +260,8 @@ fn check_map(
     json: &Json<'_>,
     fields: &[(Cow<'_, str>, Json<'_>)],
     map: &'static Map,
-    place: &Place<'_>,
-    faults: &mut Faults,
+    place: &ValuePath<'_>,
+    faults: &mut Violations,
 ) {
     let shape = Shape::Map(map);
     check_lengths(json, fields.len(), shape, map.lengths, place, faults);
@@ -289,8 +285,8 @@ fn check_names(
     json: &Json<'_>,
     fields: &[(Cow<'_, str>, Json<'_>)],
     shape: Shape,
-    place: &Place<'_>,
-    faults: &mut Faults,
+    place: &ValuePath<'_>,
+    faults: &mut Violations,
 ) {
     let is_table = |name: &str| is_name(name) && fits(length(name), NAME_LENGTHS);
     if !fields.iter().all(|(name, _)| is_table(table_of(name))) {
@@ -299,13 +295,13 @@ fn check_names(
     }
 }
 
-fn check_last(body: &Json<'_>, structure: &Structure, faults: &mut Faults) {
+fn check_last(body: &Json<'_>, structure: &Structure, faults: &mut Violations) {
     for member in structure.members {
         if let Shape::Map(map) = member.shape
             && map.names == Names::OfTablesLast
             && let Some(json @ Json::Object(fields)) = body.get(member.name)
         {
-            check_names(json, fields, member.shape, &Place::BODY.member(member.name), faults);
+            check_names(json, fields, member.shape, &ValuePath::BODY.member(member.name), faults);
         }
     }
 }
@@ -314,7 +310,7 @@ fn fits(length: usize, lengths: Lengths) -> bool {
     (lengths.min..=lengths.max).contains(&length)
 }
 
-/// The length of a text as the service counts: in units of UTF-16.
+/// Returns the length of a string in UTF-16 units, as DynamoDB counts it.
 fn length(text: &str) -> usize {
     match text.is_ascii() {
         true => text.len(),
@@ -322,7 +318,7 @@ fn length(text: &str) -> usize {
     }
 }
 
-/// What is missing, too long or none of a set, in the service's words and order.
+/// Violations are reported with DynamoDB's messages and in its order.
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -337,7 +333,7 @@ mod tests {
         error.message().unwrap().into_owned()
     }
 
-    /// Faults as they are reported together.
+    /// Formats several violations as one error message.
     fn faults(faults: &[&str]) -> String {
         let plural = if faults.len() == 1 { "" } else { "s" };
         let faults: Vec<String> = faults
@@ -419,7 +415,7 @@ mod tests {
         }
     }
 
-    /// As the service answered in 2026.
+    /// These messages were recorded from DynamoDB in 2026.
     #[test]
     fn numbers_of_queries_and_scans_come_first() {
         let least = |name, least| {
@@ -637,7 +633,7 @@ mod tests {
 
     #[test]
     fn lengths_count_as_java_counts() {
-        // Two units of UTF-16 each: 127 of them and one letter are 255.
+        // Each emoji is two UTF-16 units, so 18 of them reach the limit of 36.
         let token = |text: String| json!({"TransactItems": [], "ClientRequestToken": text});
         let message = refusal(Operation::TransactWriteItems, &token("\u{1F600}".repeat(18) + "x"));
         assert!(message.starts_with("2 validation errors"), "{message}");
@@ -646,7 +642,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_bounded() {
+    fn values_in_error_messages_are_truncated() {
         let message = refusal(Operation::PutItem, &json!({"TableName": "\u{e9}".repeat(1_000_000), "Item": {}}));
         assert!(message.len() < 10_000 && message.contains("...' at 'tableName'"), "{} bytes", message.len());
         let items: Vec<Value> =

@@ -1,5 +1,4 @@
-//! How a refused value is shown in the text that refuses it: as the service's own program would
-//! print it.
+//! Formats an invalid value for an error message, as DynamoDB prints it.
 //!
 //! ```text
 //!   "abc;"                                       abc;
@@ -7,8 +6,8 @@
 //!   {"t": ["a", "b"]}                            {t=[a, b]}
 //! ```
 //!
-//! The service shows everything. Here a value is cut after [`SHOWN_BYTES_MAX`], so that a large
-//! request does not become a larger reply.
+//! DynamoDB prints the whole value. This server truncates it after [`SHOWN_BYTES_MAX`], so that a
+//! large request does not produce an even larger reply.
 
 use std::fmt::{self, Write};
 
@@ -17,13 +16,12 @@ use super::types::whole_of;
 use super::{Map, Names, Shape, Structure};
 use crate::http::dynamodb::json::Json;
 
-/// More of a value is not shown.
+/// Longer values are truncated.
 const SHOWN_BYTES_MAX: usize = 4096;
 
-/// The value as text.
 pub(super) fn echo(json: &Json<'_>, shape: Shape) -> String {
     let mut shown = Bounded(String::new());
-    // An error means that it has been cut.
+    // An error only means that the value was truncated.
     let _ = match shape {
         Shape::Map(Map { names: Names::OfTables, .. }) => write_json(&mut shown, json),
         shape => write(&mut shown, json, shape),
@@ -117,7 +115,7 @@ fn write_json(out: &mut Bounded, json: &Json<'_>) -> fmt::Result {
     }
 }
 
-/// For printing only: its types are checked by rules of their own.
+/// Used only for printing. The types of attribute values are checked by separate rules.
 static ATTRIBUTE_VALUE: Structure = {
     use super::words::{TEXT, VALUES, list, list_of, optional};
     use super::{List, Member};

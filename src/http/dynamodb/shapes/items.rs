@@ -1,4 +1,4 @@
-//! Requests on one item, and what requests on several have in common with them.
+//! The shapes of single-item requests, and the parts that other requests share with them.
 
 use super::words::{
     BOOLEAN, TABLE_OF_ITEMS, TEXT, VALUE, VALUES, list, list_of, map, map_of, one_of, optional, required, structure,
@@ -37,7 +37,7 @@ static ATTRIBUTE_NAMES: List = list_of(text(0, 65_535), 1, 255);
 pub(super) const ATTRIBUTE_VALUE_LIST: Shape = list(&ATTRIBUTE_VALUES);
 static ATTRIBUTE_VALUES: List = list_of(VALUE, 0, usize::MAX);
 
-/// Conditions of before there were expressions.
+/// Legacy conditions.
 const EXPECTED: Shape = map(&EXPECTED_MAP);
 static EXPECTED_MAP: Map = map_of(structure(&EXPECTED_ATTRIBUTE_VALUE));
 static EXPECTED_ATTRIBUTE_VALUE: Structure = Structure {

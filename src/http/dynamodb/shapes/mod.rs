@@ -1,19 +1,19 @@
-//! What the parameters of each operation look like, as tables, and the two checks that go by them.
+//! Static descriptions (shapes) of each operation's parameters, and the two checks that use them.
 //!
 //! ```text
 //!   Structure ── Member "TableName": required ── Shape::Text { pattern, lengths, values }
 //!             └─ Member "Key":       required ── Shape::Values: attribute values by name
 //!
-//!   types        JSON of another type       -> SerializationException, the first
+//!   types        a wrong JSON type          -> SerializationException, only the first
 //!   constraints  missing, too long, ...     -> ValidationException, up to ten at once
 //! ```
 //!
-//! The tables follow the service model that AWS publishes with its client libraries. The order of
-//! members is the one in which the service reports what is wrong, where that is known (it is no
-//! order that the model has), and that of the model elsewhere.
+//! The shapes follow the service model that AWS publishes with its client libraries. Members are
+//! listed in the order in which DynamoDB reports violations, if that is known. It differs from the
+//! order of the model, which is used otherwise.
 //!
-//! Types are checked before anything else, over the whole body. Members that no table lists are
-//! ignored, and a null counts as nothing, as the service has it.
+//! Types are checked first, over the whole body. As in DynamoDB, unknown members are ignored, and a
+//! null counts as absent.
 
 pub(super) mod backups;
 pub(super) mod batches;
@@ -35,7 +35,7 @@ use super::json::Json;
 /// An object with named members.
 #[derive(Debug)]
 pub(super) struct Structure {
-    /// The name of the type in the service model, which some texts contain.
+    /// The name of the type in the service model, which some error messages contain.
     pub(super) name: &'static str,
     pub(super) members: &'static [Member],
 }
@@ -52,13 +52,13 @@ pub(super) struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
     Optional,
-    /// Its absence is one of the ten things that are reported together.
+    /// A missing member is reported together with the other violations.
     Required,
-    /// Its absence is reported before all else, in these words.
-    Told(&'static str),
+    /// A missing member is reported first, with this message.
+    RequiredFirst(&'static str),
 }
 
-/// What a JSON value may be.
+/// The type and constraints of a JSON value.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Shape {
     Text(Text),
@@ -69,48 +69,48 @@ pub(super) enum Shape {
     Long(Range),
     /// The value of an attribute: an object that names its type.
     Value,
-    /// Values of attributes by their names.
+    /// A map from names to attribute values.
     Values,
     Structure(&'static Structure),
     List(&'static List),
     Map(&'static Map),
 }
 
-/// What a string may be.
+/// The constraints of a string.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Text {
     pub(super) kind: Kind,
-    /// In UTF-16 units, as the service counts.
+    /// In UTF-16 units, as DynamoDB counts.
     pub(super) lengths: Lengths,
 }
 
-/// What a string stands for.
+/// The meaning of a string, which decides how it is checked.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Any,
-    /// One of these.
+    /// One of these strings.
     Enumeration(&'static [&'static str]),
     /// The name of a table or index: `[a-zA-Z0-9_.-]+`.
     Name,
-    /// The same, but the service looks at its length first.
+    /// Like `Name`, but DynamoDB checks the length before the pattern.
     NewName,
-    /// The name of a table in a request on items, or its ARN.
+    /// The table name or ARN of an item operation.
     TableOfItems,
-    /// The name of a table in a request on tables, or its ARN. Its length is checked before all
-    /// else, and reported in words of its own.
+    /// The table name or ARN of a table operation. Its length is checked first, and has its own
+    /// message.
     Table,
-    /// The name of a table that is to be created. Its length is checked before all else.
+    /// The name of a table to create. Its length is checked first.
     NewTable,
 }
 
-/// How long a text, list or map may be.
+/// The allowed lengths of a string, list or map.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lengths {
     pub(super) min: usize,
     pub(super) max: usize,
 }
 
-/// Between which values a number may be.
+/// The allowed values of a number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Range {
     pub(super) min: i64,
@@ -122,8 +122,8 @@ pub(super) struct Range {
 pub(super) struct List {
     pub(super) element: Shape,
     pub(super) lengths: Lengths,
-    /// Whether the service shows a list of a wrong length. Of some it only says where it is, with
-    /// capital letters.
+    /// Whether DynamoDB prints a list that has a wrong length. For some lists it prints only the
+    /// path, with capitalized member names.
     pub(super) is_shown: bool,
 }
 
@@ -132,9 +132,9 @@ pub(super) struct List {
 pub(super) struct Map {
     pub(super) value: Shape,
     pub(super) lengths: Lengths,
-    /// Whether the names are names of tables, and how the service reports those that cannot be.
+    /// Whether the keys are table names, and how DynamoDB reports invalid ones.
     pub(super) names: Names,
-    /// How long the values may be, which are lists.
+    /// The allowed lengths of the values, if they are lists.
     pub(super) value_lengths: Lengths,
 }
 
@@ -142,9 +142,9 @@ pub(super) struct Map {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Names {
     Any,
-    /// Names of tables, checked with all else; where they cannot be, the map is shown as JSON.
+    /// Table names, checked with the other constraints. The error prints the map as JSON.
     OfTables,
-    /// Names of tables, checked when all else is right.
+    /// Table names, checked only after everything else has passed.
     OfTablesLast,
 }
 
@@ -156,10 +156,10 @@ impl Range {
     pub(super) const ANY: Self = Self { min: i64::MIN, max: i64::MAX };
 }
 
-/// What the name of a table or index is made of.
+/// The pattern of a table or index name.
 pub(super) const NAME_PATTERN: &str = "[a-zA-Z0-9_.-]+";
 
-/// How long the name of a table or index is.
+/// The allowed lengths of a table or index name.
 pub(super) const NAME_LENGTHS: Lengths = Lengths { min: 3, max: 255 };
 
 pub(super) fn is_name(text: &str) -> bool {
@@ -175,7 +175,7 @@ pub(crate) fn table_of(name_or_arn: &str) -> &str {
     }
 }
 
-/// Words with which the tables are written.
+/// Constructors for writing shapes concisely.
 mod words {
     use super::{Kind, Lengths, List, Map, Member, Names, Presence, Range, Shape, Structure, Text};
 
@@ -193,14 +193,14 @@ mod words {
         Member { name, presence: Presence::Optional, shape }
     }
 
-    pub(super) const fn told(name: &'static str, shape: Shape, words: &'static str) -> Member {
-        Member { name, presence: Presence::Told(words), shape }
+    pub(super) const fn required_first(name: &'static str, shape: Shape, words: &'static str) -> Member {
+        Member { name, presence: Presence::RequiredFirst(words), shape }
     }
 
-    /// The table that a request on tables is about.
+    /// Returns the `TableName` member of a table operation.
     pub(super) const fn table_name(kind: Kind) -> Member {
         let words = "The parameter 'TableName' is required but was not present in the request";
-        told("TableName", named(kind, 0, usize::MAX), words)
+        required_first("TableName", named(kind, 0, usize::MAX), words)
     }
 
     pub(super) const fn text(min: usize, max: usize) -> Shape {
@@ -243,7 +243,7 @@ mod words {
         Map { value, lengths: Lengths::ANY, names: Names::Any, value_lengths: Lengths::ANY }
     }
 
-    /// The name or ARN of a table in a request on items.
+    /// The table name or ARN of an item operation.
     pub(super) const TABLE_OF_ITEMS: Shape = named(Kind::TableOfItems, 0, usize::MAX);
 
     /// The name of an index.
@@ -255,8 +255,8 @@ impl Structure {
     ///
     /// # Errors
     ///
-    /// [`ApiError::Serialization`] for JSON of a wrong type, [`ApiError::Validation`] for all else,
-    /// in the service's words.
+    /// [`ApiError::Serialization`] for a wrong JSON type, and [`ApiError::Validation`] otherwise.
+    /// Both have DynamoDB's messages.
     pub(super) fn check(&'static self, body: &Json<'_>) -> Result<(), ApiError> {
         types::check(body, self)?;
         constraints::check(body, self)

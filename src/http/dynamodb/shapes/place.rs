@@ -1,47 +1,47 @@
-//! Where in a request something is, as the service writes it:
+//! The path of a value in a request, as DynamoDB writes it:
 //! `requestItems.Music.member.2.member.putRequest`.
 //!
-//! A walk passes a [`Place`] down by reference, one link per level on the stack, so that a walk
-//! that finds nothing wrong builds no text.
+//! A check passes a [`ValuePath`] down by reference, with one link per level on the stack. So no
+//! string is built for a valid request.
 
 use std::fmt;
 
-/// The way from the body to one of its values, as links back to the body.
+/// The path from the body to one of its values, linked back to the body.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
-    parent: Option<&'a Place<'a>>,
+pub(super) struct ValuePath<'a> {
+    parent: Option<&'a ValuePath<'a>>,
     step: Step<'a>,
 }
 
 #[derive(Clone, Copy)]
 enum Step<'a> {
     Body,
-    /// A member of a structure, which is written with a small first letter.
+    /// A member of a structure, printed with a lowercase first letter.
     Member(&'a str),
     /// A value in a map.
     Name(&'a str),
-    /// An element of a list; the service counts from 1.
+    /// An element of a list. DynamoDB prints indexes from 1.
     Index(usize),
 }
 
-impl<'a> Place<'a> {
-    pub(super) const BODY: Place<'static> = Place { parent: None, step: Step::Body };
+impl<'a> ValuePath<'a> {
+    pub(super) const BODY: ValuePath<'static> = ValuePath { parent: None, step: Step::Body };
 
-    pub(super) fn member(&'a self, name: &'a str) -> Place<'a> {
-        Place { parent: Some(self), step: Step::Member(name) }
+    pub(super) fn member(&'a self, name: &'a str) -> ValuePath<'a> {
+        ValuePath { parent: Some(self), step: Step::Member(name) }
     }
 
-    pub(super) fn name(&'a self, name: &'a str) -> Place<'a> {
-        Place { parent: Some(self), step: Step::Name(name) }
+    pub(super) fn name(&'a self, name: &'a str) -> ValuePath<'a> {
+        ValuePath { parent: Some(self), step: Step::Name(name) }
     }
 
-    pub(super) fn index(&'a self, index: usize) -> Place<'a> {
-        Place { parent: Some(self), step: Step::Index(index) }
+    pub(super) fn index(&'a self, index: usize) -> ValuePath<'a> {
+        ValuePath { parent: Some(self), step: Step::Index(index) }
     }
 }
 
-/// As most texts have it; in the alternate form with members as they are spelled in the request.
-impl fmt::Display for Place<'_> {
+/// Prints the path as most messages do. The alternate form spells members as the request does.
+impl fmt::Display for ValuePath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(parent) = self.parent {
             parent.fmt(f)?;
@@ -59,7 +59,7 @@ impl fmt::Display for Place<'_> {
     }
 }
 
-/// A name with a small first letter: `TableName` as `tableName`.
+/// Prints a name with a lowercase first letter: `TableName` as `tableName`.
 pub(super) struct LowerFirst<'a>(pub(super) &'a str);
 
 impl fmt::Display for LowerFirst<'_> {

@@ -1,4 +1,4 @@
-//! Requests for many items of one table.
+//! The shapes of `Query` and `Scan`.
 
 use super::items::{
     ATTRIBUTE_VALUE_LIST, ATTRIBUTES_TO_GET, COMPARISON, CONDITIONAL_OPERATOR, CONSUMED_CAPACITY, NAMES,
@@ -12,7 +12,7 @@ const SELECT: Shape = one_of(&["SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES",
 
 const LIMIT: Shape = integer(1, i64::MAX);
 
-/// Conditions of before there were expressions.
+/// Legacy conditions.
 const CONDITIONS: Shape = map(&CONDITIONS_MAP);
 static CONDITIONS_MAP: Map = map_of(structure(&CONDITION));
 static CONDITION: Structure = Structure {

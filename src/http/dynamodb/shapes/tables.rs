@@ -1,8 +1,8 @@
-//! Requests on tables, their tags and their expiry.
+//! The shapes of requests on tables, tags and TTL.
 
 use super::words::{
     BOOLEAN, INDEX, LONG, TEXT, integer, list, list_of, long, named, one_of, optional, required, structure, table_name,
-    text, told,
+    text, required_first,
 };
 use super::{Kind, List, Member, Shape, Structure};
 
@@ -23,8 +23,8 @@ static ATTRIBUTE_DEFINITION: Structure = Structure {
 const KEY_SCHEMA: Shape = list(&KEY_SCHEMA_LIST);
 static KEY_SCHEMA_LIST: List = list_of(structure(&KEY_SCHEMA_ELEMENT), 1, 2);
 
-/// A global index may have several attributes in each part of its key; how many is for the
-/// operations to say.
+/// A global index may have several attributes in each part of its key. The operations check how
+/// many.
 const INDEX_KEY_SCHEMA: Shape = list(&INDEX_KEY_SCHEMA_LIST);
 static INDEX_KEY_SCHEMA_LIST: List = list_of(structure(&KEY_SCHEMA_ELEMENT), 1, usize::MAX);
 static KEY_SCHEMA_ELEMENT: Structure = Structure {
@@ -99,7 +99,7 @@ static GLOBAL_SECONDARY_INDEX: Structure = Structure {
 };
 
 static TAGS: List = list_of(structure(&TAG), 0, usize::MAX);
-/// What is wrong with a tag is said where it is decoded.
+/// Tags are validated when they are decoded.
 static TAG: Structure = Structure { name: "Tag", members: &[optional("Key", TEXT), optional("Value", TEXT)] };
 
 pub(crate) static CREATE_TABLE: Structure = Structure {
@@ -160,7 +160,7 @@ static CREATE_INDEX: Structure = Structure {
 static DELETE_INDEX: Structure =
     Structure { name: "DeleteGlobalSecondaryIndexAction", members: &[required("IndexName", NEW_INDEX)] };
 
-/// What concerns copies in other regions is only looked at to be refused.
+/// Replica updates are recognized only to be refused.
 static REPLICA_UPDATES: List = list_of(structure(&REPLICA_UPDATE), 1, usize::MAX);
 static REPLICA_UPDATE: Structure = Structure { name: "ReplicationGroupUpdate", members: &[] };
 
@@ -193,7 +193,7 @@ pub(crate) static LIST_TABLES: Structure = Structure {
     members: &[optional("Limit", integer(1, 100)), optional("ExclusiveStartTableName", INDEX)],
 };
 
-const RESOURCE_ARN: Member = told("ResourceArn", TEXT, "Invalid TableArn");
+const RESOURCE_ARN: Member = required_first("ResourceArn", TEXT, "Invalid TableArn");
 
 pub(crate) static TAG_RESOURCE: Structure =
     Structure { name: "TagResourceInput", members: &[RESOURCE_ARN, required("Tags", list(&TAGS))] };

@@ -1,4 +1,4 @@
-//! Requests on several items, all or none.
+//! The shapes of transaction requests.
 
 use super::items::{COLLECTION_METRICS, CONSUMED_CAPACITY, NAMES, ON_CONDITION_FAILURE};
 use super::words::{TABLE_OF_ITEMS, TEXT, VALUES, list, list_of, optional, required, structure, text};

@@ -1,4 +1,4 @@
-//! Requests on exports and imports.
+//! The shapes of export and import requests.
 
 use super::tables::CREATE_TABLE;
 use super::words::{LONG, integer, list, list_of, named, one_of, optional, required, structure, text};

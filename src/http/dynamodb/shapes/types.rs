@@ -1,9 +1,8 @@
-//! Whether each value of a request has the JSON type that its shape asks for.
+//! Checks that each value of a request has the JSON type of its shape.
 //!
-//! The texts are those of the program that reads JSON for the service. They depend on what stands
-//! there, on what should, and for lists, maps and structures on where: as a member of a structure,
-//! or within a list or map. The walk follows the body, so that the first fault in the body is the
-//! one reported.
+//! The messages are those of DynamoDB's JSON parser. They depend on the actual and the expected
+//! type. For lists, maps and structures, they also depend on whether the parent is a structure or a
+//! collection. Values are checked in the order of the body, so the first mismatch is reported.
 
 use std::ops::RangeInclusive;
 
@@ -11,11 +10,7 @@ use super::{Shape, Structure};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 
-/// Checks a whole body.
-///
-/// # Errors
-///
-/// [`ApiError::Serialization`] for the first value of another type.
+/// Checks a whole body, and reports the first mismatch as an [`ApiError::Serialization`].
 pub(super) fn check(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError> {
     match body {
         Json::Object(_) => check_members(body, structure),
@@ -23,7 +18,7 @@ pub(super) fn check(body: &Json<'_>, structure: &Structure) -> Result<(), ApiErr
     }
 }
 
-/// Where a list, map or structure stands.
+/// The kind of parent that a list, map or structure has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Within {
     Structure,
@@ -77,8 +72,7 @@ fn check_value(json: &Json<'_>, shape: Shape, within: Within) -> Result<(), ApiE
     }
 }
 
-/// The value of an attribute. Types that do not exist are ignored, as members that do not exist
-/// are.
+/// Checks an attribute value. Unknown type names are ignored, like unknown members.
 fn check_attribute_value(json: &Json<'_>, within: Within) -> Result<(), ApiError> {
     let Json::Object(types) = json else {
         return Err(wrong_structure(json, "AttributeValue", within));
@@ -124,7 +118,7 @@ fn check_boolean(json: &Json<'_>) -> Result<(), ApiError> {
     }
 }
 
-/// The service takes these words for booleans, in letters of any size.
+/// Parses the strings that DynamoDB accepts as booleans, ignoring case.
 pub(crate) fn boolean_of(text: &str) -> Option<bool> {
     let is = |words: [&str; 3]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
     match () {
@@ -144,12 +138,12 @@ fn check_number(json: &Json<'_>, java_type: &str, bits: RangeInclusive<i64>) -> 
     }
 }
 
-/// A number without what is behind its point, if 64 bits can hold it.
+/// Truncates a number to an integer, if it fits in 64 bits.
 pub(crate) fn whole_of(number: &str) -> Option<i64> {
     if Json::is_whole(number) {
         return number.parse().ok();
     }
-    // Beyond 2^53 a float would be another number, and no parameter is as large.
+    // A float is not exact beyond 2^53, and no parameter is that large.
     const EXACT: f64 = 9_007_199_254_740_992.0;
     let float: f64 = number.parse().ok()?;
     (float.abs() <= EXACT).then_some(float.trunc() as i64)
@@ -174,7 +168,7 @@ fn check_base64(text: &str) -> Result<(), ApiError> {
     let bytes = text.as_bytes();
     let padding = bytes.iter().rev().take(2).take_while(|byte| **byte == b'=').count();
     let digits = &bytes[..bytes.len() - padding];
-    // What the last digit has beyond whole bytes must be zero, or two texts would mean the same
+    // The unused bits of the last digit must be zero. Otherwise two strings would encode the same
     // bytes.
     let last_is_whole = match (padding, digits.last().map(|digit| sextet(*digit))) {
         (1, Some(Some(last))) => last & 0b11 == 0,
@@ -198,7 +192,7 @@ fn sextet(digit: u8) -> Option<u8> {
     }
 }
 
-/// What the reader of JSON says when a scalar should stand there.
+/// Returns the error of DynamoDB's parser for a value where another scalar is expected.
 fn not_convertible(json: &Json<'_>, java_type: &str) -> ApiError {
     let token = match json {
         Json::Null => "NULL_VALUE",
@@ -229,8 +223,8 @@ fn wrong_structure(json: &Json<'_>, name: &str, within: Within) -> ApiError {
     }
 }
 
-/// Where a list or map in a list or map should stand, the service's program stumbles and says how.
-const STUMBLE: &str = "class sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl cannot be cast to class \
+/// DynamoDB leaks this Java exception when a nested list or map has the wrong type.
+const CLASS_CAST_MESSAGE: &str = "class sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl cannot be cast to class \
                        java.lang.Class (sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl and \
                        java.lang.Class are in module java.base of loader 'bootstrap')";
 
@@ -238,7 +232,7 @@ fn wrong_list(json: &Json<'_>, within: Within) -> ApiError {
     match (json, within) {
         (Json::Object(_), _) => object_where_none_is(),
         (_, Within::Structure) => ApiError::serialization("Unexpected field type"),
-        (_, Within::Collection) => ApiError::serialization(STUMBLE),
+        (_, Within::Collection) => ApiError::serialization(CLASS_CAST_MESSAGE),
     }
 }
 
@@ -248,11 +242,11 @@ fn wrong_map(json: &Json<'_>, java_type: &str, within: Within) -> ApiError {
             "Unrecognized collection type java.util.Map<java.lang.String, {java_type}>"
         )),
         (_, Within::Structure) => ApiError::serialization("Unexpected field type"),
-        (_, Within::Collection) => ApiError::serialization(STUMBLE),
+        (_, Within::Collection) => ApiError::serialization(CLASS_CAST_MESSAGE),
     }
 }
 
-/// What the service's program calls the type of a value in a map.
+/// Returns the Java type name that DynamoDB prints for the values of a map.
 fn java_type(shape: Shape) -> String {
     match shape {
         Shape::Structure(structure) => format!("com.amazonaws.dynamodb.v20120810.{}", structure.name),
@@ -267,7 +261,7 @@ fn java_type(shape: Shape) -> String {
     }
 }
 
-/// JSON of another type than the API defines, in the service's words for each place and type.
+/// Type mismatches get DynamoDB's message for each position and type.
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -276,7 +270,7 @@ mod tests {
     use crate::http::dynamodb::json::Json;
     use crate::http::dynamodb::operation::Operation;
 
-    /// What is said of a body, if it is a type that is wrong.
+    /// Returns the error message for a body, if it has a type mismatch.
     fn refusal(operation: Operation, body: &Value) -> Option<String> {
         let body = body.to_string();
         match operation.shape().check(&Json::parse(body.as_bytes()).unwrap()) {
@@ -285,12 +279,12 @@ mod tests {
         }
     }
 
-    const STUMBLE: &str = "class sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl cannot be cast to class \
+    const CLASS_CAST_MESSAGE: &str = "class sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl cannot be cast to class \
                            java.lang.Class (sun.reflect.generics.reflectiveObjects.ParameterizedTypeImpl and \
                            java.lang.Class are in module java.base of loader 'bootstrap')";
     const OBJECT: &str = "Start of structure or map found where not expected";
 
-    /// What a place asks for.
+    /// The type that is expected at a path.
     #[derive(Clone, Copy)]
     enum Type {
         Boolean,
@@ -301,17 +295,17 @@ mod tests {
         List,
         /// A list in a map or list.
         InnerList,
-        /// The type of its values.
+        /// A map with values of this Java type.
         Map(&'static str),
         /// A map in a list.
         InnerMap,
-        /// As a member of a structure.
+        /// A structure that is a member of a structure.
         Field(&'static str),
-        /// In a map or list.
+        /// A structure in a map or list.
         Element(&'static str),
     }
 
-    /// Values that cannot stand in such a place, and what is said of them.
+    /// Returns values that do not match a type, each with its error message.
     fn refused(kind: Type) -> Vec<(Value, String)> {
         let scalars = |message: &str| {
             let scalars = [json!("23"), json!(true), json!(23), json!(-2_147_483_648_i64), json!(34.56)];
@@ -367,13 +361,13 @@ mod tests {
                 (json!("AA-_"), "Invalid last non-pad Base64 character dectected"),
             ]),
             Type::List => with(scalars("Unexpected field type"), (json!({}), OBJECT.to_owned())),
-            Type::InnerList => with(scalars(STUMBLE), (json!({}), OBJECT.to_owned())),
+            Type::InnerList => with(scalars(CLASS_CAST_MESSAGE), (json!({}), OBJECT.to_owned())),
             Type::Map(values) => with(
                 scalars("Unexpected field type"),
                 (json!([]), format!("Unrecognized collection type java.util.Map<java.lang.String, {values}>")),
             ),
             Type::InnerMap => with(
-                scalars(STUMBLE),
+                scalars(CLASS_CAST_MESSAGE),
                 (
                     json!([]),
                     "Unrecognized collection type java.util.Map<java.lang.String, \
@@ -392,8 +386,8 @@ mod tests {
         }
     }
 
-    /// A body with a value at a place such as `Expected.a.Value`; `0` stands for the only element
-    /// of a list.
+    /// Builds a body with a value at a path such as `Expected.a.Value`. `0` stands for the only
+    /// element of a list.
     fn body_with(place: &str, value: Value) -> Value {
         place.rsplit('.').fold(value, |value, step| match step {
             "0" => json!([value]),
@@ -410,7 +404,8 @@ mod tests {
         assert_eq!(refusal(operation, &null), None, "{null}");
     }
 
-    /// The value of an attribute at a place, and all that can be in one.
+    /// Checks the type errors of an attribute value at a path, and of everything that it can
+    /// contain.
     fn assert_value_refused(operation: Operation, place: &str, kind: Type) {
         const VALUES: Type = Type::Map("com.amazonaws.dynamodb.v20120810.AttributeValue");
         let parts = [
@@ -534,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_fault_of_the_body_is_told() {
+    fn the_first_mismatch_in_the_body_is_reported() {
         let body = r#"{"ReturnValues": 1, "TableName": true}"#;
         let error = Operation::PutItem.shape().check(&Json::parse(body.as_bytes()).unwrap()).unwrap_err();
         assert_eq!(error, ApiError::serialization("NUMBER_VALUE cannot be converted to String"));

@@ -1,4 +1,4 @@
-//! The request as both sides sign it.
+//! The canonical request, which both client and server sign.
 //!
 //! ```text
 //!   POST                                      method
@@ -17,7 +17,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_e
 use sha2::{Digest, Sha256};
 
 use super::SignedRequest;
-use super::presented::{Place, Presented};
+use super::presented::{SignatureLocation, Presented};
 use super::query::raw_query;
 
 /// What a client may send in place of the hash of the body.
@@ -42,13 +42,13 @@ pub(super) fn canonical_request(request: &SignedRequest<'_>, presented: &Present
     canonical.push(b'\n');
     match request.header("x-amz-content-sha256") {
         Some(UNSIGNED_PAYLOAD) => canonical.extend_from_slice(UNSIGNED_PAYLOAD),
-        // A hash that the client sends must be that of the body, or the signature is not right.
+        // Always hash the body, so that a wrong hash from the client fails the signature check.
         _ => canonical.extend_from_slice(hex::encode(Sha256::digest(request.body)).as_bytes()),
     }
     canonical
 }
 
-/// All values of a header in a line, each without needless spaces.
+/// Writes all values of a header on one line, with whitespace collapsed.
 fn write_header(request: &SignedRequest<'_>, name: &str, canonical: &mut Vec<u8>) {
     let name = name.to_ascii_lowercase();
     canonical.extend_from_slice(name.as_bytes());
@@ -84,7 +84,7 @@ pub(super) fn canonical_path(path: &str) -> Cow<'_, str> {
         }
     }
     let mut canonical: String = segments.iter().map(|segment| format!("/{}", encoded(segment.as_bytes()))).collect();
-    // What ends in a slash still does, and the root always does.
+    // A trailing slash is kept, and the root always has one.
     if canonical.is_empty() || path.ends_with('/') {
         canonical.push('/');
     }
@@ -92,11 +92,11 @@ pub(super) fn canonical_path(path: &str) -> Cow<'_, str> {
 }
 
 /// The query, sorted by its encoded names and values, without the signature itself.
-fn canonical_query(query: &str, place: Place) -> String {
+fn canonical_query(query: &str, place: SignatureLocation) -> String {
     let normalized = |text| encoded(&Cow::from(percent_decode_str(text)));
     let mut pairs: Vec<(String, String)> = raw_query(query)
         .map(|(name, value)| (normalized(name), normalized(value)))
-        .filter(|(name, _)| place == Place::Header || name != "X-Amz-Signature")
+        .filter(|(name, _)| place == SignatureLocation::Header || name != "X-Amz-Signature")
         .collect();
     pairs.sort_unstable();
     let pairs: Vec<String> = pairs.into_iter().map(|(name, value)| format!("{name}={value}")).collect();

@@ -1,4 +1,4 @@
-//! When a request was signed.
+//! The date of a signature.
 //!
 //! ```text
 //!   20150830T123600Z                  ISO 8601 in its basic format: X-Amz-Date, and the string to
@@ -13,7 +13,7 @@ use chrono::{DateTime, NaiveDateTime};
 use super::{incomplete, invalid};
 use crate::http::dynamodb::error::ApiError;
 
-/// A request whose date is further off is refused.
+/// The maximum clock skew between a request's date and this server.
 const SKEW_MAX_S: i64 = 15 * 60;
 
 const BASIC: &str = "%Y%m%dT%H%M%SZ";
@@ -21,7 +21,7 @@ const BASIC: &str = "%Y%m%dT%H%M%SZ";
 /// A date, to the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Date {
-    /// Since 1970, in UTC.
+    /// Seconds since the Unix epoch.
     seconds: i64,
 }
 
@@ -43,7 +43,7 @@ impl Date {
         Self { seconds: self.seconds.saturating_add(seconds) }
     }
 
-    /// Whether a request of this date is to be taken now, if it is valid for so long.
+    /// Checks that a signature with this date, valid for `expires_s` seconds, is current.
     pub(super) fn check_age(self, now: SystemTime, expires_s: u64) -> Result<(), ApiError> {
         let now = Self::of(now);
         let age_max_s = i64::try_from(expires_s).unwrap_or(i64::MAX).max(SKEW_MAX_S);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_no_date() {
+    fn refuses_invalid_dates() {
         let refused = [
             "",
             "201",
@@ -142,7 +142,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_printed_is_read(seconds in 0_i64..253_402_300_799) {
+        fn a_printed_date_parses_back(seconds in 0_i64..253_402_300_799) {
             let date = Date { seconds };
             prop_assert_eq!(Date::parse(&date.basic()).unwrap(), date);
         }

@@ -16,12 +16,10 @@ pub struct AccessKey {
 }
 
 impl AccessKey {
-    /// A key.
     pub fn new(id: impl Into<String>, secret: impl Into<String>) -> Self {
         Self { id: id.into(), secret: secret.into() }
     }
 
-    /// Its public id.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
@@ -34,7 +32,7 @@ impl fmt::Debug for AccessKey {
     }
 }
 
-/// Where no key is known by the id that was sent, this stands for its secret.
+/// A dummy secret for an unknown key id.
 const NO_SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
 pub(super) fn string_to_sign(date: &str, scope: &Scope<'_>, canonical_request: &[u8]) -> String {
@@ -43,7 +41,7 @@ pub(super) fn string_to_sign(date: &str, scope: &Scope<'_>, canonical_request: &
     format!("{ALGORITHM}\n{date}\n{day}/{region}/{service}/{terminator}\n{hash}")
 }
 
-/// The signature of a text, to be compared. The work is the same without a key.
+/// Computes the signature of `text`. An unknown key takes the same work, to prevent timing attacks.
 pub(super) fn sign(key: Option<&AccessKey>, scope: &Scope<'_>, text: &str) -> Hmac<Sha256> {
     let secret = key.map_or(NO_SECRET, |key| &key.secret);
     let mut step = hmac(format!("AWS4{secret}").as_bytes(), scope.date.as_bytes());

@@ -1,4 +1,4 @@
-//! AWS Signature Version 4: whether a request is signed with a key that is known here. Values only.
+//! Verifies AWS Signature Version 4 against the configured keys, without I/O.
 //!
 //! ```text
 //!   Authorization: AWS4-HMAC-SHA256 Credential=ID/20150830/us-east-1/dynamodb/aws4_request,
@@ -9,18 +9,18 @@
 //!       └ canonical request ── SHA-256 ── string to sign ── HMAC with the scope's key ── equal?
 //! ```
 //!
-//! | file | idea |
+//! | file | contents |
 //! |---|---|
-//! | `presented` | what the request says of its signature, in a header or in the query |
-//! | `date` | when it was signed, and whether that is now |
-//! | `canonical` | the request as both sides sign it |
-//! | `key` | the keys, and what is made of them |
+//! | `presented` | the parts of a signature, from a header or from the query |
+//! | `date` | the date of a signature, and its expiry |
+//! | `canonical` | the canonical request, which both sides sign |
+//! | `key` | access keys, and signing with them |
 //!
-//! A request with an unknown key costs the same as one with a known key and a wrong signature, so
-//! that time does not tell which keys exist. Signatures are compared in constant time.
+//! An unknown key costs as much time as a wrong signature, so timing does not reveal which keys
+//! exist. Signatures are compared in constant time.
 //!
-//! Source: IAM user guide, "AWS Signature Version 4 for API requests". The texts are those that the
-//! service was seen to answer with.
+//! Source: IAM user guide, "AWS Signature Version 4 for API requests". The error messages were
+//! recorded from DynamoDB.
 
 mod canonical;
 mod date;
@@ -34,19 +34,19 @@ use canonical::canonical_request;
 use date::Date;
 use hmac::Mac as _;
 use key::{sign, string_to_sign};
-use presented::{Place, Presented};
+use presented::{SignatureLocation, Presented};
 
 use super::error::{ApiError, Message};
 
 pub use key::AccessKey;
 
-/// The only way of signing that is known.
+/// The only supported signing algorithm.
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
-/// Which service a request must be signed for.
+/// The service that a request must be signed for.
 const SERVICE: &str = "dynamodb";
 
-/// What of a request a signature is about.
+/// The parts of a request that a signature covers.
 #[derive(Debug)]
 pub struct SignedRequest<'a> {
     /// Such as `POST`.
@@ -55,14 +55,14 @@ pub struct SignedRequest<'a> {
     pub path: &'a str,
     /// As sent, percent-encoded, without the question mark.
     pub query: &'a str,
-    /// In the order sent, with their names in small letters.
+    /// In the order sent, with lowercase names.
     pub headers: Vec<(&'a str, &'a [u8])>,
     /// As sent.
     pub body: &'a [u8],
 }
 
 impl<'a> SignedRequest<'a> {
-    /// The same to a host without a port.
+    /// Returns a copy of the request whose `Host` header has no port.
     fn without_port(&self) -> Self {
         let bare = |value: &'a [u8]| match value.iter().rposition(|byte| *byte == b':') {
             Some(at) if at + 1 < value.len() && value[at + 1..].iter().all(u8::is_ascii_digit) => &value[..at],
@@ -78,12 +78,12 @@ impl<'a> SignedRequest<'a> {
     }
 }
 
-/// Whose signature a request has.
+/// The authenticated sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The id of the key.
     pub access_key_id: String,
-    /// The region that it is signed for.
+    /// The region that the request is signed for.
     pub region: String,
 }
 
@@ -92,8 +92,8 @@ pub struct Identity {
 /// # Errors
 ///
 /// [`ApiError::MissingAuthenticationToken`], [`ApiError::IncompleteSignature`],
-/// [`ApiError::UnrecognizedClient`] or [`ApiError::InvalidSignature`], in the order in which the
-/// service looks for them.
+/// [`ApiError::UnrecognizedClient`] or [`ApiError::InvalidSignature`], in the order of DynamoDB's
+/// checks.
 pub fn verify(request: &SignedRequest<'_>, keys: &[AccessKey], now: SystemTime) -> Result<Identity, ApiError> {
     let presented = Presented::of(request)?;
     let date = Date::parse(&presented.date)?;
@@ -104,7 +104,7 @@ pub fn verify(request: &SignedRequest<'_>, keys: &[AccessKey], now: SystemTime) 
     scope.check(&date)?;
 
     let key = keys.iter().find(|key| key.id() == scope.key_id);
-    // Some clients sign the host without the port that they send with it.
+    // Some clients send the host with its port, but sign it without.
     let is_right = is_signed_with(key, request, &presented, date, &scope)
         || is_signed_with(key, &request.without_port(), &presented, date, &scope);
     match key {
@@ -117,7 +117,7 @@ pub fn verify(request: &SignedRequest<'_>, keys: &[AccessKey], now: SystemTime) 
     }
 }
 
-/// Whether the signature is the one that the key gives. The work is the same without a key.
+/// Returns whether the signature matches the key. An unknown key takes the same work.
 fn is_signed_with(
     key: Option<&AccessKey>,
     request: &SignedRequest<'_>,
@@ -127,12 +127,12 @@ fn is_signed_with(
 ) -> bool {
     let canonical = canonical_request(request, presented);
     let text = string_to_sign(&date.basic(), scope, &canonical);
-    // What is not in hexadecimal digits is compared too, as bytes that no signature has.
+    // A signature that is not hexadecimal is still compared, as empty bytes that never match.
     let signature = hex::decode(presented.signature.as_bytes()).unwrap_or_default();
     sign(key, scope, &text).verify_slice(&signature).is_ok()
 }
 
-/// The region that a request says it is signed for, whether or not that is true.
+/// Returns the region that an `Authorization` header names, without verifying the signature.
 #[must_use]
 pub fn claimed_region(authorization: &[u8]) -> Option<&str> {
     let (_, credential) = std::str::from_utf8(authorization).ok()?.split_once("Credential=")?;
@@ -144,7 +144,7 @@ fn is_region(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// What a key is used for: `keyid/20150830/us-east-1/dynamodb/aws4_request`.
+/// The credential scope: `keyid/20150830/us-east-1/dynamodb/aws4_request`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Scope<'a> {
     key_id: &'a str,
@@ -166,7 +166,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Any region will do: this server is in none.
+    /// Any region is accepted, because this server belongs to none.
     fn check(&self, date: &Date) -> Result<(), ApiError> {
         let mut faults = String::new();
         if !is_region(self.region) {
@@ -196,9 +196,9 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// What decides where a request goes and what it does must be signed. Otherwise a third party could
-/// change it. A name that is none (in the query it may have line ends) could make two requests look
-/// the same.
+/// Checks that the headers which decide a request's destination and effect are signed. Otherwise a
+/// third party could change them. Also refuses invalid header names, because a name from the query
+/// could contain line breaks and make two requests canonicalize alike.
 fn check_signed_headers(request: &SignedRequest<'_>, presented: &Presented<'_>) -> Result<(), ApiError> {
     let is_name = |name: &str| {
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'))
@@ -216,8 +216,8 @@ fn check_signed_headers(request: &SignedRequest<'_>, presented: &Presented<'_>) 
     ];
     for (name, written) in must_be {
         let is_sent = name == "host" || request.header(name).is_some();
-        // Where the signature is in the query, the date is too, and is signed with it.
-        let is_elsewhere = name == "x-amz-date" && presented.place == Place::Query;
+        // A presigned request has its date in the query, which is always signed.
+        let is_elsewhere = name == "x-amz-date" && presented.place == SignatureLocation::Query;
         if is_sent && !is_elsewhere && !is_signed(name) {
             return Err(invalid(format!("'{written}' must be a 'SignedHeader' in the AWS Authorization.")));
         }

@@ -1,5 +1,5 @@
-//! What a request says of its signature, in the header `Authorization` or in the query (a presigned
-//! request).
+//! Extracts the parts of a signature from the `Authorization` header, or from the query of a
+//! presigned request.
 
 use std::borrow::Cow;
 
@@ -7,15 +7,15 @@ use super::query::decoded_query;
 use super::{SignedRequest, incomplete, invalid};
 use crate::http::dynamodb::error::ApiError;
 
-/// How old a presigned request may be that does not say it, in seconds.
+/// The lifetime of a signature without `X-Amz-Expires`, in seconds.
 const EXPIRES_DEFAULT_S: u64 = 15 * 60;
 
-/// No presigned request is valid for longer, in seconds: a week.
+/// The maximum lifetime of a presigned request, in seconds (one week).
 const EXPIRES_MAX_S: u64 = 7 * 24 * 60 * 60;
 
 /// Where the signature is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum SignatureLocation {
     Header,
     Query,
 }
@@ -23,13 +23,13 @@ pub(super) enum Place {
 /// The parts of a signature, as presented. None of them has been checked.
 #[derive(Debug)]
 pub(super) struct Presented<'a> {
-    pub(super) place: Place,
+    pub(super) place: SignatureLocation,
     pub(super) algorithm: Cow<'a, str>,
     pub(super) credential: Cow<'a, str>,
     pub(super) signed_headers: Cow<'a, str>,
     pub(super) signature: Cow<'a, str>,
     pub(super) date: Cow<'a, str>,
-    /// For how long after its date it is valid, in seconds.
+    /// How long after its date the signature is valid, in seconds.
     pub(super) expires_s: u64,
 }
 
@@ -66,7 +66,7 @@ impl<'a> Presented<'a> {
             return Err(incomplete_header(authorization, parts));
         };
         Ok(Self {
-            place: Place::Header,
+            place: SignatureLocation::Header,
             algorithm: algorithm.into(),
             credential: credential.into(),
             signed_headers: signed_headers.into(),
@@ -100,7 +100,7 @@ impl<'a> Presented<'a> {
                 }
             },
         };
-        Ok(Self { place: Place::Query, algorithm, credential, signed_headers, signature, date, expires_s })
+        Ok(Self { place: SignatureLocation::Query, algorithm, credential, signed_headers, signature, date, expires_s })
     }
 }
 

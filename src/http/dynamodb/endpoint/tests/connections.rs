@@ -1,4 +1,4 @@
-//! What becomes of connections: bodies that are slow, too large or break off.
+//! Tests of connection reuse, and of bodies that are too slow or too large.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,7 +9,7 @@ use actix_web::{App, HttpServer, rt};
 use super::Echo;
 use crate::http::dynamodb::endpoint::Endpoint;
 
-/// Serves on a port of this machine until the test ends.
+/// Serves on a local port until the test ends.
 fn serve(deadline: Duration) -> SocketAddr {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -32,12 +32,12 @@ fn connect(address: SocketAddr) -> TcpStream {
 const HEAD: &str = "POST / HTTP/1.1\r\nHost: a\r\nX-Amz-Target: DynamoDB_20120810.ListTables\r\n\
                     Content-Type: application/x-amz-json-1.0\r\n";
 
-/// All that comes until the server closes the connection.
+/// Reads until the server closes the connection.
 fn read_to_end(stream: &mut TcpStream) -> String {
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer) {
         Ok(_) => {}
-        // The server closed while more was on its way.
+        // The server closed the connection while the request was still arriving.
         Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
         Err(error) => panic!("the connection is not closed: {error}"),
     }
@@ -105,7 +105,7 @@ fn a_body_that_grows_too_large_is_cut_off() {
         }
     }
     let answer = read_to_end(&mut stream);
-    // What was on its way may have taken the answer with it; the connection is closed in any case.
+    // A reset may have discarded the reply. The connection is closed either way.
     assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 413"), "{answer}");
 }
 

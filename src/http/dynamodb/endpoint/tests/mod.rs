@@ -1,4 +1,4 @@
-//! The resource as a client sees it, around an API that gives back what it was asked.
+//! Tests the endpoint as a client sees it, with an API that echoes each request.
 
 mod connections;
 
@@ -21,7 +21,7 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::Request;
 use crate::http::dynamodb::requests::tests::properties;
 
-/// Gives back the operation's name, who asked, and the item of a put.
+/// Replies with the operation's name, the caller, and the item of a put.
 pub(super) struct Echo;
 
 impl Api for Echo {
@@ -42,14 +42,13 @@ impl Api for Echo {
     }
 }
 
-/// What came back.
-struct Answer {
+struct TestResponse {
     status: StatusCode,
     headers: HeaderMap,
     body: Bytes,
 }
 
-impl Answer {
+impl TestResponse {
     fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }
@@ -58,7 +57,7 @@ impl Answer {
         std::str::from_utf8(&self.body).unwrap()
     }
 
-    /// What all replies have.
+    /// Asserts the headers that every reply must have.
     fn check(&self) {
         let id = self.header("x-amzn-requestid").unwrap();
         assert!(id.len() == 52 && id.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase()), "{id}");
@@ -66,14 +65,14 @@ impl Answer {
     }
 }
 
-async fn ask_of(endpoint: Endpoint<Echo>, request: TestRequest) -> Answer {
+async fn ask_of(endpoint: Endpoint<Echo>, request: TestRequest) -> TestResponse {
     let app = init_service(App::new().configure(|config| endpoint.register(config))).await;
     let response = call_service(&app, request.to_request()).await;
     let (status, headers) = (response.status(), response.headers().clone());
-    Answer { status, headers, body: read_body(response).await }
+    TestResponse { status, headers, body: read_body(response).await }
 }
 
-async fn ask(request: TestRequest) -> Answer {
+async fn ask(request: TestRequest) -> TestResponse {
     let answer = ask_of(Endpoint::new(Echo), request).await;
     answer.check();
     answer
@@ -120,9 +119,9 @@ async fn errors_have_their_status_and_type() {
     );
 }
 
-/// The texts and checksums are those that the service was seen to answer with.
+/// The texts and checksums were recorded from DynamoDB.
 #[actix::test]
-async fn what_is_no_request_is_not_found() {
+async fn other_methods_and_content_types_get_404() {
     let requests = [
         TestRequest::with_uri("/").method(actix_web::http::Method::PUT),
         TestRequest::delete().uri("/"),
@@ -143,7 +142,7 @@ async fn what_is_no_request_is_not_found() {
 }
 
 #[actix::test]
-async fn who_only_looks_hears_how_the_node_is() {
+async fn a_get_reports_the_health_of_the_node() {
     let health = Health::starting();
     let look = |request| ask_of(Endpoint::new(Echo).health(health.clone()), request);
     let waits = look(TestRequest::get().uri("/")).await;
@@ -151,7 +150,7 @@ async fn who_only_looks_hears_how_the_node_is() {
     assert_eq!(look(TestRequest::with_uri("/").method(actix_web::http::Method::HEAD)).await.status, 503);
     health.ready();
     assert_eq!(look(TestRequest::with_uri("/").method(actix_web::http::Method::HEAD)).await.status, 200);
-    // As browsers ask.
+    // Browsers send this `Accept` header.
     let person = TestRequest::get().uri("/").insert_header(("accept", "text/html,application/xhtml+xml,*/*;q=0.8"));
     let page = look(person).await;
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
@@ -159,7 +158,7 @@ async fn who_only_looks_hears_how_the_node_is() {
 }
 
 #[actix::test]
-async fn bodies_are_looked_at_before_targets() {
+async fn the_body_is_checked_before_the_target() {
     let json = |body: &'static str| {
         TestRequest::post().uri("/").insert_header(("content-type", "application/json")).set_payload(body)
     };
@@ -216,7 +215,7 @@ fn zipped(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[actix::test]
-async fn packed_bodies_are_unpacked() {
+async fn compressed_bodies_are_decompressed() {
     let packed = |body: Vec<u8>| post("PutItem", body).insert_header(("content-encoding", "GZIP"));
     let answer = ask(packed(zipped(PUT.as_bytes()))).await;
     assert_eq!((answer.status, answer.text()), (StatusCode::OK, PUT_REPLY));
@@ -230,7 +229,7 @@ async fn packed_bodies_are_unpacked() {
 }
 
 #[actix::test]
-async fn a_bomb_does_not_go_off() {
+async fn a_decompression_bomb_is_refused() {
     let bomb = zipped(&vec![b' '; 17 << 20]);
     assert!(bomb.len() < 100_000);
     let answer = ask(post("PutItem", bomb).insert_header(("content-encoding", "gzip"))).await;
@@ -241,7 +240,7 @@ async fn a_bomb_does_not_go_off() {
 }
 
 #[actix::test]
-async fn large_replies_are_packed_for_who_asks() {
+async fn large_replies_are_compressed_if_the_client_accepts_gzip() {
     let large = format!(r#"{{"TableName": "abc", "Item": {{"a": {{"S": "{}"}}}}}}"#, "x".repeat(5000));
     let asked = |codings: &'static str| post("PutItem", large.clone()).insert_header(("accept-encoding", codings));
     for codings in ["gzip", "br, GZIP;q=0.5", "deflate , gzip"] {
@@ -296,7 +295,7 @@ mod signed {
     }
 
     #[actix::test]
-    async fn all_else_is_refused_before_it_is_read() {
+    async fn a_bad_signature_is_refused_before_the_body_is_parsed() {
         let answer = ask_of(endpoint(), request(SIGNATURE, "not json")).await;
         assert!(answer.text().contains("#InvalidSignatureException"), "{}", answer.text());
         let answer = ask_of(endpoint(), post("PutItem", "not json")).await;
@@ -315,16 +314,16 @@ mod signed {
     }
 }
 
-/// A request of bytes that a header can have, and a body that is more or less one.
+/// A random request with valid header bytes and a possibly malformed body.
 #[derive(Clone, Debug)]
-struct Odd {
+struct ArbitraryRequest {
     method: &'static str,
     uri: String,
     headers: Vec<(&'static str, Vec<u8>)>,
     body: Vec<u8>,
 }
 
-fn odd() -> impl Strategy<Value = Odd> {
+fn odd() -> impl Strategy<Value = ArbitraryRequest> {
     const NAMES: [&str; 10] = [
         "authorization",
         "x-amz-date",
@@ -369,12 +368,12 @@ fn odd() -> impl Strategy<Value = Odd> {
     (method, uri, headers, target, kind, body).prop_map(|(method, uri, mut headers, target, kind, body)| {
         headers.push(("x-amz-target", target));
         headers.push(("content-type", kind.to_vec()));
-        Odd { method, uri, headers, body }
+        ArbitraryRequest { method, uri, headers, body }
     })
 }
 
 #[test]
-fn nothing_that_is_sent_makes_it_fail() {
+fn no_request_causes_a_server_error() {
     let keys = || vec![crate::http::dynamodb::signature::AccessKey::new("a", "secret")];
     let system = rt::System::new();
     let mut runner = TestRunner::new(Config::with_cases(512));
@@ -387,7 +386,7 @@ fn nothing_that_is_sent_makes_it_fail() {
         }
         let endpoint = Endpoint::new(Echo).origins(Origins::Any).keys(if with_keys { keys() } else { Vec::new() });
         let answer = system.block_on(ask_of(endpoint, request));
-        // The API behind it is unavailable for one operation.
+        // `Echo` answers `DeleteTable` with a 503.
         let is_given = answer.status == 503 && answer.text().contains("no quorum");
         prop_assert!(answer.status.as_u16() < 500 || is_given, "{} {:?}", answer.status, answer.body);
         Ok(())

@@ -1,4 +1,4 @@
-//! Requests from their bodies: what is taken, and in which words what is not.
+//! Tests which request bodies are accepted, and the error messages for the others.
 
 pub(crate) mod properties;
 
@@ -35,8 +35,8 @@ const NOT_A_NUMBER: &str = "The parameter cannot be converted to a numeric value
 const TOO_DEEP: &str =
     "Nesting Levels have exceeded supported limits: Attributes in the item have nested levels beyond supported limit";
 
-/// A value, what the older words are, and the current ones where they differ.
-fn values_that_cannot_be() -> Vec<(Value, String, Option<String>)> {
+/// Returns invalid values, each with its older error message and, if different, its current one.
+fn invalid_values() -> Vec<(Value, String, Option<String>)> {
     let same = |value: Value, words: &str| (value, words.to_owned(), None);
     let both = |value: Value, older: &str, current: &str| (value, older.to_owned(), Some(current.to_owned()));
     vec![
@@ -87,22 +87,22 @@ fn values_that_cannot_be() -> Vec<(Value, String, Option<String>)> {
     ]
 }
 
-/// A text within so many maps.
+/// Returns a string nested in this many maps.
 fn nested(maps: usize) -> Value {
     (0..maps).fold(json!({"S": "leaf"}), |value, _| json!({"M": {"n": value}}))
 }
 
 #[test]
-fn values_that_cannot_be_are_refused_in_the_words_of_their_operation() {
+fn invalid_values_are_refused_with_the_wording_of_their_operation() {
     // Without optimization, `json!` needs more than a test's stack for a thousand levels.
     std::thread::Builder::new().stack_size(32 << 20).spawn(each_operation_refuses_them).unwrap().join().unwrap();
 }
 
 fn each_operation_refuses_them() {
     let too_deep = [nested(100), nested(1000)];
-    for (value, older, current) in values_that_cannot_be() {
+    for (value, older, current) in invalid_values() {
         let current = current.as_deref().unwrap_or(&older);
-        // A body too deep to be parsed is refused before its operation's words are known.
+        // A body that is too deep to parse is refused before the operation's wording applies.
         let is_parsed = !too_deep.contains(&value);
         let is_bare = |text: &str| text.starts_with("One or more parameter values were invalid");
         let envelope = if is_parsed && !is_bare(current) { "1 validation error detected: " } else { "" };
@@ -121,7 +121,7 @@ fn each_operation_refuses_them() {
 }
 
 #[test]
-fn the_key_to_go_on_from_is_named_where_the_service_names_it() {
+fn an_invalid_start_key_gets_the_prefix_only_where_dynamodb_adds_it() {
     let scan = |value: Value| json!({"TableName": "abc", "ExclusiveStartKey": {"a": value}});
     let prefix = "The provided starting key is invalid: ";
     assert_eq!(refusal(Operation::Scan, &scan(json!({}))), format!("{prefix}{EMPTY}"));
@@ -130,7 +130,7 @@ fn the_key_to_go_on_from_is_named_where_the_service_names_it() {
 }
 
 #[test]
-fn what_is_good_is_taken() {
+fn valid_requests_are_decoded() {
     let put = json!({
         "TableName": "arn:aws:dynamodb:eu-west-1:123456789012:table/Music",
         "Item": {
@@ -169,7 +169,7 @@ fn of_equal_names_the_last_counts() {
     assert_eq!(request.item, item_from_dynamodb_json(&json!({"a": {"S": "3"}, "b": {"S": "2"}})).unwrap());
 }
 
-/// It is also the one that is checked.
+/// The duplicate that wins is also the one that is validated.
 #[test]
 fn nothing_unchecked_hides_behind_an_equal_name() {
     let twice = r#"{"TableName": "abc", "Item": {}, "TableName": "a!"}"#;
@@ -191,7 +191,7 @@ fn a_name_of_the_parser_is_a_name_like_any_other() {
 }
 
 #[test]
-fn what_is_no_json_is_refused_without_a_text() {
+fn invalid_json_is_refused_without_a_message() {
     let bodies: [&[u8]; 8] = [b"", b"hi", b"{", b"{}}", b"{\"a\": \xff}", b"\"\xc3\"", b"[]", b"\"x\""];
     for body in bodies {
         let error = Request::read(Operation::ListTables, body).unwrap_err();
@@ -200,7 +200,7 @@ fn what_is_no_json_is_refused_without_a_text() {
 }
 
 #[test]
-fn expressions_and_what_was_before_them_do_not_go_together() {
+fn expressions_and_legacy_parameters_cannot_be_mixed() {
     let cases = [
         (
             Operation::PutItem,

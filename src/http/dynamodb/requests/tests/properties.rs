@@ -1,4 +1,4 @@
-//! Any request that fits the tables is taken, and nothing that is sent makes reading it panic.
+//! Every request that matches its shape is accepted, and no input makes decoding panic.
 
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ use crate::http::dynamodb::requests::Request;
 use crate::http::dynamodb::shapes::{Kind, Lengths, Presence, Range, Shape, Structure};
 use crate::item::{arbitrary, value_to_dynamodb_json};
 
-/// Parameters of an operation with nothing wrong in them.
+/// Generates valid parameters for an operation.
 pub(crate) fn valid(operation: Operation) -> BoxedStrategy<Value> {
     structure(operation.shape())
 }
@@ -26,7 +26,7 @@ fn structure(structure: &'static Structure) -> BoxedStrategy<Value> {
         .fold(Just(Map::new()).boxed(), |members, member| {
             let is_there = match member.presence {
                 Presence::Optional => prop_oneof![2 => Just(false), 1 => Just(true)].boxed(),
-                Presence::Required | Presence::Told(_) => Just(true).boxed(),
+                Presence::Required | Presence::RequiredFirst(_) => Just(true).boxed(),
             };
             let value = is_there.prop_flat_map(|is_there| match is_there {
                 true => shape(member.shape).prop_map(Some).boxed(),
@@ -86,7 +86,7 @@ fn text(kind: Kind, lengths: Lengths) -> BoxedStrategy<Value> {
     text.prop_map(Value::from).boxed()
 }
 
-/// The rules that the tables do not have.
+/// Returns whether the error comes from a rule that the shapes do not express.
 fn is_refused_for_more(error: &ApiError) -> bool {
     let message = error.message().unwrap_or_default();
     ["Can not use both", "The Tag Key", "The Tag Value", "is not supported by this server"]
@@ -96,7 +96,7 @@ fn is_refused_for_more(error: &ApiError) -> bool {
 
 proptest! {
     #[test]
-    fn what_fits_the_tables_is_taken((operation, body) in operation().prop_flat_map(|operation| (Just(operation), valid(operation)))) {
+    fn a_request_that_matches_its_shape_is_accepted((operation, body) in operation().prop_flat_map(|operation| (Just(operation), valid(operation)))) {
         match Request::read(operation, body.to_string().as_bytes()) {
             Ok(request) => prop_assert_eq!(request.operation(), operation),
             Err(error) => prop_assert!(is_refused_for_more(&error), "{} {body}: {error:?}", operation.name()),
@@ -104,7 +104,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_damaged_is_taken_or_refused_with_a_400(
+    fn a_corrupted_body_is_accepted_or_refused_with_a_400(
         (operation, body) in operation().prop_flat_map(|operation| (Just(operation), valid(operation))),
         damages in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
@@ -118,10 +118,10 @@ proptest! {
         }
     }
 
-    /// Where a value of another type stands, the body is refused: tables and types agree on what
-    /// can be.
+    /// A value of the wrong type is refused by the shape check, never by the decoder. So shapes and
+    /// request types agree.
     #[test]
-    fn what_is_exchanged_is_refused_by_the_tables_if_at_all(
+    fn a_wrong_type_is_never_left_for_the_decoder_to_refuse(
         (operation, body) in operation().prop_flat_map(|operation| (Just(operation), valid(operation))),
         at in any::<prop::sample::Index>(),
         other in prop::sample::select(&[r"1", r#""x""#, "[]", "{}", "true", "null", "[1]", r#"{"S":1}"#, "1e99"][..]),
@@ -141,7 +141,7 @@ proptest! {
     }
 }
 
-/// Puts another value in the place of one of those in a document.
+/// Replaces one value in a JSON document.
 fn exchange(json: &mut Value, at: prop::sample::Index, other: &Value) {
     let places = places(json);
     let place = &places[at.index(places.len())];

@@ -1,5 +1,4 @@
-//! Signatures of an independent signer, whole and damaged, and the words for what is wrong with
-//! them.
+//! Tests valid and corrupted signatures from an independent signer, and the error messages.
 
 mod vectors;
 
@@ -58,7 +57,7 @@ impl Client {
         self
     }
 
-    /// Signs all headers that there are.
+    /// Signs all headers of the request.
     fn signed(self, key: (&str, &str)) -> Self {
         self.signed_for(key, &format!("{}/20150830/eu-west-1/dynamodb/aws4_request", key.0))
     }
@@ -121,14 +120,14 @@ fn signed() -> Client {
 }
 
 #[test]
-fn a_right_signature_says_who_asks() {
+fn a_valid_signature_identifies_the_caller() {
     let identity = Identity { access_key_id: ID.to_owned(), region: "eu-west-1".to_owned() };
     assert_eq!(signed().verify(), Ok(identity));
-    // The same with spaces, folded lines and values in several lines, as proxies may leave them.
+    // Proxies may add whitespace or fold lines, which must not break the signature.
     let folded = Client::new().with("x-note", "a b").signed((ID, SECRET)).with("x-note", "  a \t\r\n b ");
     assert!(folded.verify().is_ok());
     assert!(Client::new().with("x-amz-content-sha256", "UNSIGNED-PAYLOAD").signed((ID, SECRET)).verify().is_ok());
-    // Some clients leave the port out of what they sign, and send it.
+    // Some clients send the port but do not sign it.
     let bare = || Client::new().with("host", "localhost").signed((ID, SECRET));
     assert!(bare().with("host", "localhost:8000").verify().is_ok());
     assert!(bare().with("host", "localhost.evil:8000").verify().is_err());
@@ -137,7 +136,7 @@ fn a_right_signature_says_who_asks() {
 }
 
 #[test]
-fn an_unsigned_request_is_told_so() {
+fn an_unsigned_request_gets_missing_authentication_token() {
     for client in
         [Client::new(), Client::new().with("authorization", "AWS4"), Client::new().with("authorization", "Basic eA==")]
     {
@@ -149,7 +148,7 @@ fn an_unsigned_request_is_told_so() {
 }
 
 #[test]
-fn what_is_missing_in_the_header_is_named() {
+fn missing_parts_of_the_header_are_named() {
     let cases = [
         (
             "AWS4-",
@@ -182,7 +181,7 @@ fn what_is_missing_in_the_header_is_named() {
 }
 
 #[test]
-fn what_is_missing_in_the_query_is_named() {
+fn missing_parts_of_the_query_are_named() {
     let in_query = |query: &str| Client { query: query.to_owned(), ..Client::new() }.refusal();
     assert_eq!(
         in_query("X-Amz-Algorithm"),
@@ -231,14 +230,14 @@ fn a_signature_is_good_for_fifteen_minutes_either_way() {
 }
 
 #[test]
-fn what_decides_must_be_signed() {
+fn headers_that_affect_the_request_must_be_signed() {
     for (name, written) in [("host", "Host"), ("x-amz-target", "X-Amz-Target"), ("x-amz-date", "X-Amz-Date")] {
         let client = signed();
         let authorization = client.authorization().replace(&format!("{name};"), "").replace(&format!(";{name},"), ",");
         let message = format!("'{written}' must be a 'SignedHeader' in the AWS Authorization.");
         assert_eq!(client.with("authorization", &authorization).refusal(), ("InvalidSignatureException", message));
     }
-    // What a write supersedes: a third party must not add it.
+    // The context decides which versions a write supersedes, so a third party must not add one.
     let message = "'X-Slipring-Context' must be a 'SignedHeader' in the AWS Authorization.".to_owned();
     assert_eq!(signed().with("x-slipring-context", "A").refusal(), ("InvalidSignatureException", message));
     assert!(Client::new().with("x-slipring-context", "A").signed((ID, SECRET)).verify().is_ok());
@@ -305,7 +304,7 @@ fn secrets_are_not_shown() {
 }
 
 #[test]
-fn a_claimed_region_is_found_and_not_believed_to_be_text() {
+fn a_claimed_region_is_extracted_and_validated() {
     fn region(text: &str) -> Option<&str> {
         claimed_region(text.as_bytes())
     }

@@ -1,6 +1,6 @@
-//! The signatures of AWS's own test suite for Signature Version 4, as its client libraries carry
-//! it. The cases that switch off the normalization of paths, or carry tokens of sessions, are left
-//! out: this server knows neither.
+//! AWS's own test vectors for Signature Version 4, as shipped with its client libraries. Cases that
+//! disable path normalization or use session tokens are omitted, because this server supports
+//! neither.
 
 use sha2::{Digest, Sha256};
 
@@ -81,7 +81,7 @@ fn the_signatures_of_the_suite_are_right_and_no_others() {
     }
 }
 
-/// Only its path is published: it is encoded once more than it was sent.
+/// AWS publishes only the canonical path for this case. The path is percent-encoded a second time.
 #[test]
 fn an_encoded_path_is_encoded_again() {
     let path =
