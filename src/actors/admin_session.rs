@@ -1,7 +1,7 @@
-//! Answers an operator's questions about the node: what `status` and `metrics` show.
+//! Answers an operator's `status` and `metrics` requests.
 //!
-//! Bridge sessions speak to it, and HTTP's `/metrics`; it asks `HintedHandoff`, `AntiEntropy`,
-//! `MetadataLog`, `LoadMonitor` and `RingManager`. It changes nothing.
+//! Bridge sessions and HTTP's `/metrics` send to it. It queries `HintedHandoff`, `AntiEntropy`,
+//! `MetadataLog`, `LoadMonitor` and `RingManager`, and changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,48 +29,43 @@ use crate::messages::repair::{DescribeRepair, RepairStatus};
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 
-/// How often the gauges are updated that no event updates.
+/// How often the polled gauges are refreshed.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What an [`AdminSession`] is told.
+/// The dependencies and settings of an [`AdminSession`].
 #[derive(Clone)]
 pub struct AdminParts {
-    /// Shows the view.
     pub view: Recipient<ReadView>,
-    /// Counts the hints.
     pub hints: Recipient<CountHints>,
-    /// Knows what nodes miss that no hint will bring.
+    /// Reports the missed writes that no hint will deliver.
     pub lost_hints: Recipient<DescribeHints>,
-    /// Knows which ranges differ.
+    /// Reports which ranges differ.
     pub repair: Recipient<DescribeRepair>,
-    /// Knows whether the log of metadata has a leader.
+    /// Reports whether the metadata log has a leader.
     pub metadata: Recipient<DescribeMetadata>,
-    /// Knows who is out of balance.
+    /// Reports the nodes whose load is out of balance.
     pub imbalance: Recipient<DescribeImbalance>,
-    /// Knows who runs twice.
+    /// Reports the nodes that run twice.
     pub register: Arc<PeerRegister>,
-    /// Knows whose clock is wrong.
+    /// Reports the nodes whose clock is wrong.
     pub time: Arc<ClusterTime>,
-    /// Knows how full the disk is.
+    /// Reports disk usage.
     pub storage: Arc<dyn Storage>,
-    /// The cluster's name.
     pub cluster_name: String,
-    /// The cluster's UUID.
     pub cluster_uuid: uuid::Uuid,
     /// `storage.durability`.
     pub durability: String,
-    /// The metrics of this process.
     pub metrics: Metrics,
 }
 
-/// The one who answers operators.
+/// The actor that serves status and metrics.
 pub struct AdminSession {
     parts: AdminParts,
     started: Instant,
 }
 
 impl AdminSession {
-    /// Counts its uptime from now.
+    /// The reported uptime counts from this call.
     pub fn new(parts: AdminParts) -> Self {
         Self { parts, started: Instant::now() }
     }
@@ -195,7 +190,8 @@ fn warning_of_restore(table: &TableSchema) -> String {
     format!("the table `{}` is neither served nor backed up: {state}", table.name)
 }
 
-/// Where too few nodes are up for R and W, by tables that have their own and by the others.
+/// Warns if too few nodes are up for R or W. Checks the default quorum and each table that has its
+/// own.
 fn warnings_of_quorum(view: &View) -> Vec<String> {
     let has_own = |table: &&TableSchema| table.n.is_some() || table.r.is_some() || table.w.is_some();
     let own = view.tables.iter().filter(has_own);
@@ -221,7 +217,7 @@ fn warnings_of_quorum(view: &View) -> Vec<String> {
     subjects.filter_map(warning).collect()
 }
 
-/// For how many partitions fewer than R and W nodes can be asked.
+/// Counts the partitions with fewer than R reachable replicas, and those with fewer than W.
 fn unserved(view: &View, quorums: Quorums) -> [usize; 2] {
     let mut unserved = [0, 0];
     for partition in view.ring().partition_ids() {
@@ -274,8 +270,8 @@ fn warning_of_balance(imbalance: &[(NodeId, Balance)]) -> Option<String> {
 
 fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<String> {
     let mut warnings = Vec::new();
-    // What a node misses is passed on from hinted handoff to anti-entropy, and for a moment known
-    // to both.
+    // Hinted handoff passes dirty ranges on to anti-entropy, and both report them for a moment. So
+    // take the maximum, not the sum.
     let mut dirty: BTreeMap<&NodeId, u64> = BTreeMap::new();
     let known = repair.peers.iter().map(|peer| (&peer.peer, peer.dirty));
     let kept = lost_hints.iter().map(|row| (&row.pending.target, u64::from(row.dirty_ranges)));
@@ -359,16 +355,16 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_repairs_and_has_nothing_to_repair_is_no_reason_to_warn() {
+    fn idle_repair_causes_no_warning() {
         assert_eq!(warnings_of_repair(&repair(&[("b", 0), ("c", 0)]), &[lost("b", 0)]), [""; 0]);
     }
 
     #[test]
-    fn dirty_ranges_are_a_reason_whoever_knows_of_them() {
+    fn dirty_ranges_from_repair_or_hints_cause_a_warning() {
         let said = "3 range(s) differ from what b should hold, or may: see `repair status` and `hints`";
         assert_eq!(warnings_of_repair(&repair(&[("b", 3), ("c", 0)]), &[]), [said]);
         assert_eq!(warnings_of_repair(&repair(&[("b", 0)]), &[lost("b", 3), lost("c", 0)]), [said]);
-        // Both know of the same, or one of more.
+        // Both report the same ranges, and one of them reports more.
         assert_eq!(warnings_of_repair(&repair(&[("b", 2)]), &[lost("b", 3)]), [said]);
         assert_eq!(
             warnings_of_repair(&repair(&[("b", 3), ("d", 1)]), &[lost("c", 2)]),
@@ -377,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn repair_that_does_not_go_on_is_a_reason() {
+    fn paused_or_disabled_repair_causes_a_warning() {
         let paused = RepairStatus { paused: true, ..repair(&[]) };
         assert_eq!(warnings_of_repair(&paused, &[]), ["repair is paused on this node: `repair resume` lets it go on"]);
         let off = RepairStatus { enabled: false, ..paused };
@@ -388,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn who_stays_out_of_balance_is_named() {
+    fn nodes_that_stay_out_of_balance_are_named() {
         assert_eq!(warning_of_balance(&[]), None);
         let of = |of_mean| Balance { share: 0.3, of_mean };
         let said = warning_of_balance(&[(node("a"), of(1.234)), (node("c"), of(0.71))]);
@@ -400,7 +396,7 @@ mod tests {
         );
     }
 
-    /// As `a` sees a cluster of three when only these can be reached.
+    /// Returns `a`'s view of a cluster of three in which only these nodes are reachable.
     fn view(reachable: &[&str]) -> View {
         let members = ["a", "b", "c"].map(|name| Member { id: node(name), zone: None, weight: 1 });
         let careful = TableSchema { r: Some(3), ..TableSchema::kv() };
@@ -416,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_find_too_few_nodes_are_foretold() {
+    fn too_few_nodes_for_a_quorum_cause_a_warning() {
         assert_eq!(warnings_of_quorum(&view(&["a", "b", "c"])), [""; 0]);
         assert_eq!(
             warnings_of_quorum(&view(&["a", "b"])),

@@ -166,8 +166,7 @@ pub struct Control {
 }
 
 impl Control {
-    /// Has this recipient told of all that members agree on from now on, and of the present state
-    /// at once.
+    /// Subscribes `follower` to the cluster's metadata. It receives the current state at once.
     pub fn follow_metadata(&self, follower: Recipient<MetadataChanged>) {
         self.log.do_send(FollowMetadata(follower));
     }
@@ -188,10 +187,10 @@ pub fn start_control(
     blueprint.connected.introduce(blueprint.replica.epoch, port, others.collect(), blueprint.twice.clone());
     let ring = RingManager::new(Arc::clone(view), blueprint.left.clone(), metrics.clone()).start();
     let detector = start_detector(blueprint, view, &ring, rng.random());
-    // Before any `Links`: a link to a new member that is ready before the detector has heard of the
-    // member would count as none.
+    // Subscribe the detector before any `Links`. It would ignore a link to a new member that comes
+    // up before it knows the member.
     ring.do_send(Subscribe(detector.clone().recipient()));
-    // The number behind the last worker's stands for the control thread.
+    // The control thread takes the number after the last worker's.
     let links = start_links(blueprint, view, blueprint.workers, &detector, connector, rng.random());
     links.do_send(FollowLinks::new(detector.clone().recipient(), |peer| peer.clone().recipient()));
     let lives = LifeWatch::new(view.local.clone(), Arc::clone(&blueprint.connected), metrics.clone()).start();
@@ -299,7 +298,7 @@ fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &A
         wall: Arc::clone(&blueprint.wall),
         bounds: blueprint.hint_bounds(),
         rate: RateBounds::new(config.rate_min, config.rate_max),
-        // Without comparisons, dirty ranges stay where they are known.
+        // With anti-entropy off, hinted handoff keeps the dirty ranges.
         repair: blueprint.config.anti_entropy.enabled.then(|| repair.clone().recipient()),
         metrics: blueprint.metrics.clone(),
         lag: IndexLag::new(Arc::clone(&blueprint.indexes), blueprint.metrics.indexes.clone()),
@@ -377,7 +376,7 @@ fn start_load_balancer(
     LoadBalancer::new(parts).start()
 }
 
-/// Starts the detector. The links report to it, and carry what it says.
+/// Starts the failure detector. The links report to it and carry its gossip.
 fn start_detector(blueprint: &Blueprint, view: &View, ring: &Addr<RingManager>, seed: u64) -> Addr<FailureDetector> {
     let detector = FailureDetector::new(DetectorParts {
         own: Life { node: view.local.clone(), generation: blueprint.replica.epoch },
@@ -459,22 +458,21 @@ fn start_anti_entropy(
     Ok(context.run(repair))
 }
 
-/// What every worker stands on once all shards and the control actors run.
+/// What a worker needs once all shards and the control actors are running.
 #[derive(Clone)]
 pub struct Foundation {
-    /// What all parts share.
     pub blueprint: Blueprint,
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// All shards of this node, in order.
     pub shards: Vec<Shard>,
     /// Their sequencers, in order.
     pub sequencers: Vec<Sequencer>,
-    /// The actors that exist once.
+    /// The actors that exist once per node.
     pub control: Control,
 }
 
-/// Starts the rest of a worker on the current thread and opens its door.
+/// Starts the rest of a worker on the current thread, and begins to accept connections.
 pub fn start_worker(
     foundation: &Foundation,
     worker: usize,
@@ -598,7 +596,8 @@ fn start_transactions(
     TransactionCoordinator::new(parts).start()
 }
 
-/// One worker looks after the transactions of the whole node whose coordinators are gone.
+/// Starts the recovery of transactions whose coordinators are gone. One worker does this for the
+/// whole node.
 fn start_recovery(
     blueprint: &Blueprint,
     coordinator: &Addr<ReplicationCoordinator>,
@@ -616,7 +615,7 @@ fn start_recovery(
     TransactionRecovery::new(parts).start();
 }
 
-/// One worker deletes what expires on the whole node.
+/// Starts the deletion of expired items. One worker does this for the whole node.
 fn start_expiry(
     blueprint: &Blueprint,
     coordinator: &Addr<ReplicationCoordinator>,
@@ -634,7 +633,7 @@ fn start_expiry(
     ItemExpirer::new(parts).start();
 }
 
-/// What this node answers to clients, admins and peers, and who does.
+/// Maps each operation of clients, admins and peers to the actor that serves it.
 fn routes(foundation: &Foundation, clients: &ClientRecipients, coordinator: &Addr<ReplicationCoordinator>) -> Routes {
     let Foundation { shards, sequencers, control, .. } = foundation;
     let Control {
@@ -744,7 +743,7 @@ where
     actors.iter().map(|actor| actor.clone().recipient())
 }
 
-/// Starts the links of a thread. They follow the view once they are subscribed to it.
+/// Starts the actor that checks whether this node still belongs to the cluster.
 fn start_belonging(
     blueprint: &Blueprint,
     view: &Arc<View>,

@@ -1,4 +1,4 @@
-//! What all parts of a node share, and the cluster as a node sees it first.
+//! The state that all parts of a node share, and the node's initial view of the cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -32,45 +32,42 @@ use crate::wire::handshake::Secret;
 /// What all parts of a node share. Cheap to clone, and may cross threads.
 #[derive(Clone)]
 pub struct Blueprint {
-    /// The configuration.
     pub config: Arc<Config>,
-    /// How many workers there are.
+    /// The number of worker threads.
     pub workers: usize,
-    /// Who this node is.
+    /// This node's identity.
     pub local: LocalIdentity,
-    /// The data directory in this life.
+    /// Identifies the data directory and its current generation.
     pub replica: ReplicaId,
-    /// The cluster.
+    /// The cluster that this node founded or joined.
     pub founded: FoundedCluster,
-    /// The cluster's secret.
     pub secret: Option<Secret>,
     /// For reads.
     pub storage: Arc<dyn Storage>,
     /// For writes.
     pub commit: Arc<dyn CommitterSource>,
-    /// The time that the node goes by.
+    /// The wall clock, corrected by `time`.
     pub wall: WallClock,
-    /// Where that comes from.
+    /// Compares this node's clock with those of its peers.
     pub time: Arc<ClusterTime>,
-    /// What the process costs.
+    /// Measures the CPU time of the process.
     pub cpu: CpuClock,
-    /// Where writes of clients begin.
+    /// Holds back new writes while a snapshot is taken.
     pub gate: Arc<WriteGate>,
-    /// Where work is done that waits for disks.
+    /// Runs blocking disk work off the actor threads.
     pub aside: Blocking,
-    /// How far the shards are with indexes.
+    /// Where the shards report their progress in building indexes.
     pub indexes: Arc<IndexRegister>,
     /// The partitions that this node lost with its disk, and has not fetched yet.
     pub unfilled: Arc<Unfilled>,
-    /// The metrics of this process.
     pub metrics: Metrics,
-    /// Told when the storage has failed.
+    /// Notified when the storage has failed.
     pub storage_failed: Recipient<StorageFailed>,
-    /// Told when this node belongs to the cluster no more.
+    /// Notified when this node is no longer a member of the cluster.
     pub left: Recipient<LeftCluster>,
-    /// Told when another process has this one's place.
+    /// Notified when another process runs as this node in its place.
     pub twice: Recipient<RunsTwice>,
-    /// The open bridge connections of the process.
+    /// The number of open bridge connections of the process.
     pub connections: Arc<AtomicUsize>,
     /// The processes of other members that are connected.
     pub connected: ConnectedPeers,
@@ -85,31 +82,28 @@ pub enum ViewError {
     /// N, R and W contradict each other.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
-    /// How many copies there are is a matter of the whole cluster.
+    /// The configured N differs from the cluster's.
     #[error(
         "the cluster keeps {found} copies of each item, replication.n = {configured}: the number is fixed once the cluster is founded"
     )]
     OtherReplicas {
-        /// In the cluster.
         found: usize,
-        /// In the configuration.
         configured: usize,
     },
-    /// It was a member once.
+    /// This node has left the cluster.
     #[error(
         "this node has left the cluster `{cluster}`: to have it joined again, start it with an empty node.data_dir and cluster.seeds"
     )]
     Left {
-        /// The cluster's name.
         cluster: String,
     },
-    /// What is known of the cluster cannot be read.
+    /// The stored metadata cannot be read.
     #[error("the storage cannot be read: {0}")]
     Storage(#[from] ReadError),
 }
 
 impl Blueprint {
-    /// The first view: only this node can be reached.
+    /// Returns the initial view, in which only this node is reachable.
     pub fn first_view(&self) -> Result<View, ViewError> {
         let replication = &self.config.replication;
         let number = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
@@ -156,7 +150,7 @@ impl Blueprint {
     }
 }
 
-/// A registry of connected peers that is empty.
+/// Returns an empty register of connected peers.
 pub fn nobody_connected() -> ConnectedPeers {
     Arc::default()
 }

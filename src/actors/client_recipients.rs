@@ -1,4 +1,4 @@
-//! Where the requests of clients go on a worker: what the bridge and HTTP have in common.
+//! The recipients of client requests on a worker. The bridge and HTTP share them.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
-/// Where the requests of clients go, whichever way they come.
+/// The recipients of client requests, for every protocol.
 #[derive(Clone)]
 pub struct ClientRecipients {
     /// Writes an item.
@@ -29,11 +29,11 @@ pub struct ClientRecipients {
     pub query: Recipient<Query>,
     /// Reads items in the order of an index.
     pub query_index: Recipient<QueryIndex>,
-    /// Changes an item as it is.
+    /// Applies a change that depends on the current item.
     pub modify: Recipient<Modify>,
     /// Changes several items.
     pub transact_write: Recipient<TransactWrite>,
-    /// Reads several items at one time.
+    /// Reads several items atomically.
     pub transact_get: Recipient<TransactGet>,
     /// Changes the tables.
     pub change_tables: Recipient<ChangeTables>,
@@ -42,18 +42,18 @@ pub struct ClientRecipients {
 /// What a worker gives to its HTTP API.
 #[derive(Clone)]
 pub struct WorkerDoors {
-    /// The same as for its bridge.
+    /// The recipients that the bridge uses too.
     pub clients: ClientRecipients,
-    /// Reads that no stand-in answers.
+    /// Reads from primaries only, without fallbacks.
     pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
-    /// Reads that no acknowledged write is missing from.
+    /// Reads that see every acknowledged write.
     pub surely: Recipient<ReadSurely>,
-    /// How far indexes are.
+    /// Reports the progress of index builds.
     pub indexes: Recipient<DescribeIndexes>,
     /// Backups of this node.
     pub backups: BackupRecipients,
-    /// The cluster as it is.
+    /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
-    /// Ends the connections of its bridge.
+    /// Closes the worker's bridge connections at shutdown.
     pub leave: Recipient<TakeLeave>,
 }

@@ -1,11 +1,10 @@
-//! The time that all parts of a node go by: its wall clock, or the middle of all nodes' clocks
-//! where that one is wrong.
+//! The time that all parts of a node use: its own wall clock, or the median of all nodes' clocks if
+//! its own is wrong.
 //!
-//! The links of all threads tell it what peers' clocks show, and actors read the time from it
-//! without a message. It decides nothing: `wall_clocks` does. What it knows is learnt again with
-//! the first pings after a start.
+//! The links of all threads report the peers' clocks to it, and actors read it without a message.
+//! `wall_clocks` makes the decisions. After a restart, the first pings restore its state.
 //!
-//! What goes by which clock:
+//! Which clock is used for what:
 //!
 //! | what | clock |
 //! |---|---|
@@ -27,7 +26,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
 use crate::metrics::Metrics;
 
-/// No other clock is known.
+/// The value of `middle` while no other clock is known.
 const ALONE: i64 = i64::MIN;
 
 /// One node's time, shared by all of its threads.
@@ -36,15 +35,14 @@ pub struct ClusterTime {
     began: Instant,
     tolerance_ms: u64,
     clocks: Mutex<WallClocks>,
-    /// How far the middle of all clocks is ahead of the monotonic one, in ms, or [`ALONE`].
+    /// How far the median of all clocks is ahead of the monotonic clock, in ms, or [`ALONE`].
     middle: AtomicI64,
     is_wrong: AtomicBool,
     metrics: Metrics,
 }
 
 impl ClusterTime {
-    /// Goes by `own` until it hears of other clocks. Honest clocks are at most `tolerance_ms`
-    /// apart.
+    /// Uses `own` until other clocks are known. Correct clocks are at most `tolerance_ms` apart.
     pub fn new(local: NodeId, own: WallClock, tolerance_ms: u64, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             own,
@@ -57,13 +55,13 @@ impl ClusterTime {
         })
     }
 
-    /// What the node's own clock shows, in ms since the Unix epoch. Peers are told this and not the
-    /// corrected time, or errors would go round in circles.
+    /// Returns the node's own clock, in ms since the Unix epoch. Peers get this and not the
+    /// corrected time, because errors would otherwise feed back.
     pub fn own_ms(&self) -> u64 {
         (self.own)()
     }
 
-    /// The time to go by, in ms since the Unix epoch.
+    /// Returns the corrected time, in ms since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
         match self.middle.load(Ordering::Relaxed) {
             ALONE => self.own_ms(),
@@ -71,13 +69,13 @@ impl ClusterTime {
         }
     }
 
-    /// The same, as actors read it.
+    /// Returns the corrected time as a [`WallClock`].
     pub fn wall(self: &Arc<Self>) -> WallClock {
         let time = Arc::clone(self);
         Arc::new(move || time.now_ms())
     }
 
-    /// A peer has answered a ping, and its clock showed this.
+    /// Records the clock reading in a peer's pong.
     pub fn heard(&self, peer: &NodeId, shown_ms: u64, round_trip: Duration) {
         let round_trip_ms = millis(round_trip);
         self.clocks().heard(peer, shown_ms, round_trip_ms, self.monotonic_ms());
@@ -98,12 +96,12 @@ impl ClusterTime {
         }
     }
 
-    /// The clock of each node that is known, this one's first.
+    /// Returns the error of each known clock, this node's first.
     pub fn errors(&self) -> Vec<ClockError> {
         self.clocks().errors(self.own_ms(), self.monotonic_ms())
     }
 
-    /// Logs once that the own clock is wrong, and once that it is right again.
+    /// Logs once when this node's clock goes wrong, and once when it is right again.
     fn tell(&self, own: &ClockError) {
         if self.is_wrong.swap(own.is_wrong, Ordering::Relaxed) == own.is_wrong {
             return;

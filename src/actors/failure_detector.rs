@@ -1,10 +1,10 @@
-//! Finds out who is up, together with the detectors of all other nodes.
+//! Detects which nodes are up, together with the detectors of all other nodes.
 //!
-//! `Peer`s tell it about their links and carry its rumours; `BridgeSession`s bring those of others.
-//! `RingManager` tells it who belongs to the cluster and hears how each peer stands, and admins see
-//! the matrix of links. It decides nothing itself: `swim` says what the cluster agrees on,
-//! `standing` what that means here. If it dies, so does the process; what it knew is learnt again
-//! within a probe or two.
+//! `Peer`s report their links to it and carry its gossip. `BridgeSession`s deliver the gossip of
+//! other nodes. `RingManager` sends it the members and receives each peer's state, and admins read
+//! the matrix of links. It decides nothing itself: `swim` computes what the cluster agrees on, and
+//! `standing` what that means for this node. If it dies, so does the process. Its state is
+//! relearned within a probe or two.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +31,7 @@ use crate::metrics::Metrics;
 use crate::wire::frame::{FrameKind, encode};
 use crate::wire::operation::Operation;
 
-/// What a [`FailureDetector`] is told.
+/// The dependencies and settings of a [`FailureDetector`].
 pub struct DetectorParts {
     /// This process: its node, and a generation that has risen since the last one.
     pub own: Life,
@@ -44,15 +44,14 @@ pub struct DetectorParts {
     /// The number of the thread that those links belong to. All smaller numbers are workers, which
     /// have links too.
     pub control_thread: usize,
-    /// Told how each peer stands.
+    /// Notified when the state of a peer changes.
     pub standing: Recipient<StandingChanged>,
-    /// Seeds whom it probes when.
+    /// Seeds the order of probes.
     pub seed: u64,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// The detector of failures.
+/// The failure detector actor.
 pub struct FailureDetector {
     parts: DetectorParts,
     began: Instant,
@@ -60,14 +59,14 @@ pub struct FailureDetector {
     swim: Swim,
     standings: Standings,
     matrix: LinkMatrix,
-    /// How many rows this process has described, and when the next is due.
+    /// How many rows of the link matrix this process has published, and when the next is due.
     rows: u64,
     row_due: Duration,
     stalls: u64,
 }
 
 impl FailureDetector {
-    /// A detector that has heard of no member.
+    /// Creates a detector that has not heard from any member yet.
     pub fn new(parts: DetectorParts) -> Self {
         let peers = parts.members.iter().filter(|node| **node != parts.own.node).cloned();
         let rng = StdRng::seed_from_u64(parts.seed);
@@ -84,7 +83,7 @@ impl FailureDetector {
         }
     }
 
-    /// Others belong to the cluster.
+    /// Adopts a new set of members.
     fn follow(&mut self, members: BTreeSet<NodeId>, own: &Addr<Self>) {
         let before = std::mem::replace(&mut self.parts.members, members);
         let members = &self.parts.members;
@@ -96,10 +95,10 @@ impl FailureDetector {
         self.standings.follow(&peers);
         self.matrix.follow(members);
         let effects = self.swim.follow(members.clone());
-        self.carry_out(effects, None, own);
+        self.apply_effects(effects, None, own);
     }
 
-    /// No member has been heard of yet.
+    /// Shows these members as down in the metrics, because nothing has been heard from them yet.
     fn introduce<'a>(&self, members: impl Iterator<Item = &'a NodeId>) {
         let all = PeerState::ALL.map(PeerState::label);
         for node in members.filter(|node| **node != self.parts.own.node) {
@@ -124,10 +123,10 @@ impl FailureDetector {
             self.describe_links(now);
         }
         let effects = self.swim.tick(own_now);
-        self.carry_out(effects, None, own);
+        self.apply_effects(effects, None, own);
     }
 
-    /// Says what this node sees of its own links.
+    /// Updates this node's row of the link matrix.
     fn describe_links(&mut self, now: Duration) {
         self.rows += 1;
         let Life { node, generation } = self.swim.own().clone();
@@ -135,9 +134,9 @@ impl FailureDetector {
         self.matrix.take(row, now);
     }
 
-    /// Sends what is to be sent, and tells what has happened. What is for `asking` is returned: it
-    /// goes into the answer.
-    fn carry_out(&mut self, effects: Effects, asking: Option<&NodeId>, own: &Addr<Self>) -> Vec<Bytes> {
+    /// Sends the datagrams and reports the state changes. Datagrams for `asking` are returned
+    /// instead, because they go into the reply.
+    fn apply_effects(&mut self, effects: Effects, asking: Option<&NodeId>, own: &Addr<Self>) -> Vec<Bytes> {
         let metrics = &self.parts.metrics;
         effects.refused.iter().for_each(|why| debug!(why, "a rumour was refused"));
         effects.failed_probes.iter().for_each(|node| metrics.detection.probe_failed(node));
@@ -186,7 +185,7 @@ impl FailureDetector {
         }
     }
 
-    /// Nothing is sent over a link that is down: what arrives late would be outdated.
+    /// Sends nothing over a link that is down, because late gossip would be outdated.
     fn send(&mut self, node: &NodeId, datagrams: Vec<Bytes>, own: &Addr<Self>) {
         if !self.standings.link_is_up(node, self.parts.control_thread) {
             return;
@@ -220,7 +219,7 @@ impl FailureDetector {
             }
         }
         let effects = self.swim.receive(&rumours.from, &rumours.datagrams, rumours.known);
-        self.carry_out(effects, asking.then_some(&rumours.from), own)
+        self.apply_effects(effects, asking.then_some(&rumours.from), own)
     }
 }
 
@@ -260,7 +259,7 @@ impl Handler<PeerUp> for FailureDetector {
         self.standings.link_changed(&node, worker, true, self.now());
         if worker == self.parts.control_thread {
             let effects = self.swim.introduce_to(&node);
-            self.carry_out(effects, None, &ctx.address());
+            self.apply_effects(effects, None, &ctx.address());
         }
         self.publish();
     }
@@ -278,7 +277,7 @@ impl Handler<PeerDown> for FailureDetector {
 impl Handler<LinkMeasured> for FailureDetector {
     type Result = ();
 
-    /// One link stands for all: they share the way.
+    /// The control thread's link represents all links to a peer, because they share a network path.
     fn handle(&mut self, LinkMeasured { node, worker, quality }: LinkMeasured, _: &mut Self::Context) {
         if worker == self.parts.control_thread && self.parts.members.contains(&node) {
             self.parts.metrics.detection.link_measured(&node, quality);
@@ -317,7 +316,7 @@ impl Handler<DescribeLinks> for FailureDetector {
     }
 }
 
-/// Detectors that speak to each other directly, as members come and go.
+/// Tests directly connected detectors while members join and leave.
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
@@ -355,7 +354,7 @@ mod tests {
         }))
     }
 
-    /// What `RingManager` would hear.
+    /// The state changes that `RingManager` would receive.
     type Heard = Rc<RefCell<Vec<(String, Standing)>>>;
 
     struct Listener(Heard);
@@ -372,7 +371,7 @@ mod tests {
         }
     }
 
-    /// A link: everything takes a moment, so that time goes on.
+    /// A link with a small delay, so that virtual time advances.
     struct Delayed(Recipient<Together<Gossip>>);
 
     impl Actor for Delayed {
@@ -418,7 +417,7 @@ mod tests {
             Self { detectors: NAMES.into_iter().map(&mut start).collect(), heard, metrics }
         }
 
-        /// `from` hears who belongs to the cluster, and has links to all of them but itself.
+        /// Sends `from` the members, and gives it links to all of them but itself.
         fn see(&self, from: &str, members: &[&str]) {
             let detector = &self.detectors[from];
             detector.do_send(view(from, members));
@@ -448,7 +447,7 @@ mod tests {
     const UP: Option<Standing> = Some(Standing { state: PeerState::Up, reachable: true });
 
     #[test]
-    fn who_joins_is_seen_up_and_who_leaves_is_forgotten() {
+    fn a_joining_node_is_seen_up_and_a_leaving_one_is_forgotten() {
         play(async {
             let world = World::start(&["a", "b"]);
             ["a", "b"].iter().for_each(|name| world.see(name, &["a", "b"]));
@@ -468,7 +467,7 @@ mod tests {
                     && cells.iter().filter(|cell| cell.from == node("c")).all(|cell| cell.up == Some(true))
             );
 
-            // c goes on for now, and says what it likes.
+            // c keeps running and gossiping after it has been removed.
             ["a", "b"].iter().for_each(|name| world.see(name, &["a", "b"]));
             sleep(Duration::from_millis(100)).await;
             let before = world.heard["a"].borrow().len();
@@ -480,7 +479,7 @@ mod tests {
             assert_eq!(world.last("c", "a").map(|standing| standing.state), Some(PeerState::Down), "nobody answers it");
             assert_eq!(world.detectors["a"].send(DescribeLinks).await.unwrap().unwrap().len(), 2);
 
-            // It comes back, in the same life.
+            // c rejoins with the same generation.
             NAMES.iter().for_each(|name| world.see(name, &NAMES));
             sleep(Duration::from_secs(5)).await;
             assert_eq!((world.last("a", "c"), world.last("b", "c"), world.last("c", "a")), (UP, UP, UP));

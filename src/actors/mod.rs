@@ -1,5 +1,4 @@
-//! LAYER 3. The actors, one file each. They know each other only as recipients; `assembly` wires
-//! them.
+//! The actors. They know each other only as recipients, and `assembly` wires them together.
 
 pub mod admin_session;
 pub mod anti_entropy;
@@ -24,7 +23,7 @@ pub mod transactions;
 pub mod unfilled;
 pub mod views;
 
-// Where programs of 0.1.0 find them.
+// The module paths that version 0.1.0 made public.
 #[doc(hidden)]
 pub use anti_entropy::{repair_marks, repair_recipients};
 #[doc(hidden)]

@@ -1,5 +1,5 @@
-//! What this node has lost and not fetched yet: partitions that went with its disk, and single
-//! records that were damaged.
+//! The data that this node has lost and not yet refilled: partitions that were lost with its disk,
+//! and single damaged records.
 //!
 //! `AntiEntropy` fetches them. Until then the shards answer no reads of them, and backups do not
 //! count this node among their replicas.
@@ -14,17 +14,17 @@ use tokio::sync::Notify;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
-/// Where the unfilled records are marked on the disk.
+/// The key prefix of the marks of unfilled records.
 pub(super) const RECORD_MARK_PREFIX: &[u8] = b"repair/damaged/";
 
 pub(super) fn record_mark(key: &RecordKey) -> Bytes {
     [RECORD_MARK_PREFIX, key.as_bytes()].concat().into()
 }
 
-/// What all threads of a node share. It is empty on a node that has lost nothing.
+/// The lost data, shared by all threads of a node. It is normally empty.
 #[derive(Debug, Default)]
 pub struct Unfilled {
-    /// Whether anything is lost. Every read looks here, and so takes no lock on an ordinary day.
+    /// Whether anything is lost. Every read checks this first, and so normally takes no lock.
     has_any: AtomicBool,
     lost: Mutex<Lost>,
     record_added: Notify,
@@ -33,7 +33,7 @@ pub struct Unfilled {
 #[derive(Debug, Default)]
 struct Lost {
     partitions: BTreeSet<PartitionId>,
-    /// Their damaged copies were overwritten, perhaps by older versions.
+    /// Records whose damaged copies were overwritten, perhaps by older versions.
     records: BTreeSet<RecordKey>,
 }
 

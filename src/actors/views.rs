@@ -1,7 +1,7 @@
-//! The cluster as an actor is told of it, for the requests that it has under way.
+//! Shares an actor's current view of the cluster with its requests in flight.
 //!
-//! Waiters for a newer view are woken in the order in which they began to wait: tokio's `watch`
-//! wakes several waiters in a random one, and a simulated run would not repeat itself.
+//! Waiters for a newer view are woken in FIFO order. Tokio's `watch` wakes them in random order,
+//! which would make simulated runs irreproducible.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use crate::messages::cluster::View;
 
-/// The newest view. A clone is the same one.
+/// A handle to the newest view. Clones share it.
 #[derive(Clone)]
 pub struct Views(Rc<Shared>);
 
@@ -21,33 +21,32 @@ struct Shared {
 }
 
 impl Views {
-    /// Of the first view.
     pub fn new(view: Arc<View>) -> Self {
         Self(Rc::new(Shared { view: RefCell::new(view), waiting: RefCell::default() }))
     }
 
-    /// The view as it is.
+    /// Returns the current view.
     pub fn now(&self) -> Arc<View> {
         Arc::clone(&self.0.view.borrow())
     }
 
-    /// There is a newer one.
+    /// Replaces the view and wakes all waiters.
     pub fn replace(&self, view: Arc<View>) {
         self.0.view.replace(view);
         for waiting in self.0.waiting.take() {
-            // A waiter that has given up needs not be told.
+            // The waiter may have given up.
             let _ = waiting.send(());
         }
     }
 
-    /// The first view of this epoch, or of a later one. Never comes if there is none.
+    /// Waits for a view of this epoch or a later one. It has no timeout.
     pub async fn of_epoch(&self, epoch: u64) -> Arc<View> {
         loop {
             let view = self.now();
             if view.topology.epoch() >= epoch {
                 return view;
             }
-            // It is told of every change as long as this lives.
+            // This cannot fail, because `self` keeps the sender alive.
             let _ = self.change().await;
         }
     }

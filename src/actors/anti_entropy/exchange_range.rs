@@ -1,8 +1,8 @@
-//! Runs one comparison: roots, then leaves, then keys, then records; whatever is not needed is not
-//! asked for.
+//! Compares one range with a peer: roots, then leaves, then keys, then records. Each step fetches
+//! only what the previous one found to differ.
 //!
-//! Nothing here is all or nothing: a record that has been moved stays moved, and a comparison that
-//! is broken off begins anew with what is still different.
+//! A comparison is not atomic. Transferred records stay, and an aborted comparison starts again
+//! with whatever still differs.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,30 +35,29 @@ use crate::messages::ring::RangeCompared;
 /// How many partitions' roots are asked for at once.
 const ROOTS: usize = 64;
 
-/// The time between two readings of leaves that differ: longer than a write takes to reach all
+/// The pause between two reads of differing leaves. It is longer than a write takes to reach all
 /// replicas.
 const SETTLE: Duration = Duration::from_millis(300);
 
-/// Records that a replica looks at for one message. Requests on its thread wait for that long,
-/// about a fifth of a millisecond.
+/// How many records a replica scans per message. This blocks its thread for about 0.2 ms.
 const LIST_SLICE: u32 = 32;
 
-/// The same for an audit.
+/// How many records an audit scans per message.
 const AUDIT_SLICE: usize = 32;
 
-/// Records that travel together: reading and merging one costs several times as much as looking at
-/// it.
+/// How many records are transferred per message. Reading and merging a record costs several times
+/// as much as scanning it.
 const MOVE_SLICE: usize = 2;
 
-/// Looking at so many records costs about what moving one does.
+/// Scanning this many records costs about as much as transferring one.
 const LOOKS_PER_MOVE: u32 = 8;
 
-/// What a record takes beside its key and payload, in bytes.
+/// The size of a record beyond its key and payload, in bytes.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
-/// Why a comparison was broken off. What it has moved stays moved.
+/// Why a comparison was aborted. Records that were already transferred stay.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum BrokenOff {
+pub(super) enum ExchangeError {
     #[error(transparent)]
     Ask(#[from] RepairError),
     #[error(transparent)]
@@ -71,7 +70,7 @@ pub(super) enum BrokenOff {
     TreesDoNotFit,
 }
 
-/// Compares the ranges of this peer whose turn has come.
+/// Compares the ranges that are due with this peer.
 pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
     let now_ms = state.now_ms();
     let due = state.schedule.borrow().due(peer, now_ms, ROOTS);
@@ -97,14 +96,15 @@ pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_rec
     }
 }
 
-/// What one side said of its root.
+/// One side's reply to `ReadRoot`.
 type Roots = Result<RootState, RepairError>;
 
 async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hinted: &BTreeSet<PartitionId>) {
     let &Range { state, peer, partition, .. } = range;
     let epochs = roots.0.as_ref().ok().zip(roots.1.as_ref().ok()).map(|(ours, theirs)| [ours.epoch, theirs.epoch]);
     if state.repairing.borrow().values().any(|busy| *busy == partition) {
-        // With another peer: what that one brings need not come twice. It stays due.
+        // The partition is being repaired with another peer, which may bring the same records. The
+        // range stays due.
         return;
     }
     match roots {
@@ -144,15 +144,15 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
     }
 }
 
-/// Fetches every record of a partition that the peer holds and this node lacks, as far as `wanted`
-/// says. It needs no trees, and sends nothing to the peer.
+/// Fetches the `wanted` records of a partition that the peer holds and this node lacks. It needs no
+/// trees, and writes nothing to the peer.
 pub(super) async fn fetch_partition(
     state: &ComparisonState,
     peer: &NodeId,
     recipients: &RepairRecipients,
     partition: PartitionId,
     wanted: impl Fn(&RecordKey) -> bool,
-) -> Result<(), BrokenOff> {
+) -> Result<(), ExchangeError> {
     let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
     let mut after = None;
     loop {
@@ -165,8 +165,8 @@ pub(super) async fn fetch_partition(
             break;
         }
     }
-    // Lists ignore the ring's epoch. A peer that has handed the partition on refuses this read, so
-    // its empty list is not taken for an empty partition.
+    // Listing keys ignores the ring epoch, but this read does not. A peer that has handed the
+    // partition over refuses it, so its empty list is not mistaken for an empty partition.
     let any_key = RecordKey::new(partition, TableSchema::kv().name.as_str(), &[0]);
     read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
 }
@@ -178,16 +178,16 @@ pub(super) async fn fetch_record(
     peer: &NodeId,
     recipients: &RepairRecipients,
     key: &RecordKey,
-) -> Result<(), BrokenOff> {
+) -> Result<(), ExchangeError> {
     let range = Range { state, peer, recipients, partition: key.partition(), peer_speed: Cell::new(1.0) };
     match range.pull(vec![key.clone()]).await {
-        Ok(_) | Err(BrokenOff::Read(ReadReplicaError::Corrupt)) => Ok(()),
+        Ok(_) | Err(ExchangeError::Read(ReadReplicaError::Corrupt)) => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// The partitions for which some node keeps hints for either side. Hints go first, because they
-/// bring most of what differs.
+/// Returns the partitions for which any node keeps hints for this node or the peer. Hints go first,
+/// because they resolve most differences.
 async fn hinted_partitions(state: &ComparisonState, peer: &NodeId) -> BTreeSet<PartitionId> {
     let keepers: Vec<_> = {
         let view = state.view.borrow();
@@ -197,7 +197,7 @@ async fn hinted_partitions(state: &ComparisonState, peer: &NodeId) -> BTreeSet<P
     };
     let targets = vec![state.view.borrow().local.clone(), peer.clone()];
     let asked = keepers.iter().map(|keeper| ask(Some(keeper), HintedPartitions { targets: targets.clone() }));
-    // A node that does not answer is not waited for.
+    // Nodes that fail to answer are ignored.
     join_all(asked).await.into_iter().filter_map(Result::ok).flatten().collect()
 }
 
@@ -205,7 +205,7 @@ fn waits_for_hints(state: &ComparisonState, peer: &NodeId, partition: PartitionI
     state.schedule.borrow_mut().waits_for_hints(peer, partition, state.now_ms())
 }
 
-/// Checks a tree that is not believed, unless it has been checked meanwhile.
+/// Audits a distrusted tree, unless another task has done so meanwhile.
 async fn restore_trust(state: &ComparisonState, partition: PartitionId) {
     let _one_at_a_time = state.auditing.lock().await;
     let now = ask(Some(&state.shard(partition).root), ReadRoot { partition }).await;
@@ -244,7 +244,7 @@ async fn audit_slices(state: &ComparisonState, partition: PartitionId) {
     }
 }
 
-/// Whatever the tree says now, the peers have not been compared with it.
+/// Marks the partition dirty for all peers, because none has been compared with the corrected tree.
 fn mark_all_dirty(state: &ComparisonState, partition: PartitionId) {
     let now_ms = state.now_ms();
     for peer in state.peers.borrow().keys() {
@@ -258,14 +258,14 @@ struct Range<'a> {
     peer: &'a NodeId,
     recipients: &'a RepairRecipients,
     partition: PartitionId,
-    /// The part of its own speed that the peer allows itself: its clients may suffer where this
-    /// node has none.
+    /// The fraction of full speed that the peer allows itself. The peer may have clients to protect
+    /// even when this node has none.
     peer_speed: Cell<f64>,
 }
 
 impl Range<'_> {
-    /// Tells of a comparison where it matters, because the partition moves: it is looked at again
-    /// until both sides go by the partition's latest step.
+    /// Reports a comparison to `PartitionTransfer` if the partition is moving. The range is
+    /// compared again until both sides use the epoch of the partition's latest step.
     fn report(&self, epochs: Option<[u64; 2]>, outcome: Result<(), String>) {
         let view = std::sync::Arc::clone(&self.state.view.borrow());
         if view.topology.phase(self.partition) == Phase::Settled {
@@ -279,8 +279,8 @@ impl Range<'_> {
         self.state.transfer.do_send(RangeCompared { peer, partition, local_epoch, peer_epoch, outcome });
     }
 
-    /// Ends with `Ok` when both sides hold all that either held at `at_ms`.
-    async fn exchange(&self, at_ms: u64) -> Result<(), BrokenOff> {
+    /// Returns `Ok` once both sides hold everything that either held at `at_ms`.
+    async fn exchange(&self, at_ms: u64) -> Result<(), ExchangeError> {
         let first = self.read_leaves().await?;
         let second = if self.is_fetched() { first.clone() } else { self.read_after_settling().await? };
         let leaves = still_differing(&first, &second);
@@ -305,26 +305,26 @@ impl Range<'_> {
         self.check_trees(leaves, &second).await
     }
 
-    /// Whether one of the two fetches the partition: most of what differs is missing there, and
-    /// others wait for it.
+    /// Whether the partition is being copied to a new owner. Most differences are then missing
+    /// records, and the move is waiting for them.
     fn is_fetched(&self) -> bool {
         self.state.view.borrow().topology.phase(self.partition) == Phase::Copying
     }
 
-    /// What differs only because a write is under way no longer does then.
-    async fn read_after_settling(&self) -> Result<Reading, BrokenOff> {
+    /// Reads the leaves again after a pause, so that writes in flight do not show as differences.
+    async fn read_after_settling(&self) -> Result<Reading, ExchangeError> {
         sleep(SETTLE).await;
         self.read_leaves().await
     }
 
-    async fn read_leaves(&self) -> Result<Reading, BrokenOff> {
+    async fn read_leaves(&self) -> Result<Reading, ExchangeError> {
         let read = ReadLeaves { partition: self.partition };
         let local = &self.state.shard(self.partition).leaves;
         let (ours, theirs) = join(ask(Some(local), read.clone()), ask(Some(&self.recipients.leaves), read)).await;
         Ok(Reading { ours: ours?, theirs: theirs? })
     }
 
-    async fn compare_keys(&self, leaves: LeafSet, after: Option<RecordKey>) -> Result<Differences, BrokenOff> {
+    async fn compare_keys(&self, leaves: LeafSet, after: Option<RecordKey>) -> Result<Differences, ExchangeError> {
         let list = ListBuckets { partition: self.partition, leaves, after, limit: LIST_SLICE };
         let local = &self.state.shard(self.partition).list;
         let (ours, theirs) = join(ask(Some(local), list.clone()), ask(Some(&self.recipients.list), list)).await;
@@ -335,13 +335,13 @@ impl Range<'_> {
         self.state.spend(u64::from(LIST_SLICE / LOOKS_PER_MOVE), 0, self.peer_speed.get()).await;
         let found = differences(&ours, &theirs);
         if !self.state.works() {
-            return Err(BrokenOff::Paused);
+            return Err(ExchangeError::Paused);
         }
         Ok(found)
     }
 
-    /// Merges the peer's copies into this node's. Returns the peer's.
-    async fn pull(&self, keys: Vec<RecordKey>) -> Result<BTreeMap<RecordKey, Siblings>, BrokenOff> {
+    /// Merges the peer's copies into this node's. Returns the peer's copies.
+    async fn pull(&self, keys: Vec<RecordKey>) -> Result<BTreeMap<RecordKey, Siblings>, ExchangeError> {
         let mut fetched = BTreeMap::new();
         for keys in keys.chunks(MOVE_SLICE) {
             let records = read(&self.recipients.read, self.state.epoch(), keys).await?;
@@ -351,9 +351,8 @@ impl Range<'_> {
         Ok(fetched)
     }
 
-    /// Merges this node's copies into the peer's, unless they are what the peer has said that it
-    /// holds.
-    async fn push(&self, keys: Vec<RecordKey>, fetched: &BTreeMap<RecordKey, Siblings>) -> Result<usize, BrokenOff> {
+    /// Merges this node's copies into the peer's, except those that equal the copies just fetched.
+    async fn push(&self, keys: Vec<RecordKey>, fetched: &BTreeMap<RecordKey, Siblings>) -> Result<usize, ExchangeError> {
         let mut pushed = 0;
         for keys in keys.chunks(MOVE_SLICE) {
             let own = &self.state.shard(self.partition).read;
@@ -369,7 +368,7 @@ impl Range<'_> {
         &self,
         to: &actix::Recipient<crate::messages::together::Together<WriteReplica>>,
         records: &[(RecordKey, Siblings)],
-    ) -> Result<(), BrokenOff> {
+    ) -> Result<(), ExchangeError> {
         let write = |(key, siblings): &(RecordKey, Siblings)| WriteReplica {
             trace: TraceId::default(),
             epoch: self.state.epoch(),
@@ -398,9 +397,8 @@ impl Range<'_> {
         Ok(())
     }
 
-    /// No key differs. If leaves that have not changed meanwhile differ all the same, one of the
-    /// trees is wrong.
-    async fn check_trees(&self, leaves: LeafSet, before: &Reading) -> Result<(), BrokenOff> {
+    /// Called when no key differs. If unchanged leaves still differ, one of the trees is wrong.
+    async fn check_trees(&self, leaves: LeafSet, before: &Reading) -> Result<(), ExchangeError> {
         let now = self.read_leaves().await?;
         let wrong = leaves.and(untouched(before, &now)).and(LeafSet::differing(&now.ours, &now.theirs));
         if wrong.is_empty() {
@@ -412,16 +410,16 @@ impl Range<'_> {
         let (ours, theirs) =
             join(ask(Some(local), distrust.clone()), ask(Some(&self.recipients.distrust), distrust)).await;
         ours.and(theirs)?;
-        Err(BrokenOff::TreesDoNotFit)
+        Err(ExchangeError::TreesDoNotFit)
     }
 }
 
-/// The copies of these keys; one that holds nothing is left out.
+/// Reads the copies of these keys, and leaves out the empty ones.
 async fn read(
     from: &actix::Recipient<crate::messages::together::Together<ReadReplica>>,
     epoch: u64,
     keys: &[RecordKey],
-) -> Result<Vec<(RecordKey, Siblings)>, BrokenOff> {
+) -> Result<Vec<(RecordKey, Siblings)>, ExchangeError> {
     let ask_for_all = |is_for_repair: bool| {
         let (trace, binds) = (TraceId::default(), false);
         let read =

@@ -1,10 +1,10 @@
-//! Compares this node's partitions with their other replicas, for ever and in the background, and
-//! moves what differs.
+//! Continuously compares this node's partitions with their other replicas in the background, and
+//! transfers the records that differ.
 //!
-//! It hears of every view; it asks this node's shards and, over links of its own, the peers
-//! (`exchange_range.rs` runs one comparison). It decides neither what is due (`dynamo::exchange`)
-//! nor which version wins (a replica's merge does). If it dies, comparisons begin anew; ranges that
-//! were marked dirty are still marked on the disk.
+//! It follows the view, and queries this node's shards and, over separate links, the peers.
+//! `exchange_range.rs` runs one comparison. It decides neither what is due (`Schedule` does) nor
+//! which version wins (a replica's merge does). If it dies, comparisons start again. Dirty ranges
+//! are still marked on disk.
 
 pub(super) mod exchange_range;
 mod refill;
@@ -50,38 +50,38 @@ use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
 
-/// How often is looked for ranges that are due.
+/// How often the schedule is checked for due ranges.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often gauges are set, the pace is adapted, and what has been verified is written down.
+/// How often the gauges are set, the pace is adapted, and verified ranges may be saved.
 const KEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A peer that has come back is left alone for so long, in ms: its hints come first, and say most
-/// of what it has missed.
+/// How long comparisons with a returned peer are delayed, in ms. Its hints go first, and deliver
+/// most of what it has missed.
 const RETURN_DELAY_MS: u64 = 1_000;
 
-/// Repair slows down while this quantile of the requests' latencies is more than usual.
+/// Repair slows down while this quantile of request latency is higher than usual.
 const WATCHED_QUANTILE: f64 = 0.99;
 
-/// The quantile is taken over so many of these intervals: a single second is too noisy.
+/// The quantile is taken over this many ticks, because a single second is too noisy.
 const WINDOW_TICKS: usize = 4;
 
-/// Fewer reads, or writes, in that time say nothing of it.
+/// The fewest reads or writes in that window for the quantile to be meaningful.
 const REQUESTS_MIN: u64 = 50;
 
-/// What an [`AntiEntropy`] is told.
+/// The dependencies and settings of an [`AntiEntropy`].
 pub struct AntiEntropyParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// This node's shards, in order.
     pub shards: Vec<RepairRecipients>,
-    /// The same shards: they check themselves.
+    /// The same shards, as recipients of audits.
     pub auditors: Vec<Recipient<AuditPartition>>,
     /// The other members.
     pub peers: BTreeMap<NodeId, RepairRecipients>,
-    /// Every member: where it keeps hints.
+    /// Asks each member, including this node, which partitions it keeps hints for.
     pub hint_keepers: BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>,
-    /// Hears of comparisons while partitions move.
+    /// Notified of comparisons of moving partitions.
     pub transfer: Recipient<RangeCompared>,
     /// `anti_entropy.enabled`.
     pub enabled: bool,
@@ -91,19 +91,17 @@ pub struct AntiEntropyParts {
     pub audit_interval_s: u64,
     /// `anti_entropy.records_per_s` and `anti_entropy.bytes_per_s`.
     pub rates: [u64; 2],
-    /// For what earlier lives have left.
+    /// For loading the stored marks.
     pub storage: Arc<dyn Storage>,
-    /// For the marks; reports to this actor by [`MarksWritten`].
+    /// Writes the marks, and reports to this actor with [`MarksWritten`].
     pub committer: Box<dyn Committer>,
-    /// The wall clock.
     pub wall: WallClock,
     /// Seeds the jitter.
     pub seed: u64,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// The comparer.
+/// The anti-entropy actor.
 pub struct AntiEntropy(Rc<ComparisonState>);
 
 /// What the actor and its comparisons share.
@@ -113,16 +111,16 @@ pub(super) struct ComparisonState {
     pub(super) auditors: Vec<Recipient<AuditPartition>>,
     pub(super) peers: RefCell<BTreeMap<NodeId, RepairRecipients>>,
     pub(super) hint_keepers: RefCell<BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>>,
-    /// The peers whose comparisons are under way: each has one task.
+    /// The peers that have a comparison task running. Each has one.
     compared: RefCell<BTreeSet<NodeId>>,
     pub(super) schedule: RefCell<Schedule>,
     pub(super) marks: RefCell<RepairMarks>,
     pub(super) transfer: Recipient<RangeCompared>,
     pub(super) metrics: Metrics,
-    /// One audit at a time: a shard checks one partition at a time.
+    /// Serializes audits, because a shard can audit only one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
     pub(super) repairing: RefCell<BTreeMap<NodeId, PartitionId>>,
-    /// What this node has lost and not fetched yet.
+    /// The data that this node has lost and not yet refilled.
     unfilled: OnceCell<Arc<Unfilled>>,
     audit_interval: Duration,
     enabled: bool,
@@ -131,7 +129,7 @@ pub(super) struct ComparisonState {
     paused: Cell<bool>,
     stopped: Cell<bool>,
     run: RefCell<Option<Run>>,
-    /// What the wall clock showed then.
+    /// The wall clock at `started`.
     started_ms: u64,
     started: Instant,
     rng: RefCell<StdRng>,
@@ -141,12 +139,12 @@ pub(super) struct ComparisonState {
 struct Run {
     asked_ms: u64,
     asked: Instant,
-    /// How long it has taken, once it is over.
+    /// The duration of the run, once it has finished.
     took: Option<Duration>,
 }
 
 impl AntiEntropy {
-    /// Reads what earlier lives have verified and marked, and whether they were paused.
+    /// Loads the verified and dirty ranges, and whether repair is paused.
     pub fn open(parts: AntiEntropyParts) -> Result<Self, ReadError> {
         let now_ms = (parts.wall)();
         let mut schedule = Schedule::new(parts.interval_s.saturating_mul(1_000));
@@ -181,8 +179,8 @@ impl AntiEntropy {
         Ok(Self(Rc::new(state)))
     }
 
-    /// Has it fetch what this node loses. Where the disk replaces a lost one, all partitions count
-    /// as unfilled from now on, except those that an earlier life has fetched.
+    /// Enables refilling of the data that this node loses. If the disk replaces a lost one, all
+    /// partitions count as unfilled, except those that were refilled before a restart.
     pub(crate) fn refill(
         &self,
         unfilled: Arc<Unfilled>,
@@ -200,8 +198,8 @@ impl AntiEntropy {
 }
 
 impl ComparisonState {
-    /// In ms since the Unix epoch. It never jumps: a comparison that became due by a clock that was
-    /// ahead would wait until that time has come.
+    /// Returns the time in ms since the Unix epoch. It never jumps, because a comparison scheduled
+    /// by a clock that was ahead would be delayed until that time.
     pub(super) fn now_ms(&self) -> u64 {
         self.started_ms.saturating_add(millis(self.started.elapsed()))
     }
@@ -211,12 +209,12 @@ impl ComparisonState {
         self.view.borrow().topology.epoch()
     }
 
-    /// A number from 0 to 1.
+    /// Returns a random number from 0 to 1.
     pub(super) fn jitter(&self) -> f64 {
         self.rng.borrow_mut().random_range(0.0..1.0)
     }
 
-    /// Whether comparisons go on.
+    /// Whether anti-entropy is neither paused nor stopped.
     pub(super) fn works(&self) -> bool {
         !self.stopped.get() && !self.paused.get()
     }
@@ -230,8 +228,8 @@ impl ComparisonState {
         view.stored_table(table).map_or(Conflict::Siblings, |known| known.conflict)
     }
 
-    /// So much has been moved or read: goes on when the budget allows for more, of which a peer may
-    /// allow a part only.
+    /// Charges records and bytes to the rate limit, and waits until it allows more. `at_most` is
+    /// the fraction of full speed that the peer allows.
     pub(super) async fn spend(&self, records: u64, bytes: u64, at_most: f64) {
         let now_ms = millis(self.started.elapsed());
         let wait_ms = self.pace.borrow_mut().spend([records, bytes], at_most, now_ms);
@@ -240,7 +238,7 @@ impl ComparisonState {
         }
     }
 
-    /// Both copies of this range hold all that either held at `at_ms`.
+    /// Records that both replicas of this range hold everything that either held at `at_ms`.
     pub(super) fn verified(&self, peer: &NodeId, partition: PartitionId, at_ms: u64) {
         self.metrics.repair.ranges_verified.inc();
         if self.schedule.borrow_mut().verified(peer, partition, at_ms, self.jitter()) {
@@ -248,7 +246,7 @@ impl ComparisonState {
         }
     }
 
-    /// Whatever is known of the range, it is compared again in a moment.
+    /// Schedules the range for another comparison soon, whatever its state.
     pub(super) fn look_again(&self, peer: &NodeId, partition: PartitionId) {
         self.schedule.borrow_mut().look_again(peer, partition, self.now_ms());
     }
@@ -257,7 +255,7 @@ impl ComparisonState {
         self.schedule.borrow_mut().failed(peer, partition, self.now_ms(), self.jitter());
     }
 
-    /// Begins to compare with every peer that is new.
+    /// Starts a comparison task for each peer that has none.
     fn compare_with_all(self: &Rc<Self>) {
         for peer in self.peers.borrow().keys() {
             if self.compared.borrow_mut().insert(peer.clone()) {
@@ -290,7 +288,7 @@ impl ComparisonState {
                     crate::actors::anti_entropy::exchange_range::audit(&self, partition).await;
                 }
             }
-            // A node without partitions, or an interval of next to nothing.
+            // Avoid a busy loop on a node without partitions, or with a tiny interval.
             sleep(LOOK_INTERVAL).await;
         }
     }
@@ -349,7 +347,8 @@ impl ComparisonState {
         }
     }
 
-    /// Does it at once. What a restart would undo is written down as well.
+    /// Applies an operator's action at once. Pausing and resuming are also stored, to survive a
+    /// restart.
     fn control(&self, action: RepairAction) -> Option<Written> {
         let requested = match action {
             RepairAction::Pause => "paused",
@@ -393,7 +392,8 @@ impl Actor for AntiEntropy {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        // A replica needs its vote back also where `anti_entropy.enabled` is false.
+        // Refill even if `anti_entropy.enabled` is false, because an unfilled replica serves no
+        // reads.
         if let Some(unfilled) = self.0.unfilled.get() {
             actix::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
             ctx.spawn(refill::refill_records(Rc::clone(&self.0), Arc::clone(unfilled)).into_actor(self));
@@ -427,7 +427,7 @@ impl Handler<ViewChanged> for AntiEntropy {
     }
 }
 
-/// One that left and came back between two looks is compared with by the same task as before.
+/// A peer that leaves and returns between two checks keeps its comparison task.
 impl Handler<LinksChanged<RepairPeer>> for AntiEntropy {
     type Result = ();
 
@@ -467,7 +467,7 @@ impl Handler<MarkDirty> for AntiEntropy {
 
     fn handle(&mut self, MarkDirty { partition, peer }: MarkDirty, _: &mut Self::Context) -> Self::Result {
         if !self.0.schedule.borrow_mut().mark_dirty(&peer, partition, self.0.now_ms()) {
-            // This node does not hold the range: a primary that shares it with that peer compares
+            // This node does not hold the range. A primary that shares it with the peer compares
             // it.
             return Box::pin(async { Ok(()) });
         }

@@ -1,7 +1,7 @@
-//! Fetches what this node lost with its disk, and gives it its vote back partition by partition.
-//! A record that was damaged is fetched in the same way.
+//! Fetches the data that this node lost with its disk. Each partition counts toward read quorums
+//! again once it is complete. Damaged records are fetched in the same way.
 //!
-//! `dynamo::anti_entropy::refill` says from which replicas. The work shares the rates of
+//! `dynamo::anti_entropy::refill` chooses the source replicas. Refilling shares the rate limits of
 //! anti-entropy, and stops while that is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,10 +24,10 @@ use crate::dynamo::ring::topology::Phase;
 use crate::messages::cluster::View;
 use crate::messages::repair::RefillStatus;
 
-/// So many partitions are fetched at a time. Their records share the syncs of the disk.
+/// How many partitions are fetched at once. Their records share disk syncs.
 const PARTITIONS_AT_ONCE: usize = 4;
 
-/// The pause before partitions are tried again whose replicas did not answer.
+/// The pause before retrying partitions whose replicas did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Ends when no partition is unfilled, or when the actor stops.
@@ -44,8 +44,8 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) 
     while !state.stopped.get() {
         let held = refill.held();
         if held.is_empty() {
-            // The other partitions come by a move, if they ever do. They were kept until now
-            // because only the answers of the peers have shown that this node's ring is recent.
+            // The remaining partitions can only arrive through a move. They stayed unfilled until
+            // now because only the peers' replies proved that this node's ring is recent.
             unfilled.partitions().into_iter().for_each(|partition| refill.finish(partition));
             return info!("this node has been refilled");
         }
@@ -75,7 +75,7 @@ pub(super) async fn refill_records(state: Rc<ComparisonState>, unfilled: Arc<Unf
     }
 }
 
-/// Whether every other replica of the record has given its copy.
+/// Fetches a record from all its other replicas. Returns whether all of them answered.
 async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
     let view = Arc::clone(&state.view.borrow());
     let sources = sources(&view.topology, &view.local, key.partition(), view.widest());
@@ -92,7 +92,7 @@ async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
     true
 }
 
-/// How far the refill is. `None`: it is over.
+/// Returns the progress of the refill, or `None` if it is complete.
 pub(super) fn status(view: &View, unfilled: &Unfilled) -> Option<RefillStatus> {
     let held = held(view, unfilled);
     let sources = held.iter().flat_map(|partition| sources(&view.topology, &view.local, *partition, view.widest()));
@@ -123,7 +123,7 @@ struct Refill<'a> {
 }
 
 impl Refill<'_> {
-    /// Fetches a partition from those replicas that are still missing and can be reached.
+    /// Fetches a partition from the reachable replicas that it has not been fetched from yet.
     async fn fetch(&self, partition: PartitionId, fetched: &mut Fetched) {
         let view = Arc::clone(&self.state.view.borrow());
         let fence = view.topology.fence(partition);

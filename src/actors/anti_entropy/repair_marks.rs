@@ -1,13 +1,13 @@
-//! What anti-entropy knows across restarts: which ranges are dirty, when each was last verified,
-//! and whether it is paused.
+//! The state of anti-entropy that survives a restart: which ranges are dirty, when each was last
+//! verified, and whether it is paused.
 //!
 //! ```text
-//!  repair/dirty/PEER 0 PARTITION    marked; gone once the range has been verified
-//!  repair/verified/PEER             per partition the instant (ms since the Unix epoch), written
-//!                                   now and then
+//!  repair/dirty/PEER 0 PARTITION    a dirty range; deleted once it is verified
+//!  repair/verified/PEER             when each partition was verified (ms since the Unix epoch),
+//!                                   saved periodically
 //!  repair/filled/PARTITION          fetched from the other replicas after the loss of a disk
-//!  repair/damaged/RECORD            a damaged copy was overwritten; gone once it is fetched
-//!  repair/paused                    there while an operator has paused it
+//!  repair/damaged/RECORD            a damaged copy was overwritten; deleted once it is fetched
+//!  repair/paused                    present while an operator has paused repair
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,22 +28,22 @@ const VERIFIED_PREFIX: &[u8] = b"repair/verified/";
 const FILLED_PREFIX: &[u8] = b"repair/filled/";
 const PAUSED_KEY: &[u8] = b"repair/paused";
 
-/// What was verified is written down once in so many chances: it is a hint for the next life, and
-/// no proof.
+/// Only one in this many calls of `write_verified` writes. The saved times only guide the schedule
+/// after a restart, and prove nothing.
 const WRITE_EVERY: u64 = 15;
 
 /// How many values are read from disk at once at the start.
 const LOAD_SLICE: usize = 1024;
 
-/// The committing thread has written marks, or refused them.
+/// The commit thread has written or refused a batch of marks.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct MarksWritten(pub CommitOutcome);
 
-/// Arrives when a mark is on the disk, or says why it is not.
+/// Resolves once a mark is on disk or has been refused.
 pub(crate) type Written = oneshot::Receiver<Result<(), CommitError>>;
 
-/// Writes marks, and remembers who waits for them.
+/// Writes marks, and notifies the callers that wait for them.
 pub(crate) struct RepairMarks {
     committer: Box<dyn Committer>,
     last_ticket: u64,
@@ -53,7 +53,7 @@ pub(crate) struct RepairMarks {
 }
 
 impl RepairMarks {
-    /// Tells the schedule what earlier lives knew.
+    /// Restores the schedule from the stored marks.
     pub(crate) fn load(
         storage: &dyn Storage,
         committer: Box<dyn Committer>,
@@ -76,14 +76,14 @@ impl RepairMarks {
         Ok(Self { committer, last_ticket: 0, waiting: BTreeMap::new(), chances: 0, written: BTreeMap::new() })
     }
 
-    /// Marks a range.
+    /// Marks a range as dirty.
     pub(crate) fn dirty(&mut self, peer: &NodeId, partition: PartitionId) -> Written {
         let mut batch = Batch::default();
         batch.put(Space::Meta, dirty_key(peer, partition), Bytes::new());
         self.submit_and_wait(batch)
     }
 
-    /// An operator has paused anti-entropy, or lets it go on.
+    /// Stores that an operator has paused or resumed anti-entropy.
     pub(crate) fn paused(&mut self, paused: bool) -> Written {
         let (mut batch, key) = (Batch::default(), Bytes::from_static(PAUSED_KEY));
         if paused {
@@ -94,28 +94,28 @@ impl RepairMarks {
         self.submit_and_wait(batch)
     }
 
-    /// The partition has been refilled. If the mark is lost, the next life fetches it again.
+    /// Marks a partition as refilled. If the mark is lost, it is fetched again after a restart.
     pub(super) fn filled(&mut self, partition: PartitionId) {
         let mut batch = Batch::default();
         batch.put(Space::Meta, [FILLED_PREFIX, &partition.0.to_be_bytes()].concat(), Bytes::new());
         self.submit(batch);
     }
 
-    /// The record has been refilled.
+    /// Deletes the mark of a record that has been refilled.
     pub(super) fn record_filled(&mut self, key: &RecordKey) {
         let mut batch = Batch::default();
         batch.delete(Space::Meta, record_mark(key));
         self.submit(batch);
     }
 
-    /// The range has been verified since.
+    /// Deletes the dirty mark of a range that has been verified.
     pub(crate) fn clean(&mut self, peer: &NodeId, partition: PartitionId) {
         let mut batch = Batch::default();
         batch.delete(Space::Meta, dirty_key(peer, partition));
         self.submit(batch);
     }
 
-    /// Writes down, now and then, what has been verified.
+    /// Periodically saves when each range was last verified.
     pub(crate) fn write_verified(&mut self, schedule: &Schedule) {
         self.chances += 1;
         if !self.chances.is_multiple_of(WRITE_EVERY) {
@@ -149,7 +149,7 @@ impl RepairMarks {
                 self.waiting.insert(ticket, sender);
                 continue;
             }
-            // The node that made the mark may have gone.
+            // The caller may have stopped waiting.
             let _ = sender.send(outcome.result.clone());
         }
     }
@@ -167,7 +167,7 @@ impl RepairMarks {
     }
 }
 
-/// Whether an earlier life was paused. A mark that has rotted is a mark all the same.
+/// Whether repair was paused before the restart. A corrupt mark still counts.
 pub(crate) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadError> {
     match storage.get(Space::Meta, PAUSED_KEY) {
         Ok(mark) => Ok(mark.is_some()),
@@ -176,13 +176,13 @@ pub(crate) fn was_paused(storage: &dyn Storage) -> Result<bool, ReadError> {
     }
 }
 
-/// The partitions that earlier lives have refilled.
+/// Returns the partitions that are marked as refilled.
 pub(super) fn filled_partitions(storage: &dyn Storage) -> Result<BTreeSet<PartitionId>, ReadError> {
     let partition = |(key, _): &(Bytes, Bytes)| key.last_chunk().map(|number| PartitionId(u32::from_be_bytes(*number)));
     Ok(read_all(storage, FILLED_PREFIX)?.iter().filter_map(partition).collect())
 }
 
-/// The damaged records that earlier lives have overwritten and not refilled.
+/// Returns the damaged records that were overwritten and not yet refilled.
 pub(super) fn unfilled_records(storage: &dyn Storage) -> Result<Vec<RecordKey>, ReadError> {
     let record = |(mark, _): (Bytes, Bytes)| RecordKey::try_from(mark.slice(RECORD_MARK_PREFIX.len()..)).ok();
     Ok(read_all(storage, RECORD_MARK_PREFIX)?.into_iter().filter_map(record).collect())
@@ -194,7 +194,7 @@ fn read_all(storage: &dyn Storage, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>,
         let all = ScanRange::prefix(prefix);
         let page = storage.scan(Space::Meta, after.as_deref().map_or(all, |last| all.after(last)), LOAD_SLICE)?;
         entries.extend(page.entries);
-        // A mark that has rotted is a mark all the same: its name says it.
+        // A corrupt mark still counts, because its key holds the information.
         entries.extend(page.corrupt.into_iter().map(|key| (key, Bytes::new())));
         match page.resume_after {
             Some(last) => after = Some(last),

@@ -8,20 +8,18 @@ use crate::messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
 use crate::messages::replica::{ReadReplica, WriteReplica};
 use crate::messages::together::Together;
 
-/// One replica, as anti-entropy speaks to it.
+/// The recipients of one replica's anti-entropy messages.
 #[derive(Clone)]
 pub struct RepairRecipients {
-    /// Says what stands for a partition.
+    /// Returns the root digest of a partition.
     pub root: Recipient<Together<ReadRoot>>,
-    /// Says what stands for its buckets.
+    /// Returns the leaf digests of a partition.
     pub leaves: Recipient<Together<ReadLeaves>>,
-    /// Lists keys.
+    /// Lists the keys under some leaves, with their digests.
     pub list: Recipient<Together<ListBuckets>>,
-    /// Is told that its tree does not fit.
+    /// Marks a tree as not matching its records.
     pub distrust: Recipient<Together<DistrustTree>>,
-    /// Reads records.
     pub read: Recipient<Together<ReadReplica>>,
-    /// Stores records.
     pub write: Recipient<Together<WriteReplica>>,
 }
 
@@ -54,12 +52,11 @@ impl RepairRecipients {
     }
 }
 
-/// Another member, as anti-entropy speaks to it.
+/// The recipients of another member's anti-entropy messages.
 #[derive(Clone)]
 pub struct RepairPeer {
-    /// Its replicas.
     pub replica: RepairRecipients,
-    /// Where it keeps hints.
+    /// Reports the partitions that the member keeps hints for.
     pub hints: Recipient<Together<HintedPartitions>>,
 }
 

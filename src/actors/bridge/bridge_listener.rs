@@ -1,10 +1,10 @@
-//! Receives connections: counts them, shakes hands, and starts a `BridgeSession` for each that is
-//! admitted.
+//! Accepts connections. It counts them, runs the handshake, and starts a `BridgeSession` for each
+//! one that is admitted.
 //!
-//! Every worker has one; the operating system deals the connections out. It decides only who may
-//! come in (`founding::admit`): `RingManager` tells it which nodes belong to the cluster, and it
-//! closes the connections of those that do no more. While the cluster is being founded,
-//! [`answer_while_founding`] stands in for it, which answers and closes.
+//! Every worker has a listener, and the operating system distributes connections among them. It
+//! decides only about admission (`founding::admit`). It follows the members through `RingManager`,
+//! and closes the connections of nodes that have left. While the cluster is being founded,
+//! [`answer_while_founding`] takes its place and closes each connection after the handshake.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, warn};
 
 use super::bridge_session::{BridgeSession, ConnectionEnded, Surroundings};
-use super::farewell::{Asked, take_leave};
+use super::farewell::{ReceivedRequests, take_leave};
 use super::link::FramesArrived;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
@@ -40,16 +40,15 @@ use crate::wire::transport::{Acceptor, ByteStream};
 /// A connection that has not introduced itself within this time is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The wait after the system has refused a connection (too many open files, say).
+/// The pause after a failed `accept`, for example because too many files are open.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// A peer's connection on which nothing arrives for this long is closed although peers ping,
-/// because its machine is gone without a word. Until then no other process may come in under the
-/// peer's name. This is longer than the other side's own patience, which ends such a link first.
+/// A peer's connection is closed after this much silence. Peers ping, so silence means that the
+/// machine is gone. Until then, no other process may connect under the peer's name. This is longer
+/// than the dialling side's own timeout, which closes such a link first.
 const PEER_SILENCE: Duration = UNDER_WAY_MAX;
 
-/// Peers and admins are still let in when clients are not, up to half as many again, and no fewer
-/// than this.
+/// Peers and admins may exceed the connection limit by half of it, and by at least this many.
 const RESERVED_MIN: usize = 64;
 
 /// The processes of other members that are connected, over all workers.
@@ -60,7 +59,7 @@ pub type ConnectedPeers = Arc<PeerRegister>;
 pub struct Nonces(Rc<RefCell<StdRng>>);
 
 impl Nonces {
-    /// A sequence of its own, as unpredictable as what `rng` draws.
+    /// Seeds a separate sequence from `rng`. It is as unpredictable as `rng` is.
     pub fn drawn_from(rng: &mut StdRng) -> Self {
         Self(Rc::new(RefCell::new(StdRng::from_seed(rng.random()))))
     }
@@ -70,31 +69,28 @@ impl Nonces {
     }
 }
 
-/// What a [`BridgeListener`] is told.
+/// The dependencies and settings of a [`BridgeListener`].
 pub struct ListenerParts {
-    /// Who this node is.
+    /// This node's identity.
     pub local: LocalIdentity,
-    /// Told of members that come from another address.
+    /// Notified when a member connects with a new address.
     pub moved: Recipient<MemberMoved>,
-    /// Its cluster.
     pub founded: FoundedCluster,
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// The cluster's secret.
     pub secret: Option<Secret>,
-    /// What its connections share.
+    /// The state that the worker's connections share.
     pub surroundings: Rc<Surroundings>,
-    /// Bound of one frame, in bytes.
+    /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
-    /// With more open connections in the process, no client is let in.
+    /// Clients are refused once the process has more open connections than this.
     pub connections_max: usize,
-    /// The open connections of the process.
+    /// The number of open connections of the process.
     pub connections: Arc<AtomicUsize>,
-    /// The processes of other members among them.
+    /// The connected processes of other members.
     pub connected: ConnectedPeers,
     /// For handshakes.
     pub nonces: Nonces,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
@@ -169,7 +165,7 @@ impl Handler<TakeLeave> for BridgeListener {
         Box::pin(async move {
             let leave = &state.leaves[usize::from(of_peers)];
             leave.send_replace(true);
-            // Each connection listens until it ends.
+            // Each connection holds a receiver until it ends, so this waits for all of them.
             leave.closed().await;
         })
     }
@@ -177,26 +173,24 @@ impl Handler<TakeLeave> for BridgeListener {
 
 struct ListenerState {
     parts: ListenerParts,
-    /// Who belongs to the cluster now, and who can be reached.
     view: RefCell<Arc<View>>,
-    /// What a node is told that is about to belong to it.
+    /// The metadata that is handed to a joining node.
     metadata: RefCell<Option<Arc<Metadata>>>,
     /// The peers whose connections are open here.
-    guests: RefCell<Vec<Rc<Guest>>>,
-    /// Tell clients, and peers, that this process ends.
+    guests: RefCell<Vec<Rc<PeerConnection>>>,
+    /// Signal shutdown to the connections of clients (index 0) and of peers (index 1).
     leaves: [watch::Sender<bool>; 2],
 }
 
 /// A peer whose connection is open.
-struct Guest {
+struct PeerConnection {
     member: MemberAddress,
-    /// It belongs to the cluster no more.
+    /// Notified when the peer is no longer a member.
     sent_away: Notify,
 }
 
 impl ListenerState {
-    /// The members of the cluster have changed: connections of nodes that are no members any more
-    /// are closed.
+    /// Adopts a new view, and closes the connections of nodes that are no longer members.
     fn follow(&self, view: Arc<View>) {
         let guests = self.guests.borrow();
         let gone = guests.iter().filter(|guest| !view.is_member(&guest.member.member.id));
@@ -246,8 +240,8 @@ impl ListenerState {
         admit(&parts.local, Some(membership), &directories, hello, parts.nonces.next())
     }
 
-    /// A process that says which life of its node it is must be the one that is taken for the node.
-    /// It was alive at `greeted_at`: it has answered since.
+    /// Checks that a peer which states its generation is the accepted process of its node. The peer
+    /// was alive at `greeted_at`, because it has answered since.
     fn enter(
         &self,
         hello: &Hello,
@@ -262,7 +256,7 @@ impl ListenerState {
                 let knock = Knock { claim, address, born_by: greeted_at, alive_at: greeted_at };
                 self.parts.connected.enter(&member.member.id, &knock, Dialled::There, outbox).map(Some)
             }
-            // Without that only its address tells whether it is the member.
+            // Without a claim, only the address identifies the member.
             (Role::Peer { member, .. }, None) if !knows(&self.view.borrow().members, member) => {
                 Err(Refusal::NotAMember { node: member.member.id.clone(), address: member.address.clone() })
             }
@@ -282,10 +276,11 @@ impl ListenerState {
             Role::Peer { member, directory } if hello.cluster_uuid.is_some() => {
                 Some(Registered::enter(self, member, *directory))
             }
-            // A node that is still looking for its cluster: it has its answer.
+            // A node that is still looking for its cluster needs only the handshake.
             Role::Peer { .. } => return,
             Role::Client | Role::Admin => {
-                // A copy of a node must not serve before the others have had the time to refuse it.
+                // Serve no client before the members have had time to refuse this process as a
+                // duplicate.
                 let _ = self.parts.connected.cleared().await;
                 None
             }
@@ -297,7 +292,7 @@ impl ListenerState {
         let surroundings = Rc::clone(&self.parts.surroundings);
         let session = BridgeSession::new(who.clone(), hello.role, outbox.clone(), surroundings).start();
         let (reader, writer) = tokio::io::split(stream);
-        let (heard, asked) = (Cell::new(Instant::now()), Asked::nothing());
+        let (heard, asked) = (Cell::new(Instant::now()), ReceivedRequests::nothing());
         let ends = self.leaves[usize::from(guest.is_some())].subscribe();
         let reading = read_batches(reader, &outbox, |frames| {
             heard.set(Instant::now());
@@ -326,7 +321,7 @@ impl ListenerState {
     }
 }
 
-/// Where a process listens that has dialled from this address: the port that it dials from says
+/// Returns the listening address of a process that dialled from `from`. The source port would mean
 /// nothing to an operator.
 fn listening_at(from: &str, port: u16) -> String {
     from.parse::<SocketAddr>().map_or_else(|_| from.to_owned(), |from| SocketAddr::new(from.ip(), port).to_string())
@@ -339,7 +334,7 @@ async fn silence(heard: &Cell<Instant>) {
     }
 }
 
-/// Returns when the guest is no member any more; for others, never.
+/// Returns when the peer is no longer a member. Never returns for clients and admins.
 async fn sent_away(guest: Option<&Registered<'_>>) {
     match guest {
         Some(registered) => registered.guest.sent_away.notified().await,
@@ -374,7 +369,8 @@ pub async fn answer_while_founding(
     }
 }
 
-/// Lets the refusal arrive: closing with bytes unread would take it back.
+/// Drains the stream so that the refusal arrives. Closing with unread bytes would reset the
+/// connection and could discard it.
 async fn linger(stream: &mut dyn ByteStream) {
     use tokio::io::AsyncReadExt as _;
     let _ = stream.shutdown().await;
@@ -383,7 +379,7 @@ async fn linger(stream: &mut dyn ByteStream) {
     let _ = timeout(Duration::from_millis(500), drain).await;
 }
 
-/// One of the open connections.
+/// Counts an open connection until it is dropped.
 struct Counted<'a> {
     parts: &'a ListenerParts,
     number: usize,
@@ -403,17 +399,17 @@ impl Drop for Counted<'_> {
     }
 }
 
-/// One of a peer's connections.
+/// Registers a peer's connection until it is dropped.
 struct Registered<'a> {
     state: &'a ListenerState,
-    guest: Rc<Guest>,
+    guest: Rc<PeerConnection>,
 }
 
 impl<'a> Registered<'a> {
     fn enter(state: &'a ListenerState, member: &MemberAddress, directory: u64) -> Self {
-        let guest = Rc::new(Guest { member: member.clone(), sent_away: Notify::new() });
+        let guest = Rc::new(PeerConnection { member: member.clone(), sent_away: Notify::new() });
         state.guests.borrow_mut().push(Rc::clone(&guest));
-        // It may have ceased to be a member while hands were shaken.
+        // The peer may have left the cluster during the handshake.
         let view = state.view.borrow();
         if !view.is_member(&member.member.id) {
             guest.sent_away.notify_one();

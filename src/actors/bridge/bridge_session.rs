@@ -1,8 +1,8 @@
-//! One connection that another node, a client or an admin has made: frames in, messages to the
-//! actors, replies out.
+//! Serves one inbound connection from a node, a client or an admin. It decodes frames into messages
+//! for the actors, and sends their replies back.
 //!
-//! The listener starts it after the handshake. When the connection ends, replies on their way have
-//! nowhere to go. What they report has happened all the same.
+//! The listener starts it after the handshake. When the connection ends, outstanding replies are
+//! dropped, but their requests still take effect.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use crate::wire::outbox::Outbox;
 
 /// What all connections of a worker share.
 pub struct Surroundings {
-    /// What this node's clock shows, for its peers.
+    /// This node's clock, which pongs report to peers.
     pub time: Arc<ClusterTime>,
     /// Where operations go.
     pub routes: Routes,
-    /// Connections closed for what was said on them.
+    /// Counts the connections that were closed for protocol violations.
     pub refused: Counter,
 }
 
@@ -49,7 +49,7 @@ impl BridgeSession {
         Self { who, role, outbox, surroundings }
     }
 
-    /// Takes what came in one read. Pings are answered at once.
+    /// Dispatches the frames of one read. Pings are answered at once.
     fn take(&self, frames: &[Frame]) -> Result<(), Misbehaviour> {
         let mut requests = Requests::default();
         for frame in frames {

@@ -1,9 +1,9 @@
-//! How a connection ends when its node stops: no request that the other side has sent is left
-//! without its answer.
+//! Closes a connection gracefully when the node stops, so that every request received gets its
+//! reply.
 //!
 //! ```text
-//!   farewell ──▶ the other side asks other nodes from now on
-//!            ──▶ all is answered, and nothing has come for a moment ──▶ closed
+//!   farewell ──▶ the other side sends new requests to other nodes
+//!            ──▶ all requests are answered, and none has arrived for a moment ──▶ closed
 //! ```
 //!
 //! A client or peer of an older build does not know the farewell, and never falls silent. Its
@@ -18,29 +18,28 @@ use tokio::time::{Instant, sleep};
 use crate::wire::frame::{FAREWELL, Frame, FrameKind};
 use crate::wire::outbox::Outbox;
 
-/// What was sent before the farewell arrived is here by then: longer than a round trip between
-/// continents.
+/// Requests sent before the farewell was received arrive within this time. It is longer than a
+/// round trip between continents.
 const QUIET: Duration = Duration::from_millis(250);
 
-/// A side that still asks after this time does not know the farewell.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// A side that still sends requests after this time does not understand the farewell.
+const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often is looked.
+/// How often the connection is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The requests that have come on a connection.
-pub(crate) struct Asked {
+pub(crate) struct ReceivedRequests {
     count: Cell<u64>,
     last: Cell<Instant>,
 }
 
-impl Asked {
-    /// None so far.
+impl ReceivedRequests {
     pub(crate) fn nothing() -> Self {
         Self { count: Cell::new(0), last: Cell::new(Instant::now()) }
     }
 
-    /// These have come.
+    /// Counts the requests among these frames.
     pub(crate) fn hear(&self, frames: &[Frame]) {
         let requests = frames.iter().filter(|frame| frame.kind == FrameKind::Request).count();
         if requests > 0 {
@@ -49,18 +48,18 @@ impl Asked {
         }
     }
 
-    /// Whether the connection may be closed, so long after the farewell.
+    /// Whether the connection may be closed, at time `since` after the farewell.
     fn is_over(&self, replies: u64, since: Duration) -> bool {
-        replies >= self.count.get() && (self.last.get().elapsed() >= QUIET && since >= QUIET || since >= PATIENCE)
+        replies >= self.count.get() && (self.last.get().elapsed() >= QUIET && since >= QUIET || since >= FAREWELL_TIMEOUT)
     }
 }
 
-/// Waits for the node's end, and then closes the outbox as soon as no request is lost by it. This
-/// never returns, because what is in the outbox still has to go out.
-pub(crate) async fn take_leave(mut ends: watch::Receiver<bool>, asked: &Asked, outbox: &Outbox) {
+/// Waits for the node to shut down, then closes the outbox as soon as that loses no request. It
+/// never returns, because the contents of the outbox still have to be sent.
+pub(crate) async fn take_leave(mut ends: watch::Receiver<bool>, asked: &ReceivedRequests, outbox: &Outbox) {
     if ends.wait_for(|ends| *ends).await.is_ok() {
         let begun = Instant::now();
-        // One that is closed already needs no farewell.
+        // The push fails if the outbox is already closed, and then no farewell is needed.
         let _ = outbox.push(FrameKind::Ping, FAREWELL, 0, &());
         while !asked.is_over(outbox.replies(), begun.elapsed()) {
             sleep(LOOK_INTERVAL).await;
@@ -81,9 +80,9 @@ mod tests {
         Frame { kind: FrameKind::Request, operation: 1, id: 1, payload: Bytes::new() }
     }
 
-    /// A connection on which this has come says goodbye; `later` is what happens then. How long it
-    /// stayed open, and what it sent.
-    async fn leave(asked: Asked, later: impl AsyncFn(&Asked, &Outbox)) -> (Duration, Vec<Frame>) {
+    /// Shuts down a connection that has received these requests, while `later` runs. Returns how
+    /// long it stayed open, and the frames that it sent.
+    async fn leave(asked: ReceivedRequests, later: impl AsyncFn(&ReceivedRequests, &Outbox)) -> (Duration, Vec<Frame>) {
         let (outbox, ends) = (Outbox::new(1024), watch::Sender::new(false));
         let (near, mut far) = duplex(1024);
         ends.send_replace(true);
@@ -104,14 +103,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_connection_is_closed_after_a_moment() {
-        let (open, sent) = leave(Asked::nothing(), async |_, _| {}).await;
-        assert!(open >= QUIET && open < PATIENCE, "{open:?}");
+        let (open, sent) = leave(ReceivedRequests::nothing(), async |_, _| {}).await;
+        assert!(open >= QUIET && open < FAREWELL_TIMEOUT, "{open:?}");
         assert!(sent.len() == 1 && sent[0].is_farewell(), "{sent:?}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_asked_is_answered_first_however_long_it_takes() {
-        let asked = Asked::nothing();
+    async fn pending_requests_are_answered_first_however_long_they_take() {
+        let asked = ReceivedRequests::nothing();
         asked.hear(&[request()]);
         let (open, sent) = leave(asked, async |_, outbox| {
             sleep(Duration::from_secs(7)).await;
@@ -123,8 +122,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_goes_on_asking_is_cut_off_between_two_requests() {
-        let (open, sent) = leave(Asked::nothing(), async |asked, outbox| {
+    async fn a_client_that_keeps_sending_is_closed_between_two_requests() {
+        let (open, sent) = leave(ReceivedRequests::nothing(), async |asked, outbox| {
             loop {
                 asked.hear(&[request()]);
                 sleep(Duration::from_millis(30)).await;
@@ -133,7 +132,7 @@ mod tests {
             }
         })
         .await;
-        assert!(open >= PATIENCE && open < PATIENCE * 2, "{open:?}");
+        assert!(open >= FAREWELL_TIMEOUT && open < FAREWELL_TIMEOUT * 2, "{open:?}");
         assert!(sent.len() > 10);
     }
 }

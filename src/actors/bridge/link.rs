@@ -7,9 +7,8 @@
 //!    └───────────────── wait (doubling, jittered) ◀────────────────┘
 //! ```
 //!
-//! It knows nothing of what the frames mean. A link on which no answer arrives for
-//! [`SILENT_PINGS_MAX`] pings is given up, so that a peer that hangs is noticed as well as one that
-//! dies. It ends when its owner aborts the task.
+//! It does not interpret the frames. It closes a link that gets no reply for [`SILENT_PINGS_MAX`]
+//! pings, so a hung peer is detected as well as a dead one. It ends when its owner aborts the task.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -37,18 +36,17 @@ use crate::wire::transport::{ByteStream, Connector};
 /// The first wait after a failed dial; it doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-/// The longest wait between dials: how late a returned peer may be noticed.
+/// The longest wait between dials. It bounds how late a returned peer is noticed.
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Dial and handshake take no longer than this, or the peer counts as unreachable.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How often a link asks "are you there?".
+/// How often a link pings its peer.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A link on which no answer has arrived from one ping to the next, so many times in a row, is
-/// closed. Pings are counted, and time is not measured, because a process that was stopped has
-/// heard nothing for a reason of its own.
+/// A link is closed after this many ping intervals in a row without a reply. Pings are counted
+/// instead of elapsed time, so that a process that was suspended does not blame its peers.
 const SILENT_PINGS_MAX: u32 = 4;
 
 /// The connection is ready: frames for the peer go into this outbox.
@@ -66,16 +64,16 @@ pub(crate) struct LinkDown;
 #[rtype(result = "()")]
 pub(crate) struct FramesArrived(pub(crate) Vec<Frame>);
 
-/// The pings of the connection say this of it.
+/// The link quality that the pings have measured.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct LinkPinged(pub(crate) LinkQuality);
 
-/// A peer that waits for another process of this node to fall silent is asked again after this time
-/// at the latest.
+/// The longest wait before redialling a peer that is waiting for another process of this node to
+/// fall silent.
 const DOUBT_MAX: Duration = Duration::from_millis(250);
 
-/// Who dials, and whom.
+/// The two ends of a link, and where it reports.
 pub(crate) struct Link {
     pub(crate) peer: MemberAddress,
     pub(crate) local: MemberAddress,
@@ -86,15 +84,15 @@ pub(crate) struct Link {
     pub(crate) rng: StdRng,
     /// Which of the links to the peer this is: the number of its thread.
     pub(crate) number: usize,
-    /// For how long this process had held its node's place when it dialled last, in ms.
+    /// How long this process had been accepted as its node at the last dial, in ms.
     pub(crate) held_ms: u64,
-    /// Which processes this one is connected to.
+    /// The register of connected peer processes.
     pub(crate) register: Arc<PeerRegister>,
     pub(crate) up: Recipient<LinkUp>,
     pub(crate) down: Recipient<LinkDown>,
     pub(crate) frames: Recipient<FramesArrived>,
     pub(crate) pinged: Recipient<LinkPinged>,
-    /// Told what the peer's clock shows.
+    /// Receives the readings of the peer's clock.
     pub(crate) time: Arc<ClusterTime>,
 }
 
@@ -143,8 +141,8 @@ impl Link {
         Ok(Connected { stream, outbox, claimed })
     }
 
-    /// What a refusal says of this process. It may be about the peer: the one that answers at its
-    /// address need not be the one that is taken for it.
+    /// Records what a refusal says about this process. The refusal may instead be about the peer,
+    /// because the process at the peer's address need not be the accepted one.
     fn take_opinion(&self, error: &HandshakeError) {
         let (peer, own) = (&self.peer.member.id, &self.local.member.id);
         match error {
@@ -156,16 +154,16 @@ impl Link {
         }
     }
 
-    /// Two processes may go by the peer's name: the one that answers here must be the one that is
-    /// taken for it.
+    /// Checks that the answering process is the accepted one, because two processes may use the
+    /// peer's name.
     fn enter(&self, claim: Claim, asked_at: Duration, outbox: &Outbox) -> Result<Entry, HandshakeError> {
         let (address, born_by) = (self.peer.address.clone(), self.register.now());
         let knock = Knock { claim, address, born_by, alive_at: asked_at };
         Ok(self.register.enter(&self.peer.member.id, &knock, Dialled::Here, outbox)?)
     }
 
-    /// Addresses get reused: the node that answers must be the member that is meant, in the cluster
-    /// that is meant.
+    /// Checks that the answering node is the expected member of the expected cluster, because
+    /// addresses get reused.
     fn check(&self, answered: &NodeId, uuid: Option<Uuid>) -> Result<(), HandshakeError> {
         if *answered != self.peer.member.id {
             return Err(Refusal::NotAMember { node: answered.clone(), address: self.peer.address.clone() }.into());
@@ -200,7 +198,7 @@ impl Link {
         why
     }
 
-    /// A peer that keeps refusing is worth one line, not one per dial.
+    /// Logs a refusal only if it differs from the previous one.
     fn report_once(&self, refusal: &str, last: &mut String) {
         if refusal != last {
             warn!(peer = %self.peer.member.id, address = self.peer.address, %refusal, "cannot connect");
@@ -213,14 +211,14 @@ impl Link {
 struct Connected {
     stream: Box<dyn ByteStream>,
     outbox: Outbox,
-    /// That it counts, where the peer says which life it is.
+    /// The connection's entry in the register, if the peer states its generation.
     claimed: Option<Entry>,
 }
 
-/// The listener asks, too, whether this process is alive.
+/// Answers the listener's pings, with which it checks that this process is alive.
 fn answer_pings(frames: &[Frame], outbox: &Outbox) {
     for ping in frames.iter().filter(|frame| frame.kind == FrameKind::Ping) {
-        // Where there is no room the question is asked again.
+        // If the outbox is full, the listener pings again.
         let _ = outbox.push(FrameKind::Pong, 0, ping.id, &());
     }
 }
@@ -250,7 +248,7 @@ impl Pings {
             let now = self.began.elapsed();
             let round_trip = self.meter.borrow().waited(pong.id, now);
             self.meter.borrow_mut().answered(pong.id, now);
-            // A node of an earlier version says nothing of its clock.
+            // A node of an older release does not send its clock.
             if let (Some(round_trip), Ok(Some(shown_ms))) = (round_trip, pong.decode::<Option<u64>>()) {
                 self.time.heard(&self.peer, shown_ms, round_trip);
             }
@@ -262,7 +260,7 @@ impl Pings {
         let mut silent = 0;
         while silent < SILENT_PINGS_MAX {
             let number = self.meter.borrow_mut().sent(self.began.elapsed());
-            // A full outbox is no reason to give up: the silence is.
+            // A full outbox does not end the link. Only silence does.
             let _ = outbox.push(FrameKind::Ping, 0, number, &());
             sleep(PING_INTERVAL).await;
             silent = if self.heard.take() { 0 } else { silent + 1 };

@@ -6,8 +6,8 @@
 //!                                                            that speak to other nodes
 //! ```
 //!
-//! It decides nothing but who needs a link (`Turnover`). A member that has another address gets
-//! another `Peer`. If it dies, so does the process.
+//! It decides only which members need a link (`Turnover`). A member whose address changes gets a
+//! new `Peer`. If it dies, so does the process.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,62 +29,56 @@ use crate::metrics::Metrics;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
 
-/// What [`Links`] are told.
+/// The dependencies and settings of [`Links`].
 pub struct LinksParts {
-    /// Who belongs to the cluster at the start.
+    /// The initial members of the cluster.
     pub members: Vec<MemberAddress>,
-    /// This node.
     pub local: MemberAddress,
-    /// This node's data directory.
+    /// The id of this node's data directory.
     pub directory: u64,
-    /// The cluster.
     pub cluster: ClusterIdentity,
-    /// The cluster's secret.
     pub secret: Option<Secret>,
     /// The thread whose links these are.
     pub worker: usize,
-    /// Bound of one frame, in bytes.
+    /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
-    /// Bound of the requests that wait for an answer, for each link.
+    /// The most requests in flight on each link.
     pub inflight_max: usize,
-    /// A request that is not answered within this time never will be.
+    /// How long a request waits for its reply.
     pub request_timeout: Duration,
-    /// Which processes this one is connected to.
+    /// The register of connected peer processes.
     pub register: Arc<PeerRegister>,
-    /// Dials.
     pub connector: Rc<dyn Connector>,
     /// Seeds nonces and jitter.
     pub seed: u64,
-    /// Told when a link is ready.
+    /// Notified when a link is ready.
     pub up: Recipient<PeerUp>,
-    /// Told when one is lost.
+    /// Notified when a link is lost.
     pub down: Recipient<PeerDown>,
-    /// Told how good they are.
+    /// Receives the measured quality of the links.
     pub measured: Recipient<LinkMeasured>,
-    /// Told what peers' clocks show.
+    /// Receives the readings of the peers' clocks.
     pub time: Arc<ClusterTime>,
-    /// Where they count.
     pub metrics: Metrics,
 }
 
-/// The links of this thread are these from now on, each in the form `R` in which the follower
-/// speaks to another node.
+/// The current links of this thread. `R` holds the recipients that the follower needs of a peer.
 pub struct LinksChanged<R>(pub BTreeMap<NodeId, R>);
 
 impl<R> Message for LinksChanged<R> {
     type Result = ();
 }
 
-/// Send the links as they are at once, and again whenever they have changed.
+/// Subscribes to the links. The follower receives them at once, and after every change.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct FollowLinks(Tell);
+pub struct FollowLinks(NotifyFollower);
 
-/// Tells one follower.
-type Tell = Box<dyn Fn(&BTreeMap<NodeId, Linked>) + Send>;
+/// Sends the links to one follower.
+type NotifyFollower = Box<dyn Fn(&BTreeMap<NodeId, Linked>) + Send>;
 
 impl FollowLinks {
-    /// `of` makes of a `Peer` what the follower needs of it.
+    /// `of` extracts the recipients that the follower needs from a `Peer`.
     pub fn new<R: Send + 'static>(
         follower: Recipient<LinksChanged<R>>,
         of: impl Fn(&Addr<Peer>) -> R + Send + 'static,
@@ -107,11 +101,11 @@ pub struct Links {
     parts: LinksParts,
     rng: StdRng,
     links: BTreeMap<NodeId, Linked>,
-    followers: Vec<Tell>,
+    followers: Vec<NotifyFollower>,
 }
 
 impl Links {
-    /// Links to all other members, which dial once the actor starts.
+    /// The links to all other members are dialled once the actor starts.
     pub fn new(parts: LinksParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
         Self { parts, rng, links: BTreeMap::new(), followers: Vec::new() }
@@ -162,7 +156,7 @@ impl Links {
     }
 }
 
-/// What other members mean for the links of a node.
+/// The links to close and to open after the members have changed.
 #[derive(Debug, PartialEq, Eq)]
 struct Turnover {
     /// Peers that are gone, or have another address.
@@ -172,7 +166,7 @@ struct Turnover {
 }
 
 impl Turnover {
-    /// `known`: whom there are links to, and at which address.
+    /// `known` maps each linked peer to its address.
     fn of(known: &BTreeMap<&NodeId, &str>, members: &[MemberAddress], local: &NodeId) -> Self {
         let others: BTreeMap<&NodeId, &MemberAddress> =
             members.iter().map(|other| (&other.member.id, other)).filter(|(node, _)| *node != local).collect();
@@ -212,8 +206,8 @@ impl Handler<FollowLinks> for Links {
     }
 }
 
-/// One node's links, and the doors of the nodes that they lead to, over connections in memory and
-/// in virtual time.
+/// Tests one node's links against the listeners of other nodes, over in-memory connections and in
+/// virtual time.
 #[cfg(test)]
 mod tests {
     use std::any::Any;
@@ -288,7 +282,7 @@ mod tests {
         }
     }
 
-    /// Connects those who dial with those who listen.
+    /// An in-memory network. It also counts the dials in progress.
     #[derive(Clone, Default)]
     struct Wires(Rc<RefCell<BTreeMap<String, UnboundedSender<DuplexStream>>>>, Rc<Cell<usize>>);
 
@@ -300,7 +294,7 @@ mod tests {
         }
     }
 
-    /// Counts itself as long as it is there.
+    /// Counts as a dial in progress until it is dropped.
     struct Dialling(Rc<Cell<usize>>);
 
     impl Drop for Dialling {
@@ -340,18 +334,18 @@ mod tests {
         ClusterTime::new(member("a", "a").member.id, Arc::new(|| 0), 500, Metrics::new())
     }
 
-    /// What stands behind the door of a node: it answers rumours, and lets everything else wait for
-    /// ever.
-    struct Household {
+    /// The actor behind a node's listener. It answers gossip, and leaves all other requests waiting
+    /// forever.
+    struct FakeNode {
         name: NodeId,
         kept: Vec<Box<dyn Any>>,
     }
 
-    impl Actor for Household {
+    impl Actor for FakeNode {
         type Context = Context<Self>;
     }
 
-    impl<M: Message + Send + 'static> Handler<Together<M>> for Household
+    impl<M: Message + Send + 'static> Handler<Together<M>> for FakeNode
     where
         M::Result: Send,
     {
@@ -369,11 +363,11 @@ mod tests {
         Rumours { from: from.clone(), datagrams: Vec::new(), known: KnownLife::default(), row: None }
     }
 
-    /// All that nodes ask of each other here.
-    fn surroundings(household: &Addr<Household>, metrics: &Metrics) -> Rc<Surroundings> {
+    /// Routes the two operations that these tests use.
+    fn surroundings(fake_node: &Addr<FakeNode>, metrics: &Metrics) -> Rc<Surroundings> {
         let routes = Routes::default()
-            .from_sender::<Gossip>(household.clone(), |gossip| &gossip.0.from)
-            .together::<ReadRoot>(household.clone());
+            .from_sender::<Gossip>(fake_node.clone(), |gossip| &gossip.0.from)
+            .together::<ReadRoot>(fake_node.clone());
         Rc::new(Surroundings { time: right_clock(), routes, refused: metrics.refused_connections.clone() })
     }
 
@@ -385,7 +379,7 @@ mod tests {
 
     impl Callee {
         fn open(name: &str, address: &str, wires: &Wires, members: Vec<MemberAddress>) -> Self {
-            let household = Household { name: node(name), kept: Vec::new() }.start();
+            let fake_node = FakeNode { name: node(name), kept: Vec::new() }.start();
             let local = LocalIdentity {
                 member: member(name, address),
                 directory: 2,
@@ -402,7 +396,7 @@ mod tests {
                 founded: founded(),
                 view: view(name, members),
                 secret: None,
-                surroundings: surroundings(&household, &metrics),
+                surroundings: surroundings(&fake_node, &metrics),
                 frame_max_bytes: 1 << 20,
                 connections_max: 100,
                 connections: Arc::default(),
@@ -419,7 +413,7 @@ mod tests {
         }
     }
 
-    /// Members do not move here.
+    /// Ignores address changes, which these tests do not check.
     struct Mover;
 
     impl Actor for Mover {
@@ -432,10 +426,10 @@ mod tests {
         fn handle(&mut self, _: MemberMoved, _: &mut Self::Context) {}
     }
 
-    /// What is reported of links: who, and whether it is up.
+    /// The reported link changes: the peer, and whether its link is up.
     type Reports = Rc<RefCell<Vec<(String, bool)>>>;
 
-    /// Stands for the detector of failures.
+    /// A fake failure detector.
     struct Detector(Reports);
 
     impl Actor for Detector {
@@ -464,32 +458,32 @@ mod tests {
         fn handle(&mut self, _: LinkMeasured, _: &mut Self::Context) {}
     }
 
-    /// One that speaks to other nodes: in this form it knows them.
+    /// The recipients that the test's follower needs of a peer.
     #[derive(Clone)]
-    struct Way {
+    struct PeerRecipients {
         gossip: Recipient<Together<Gossip>>,
         root: Recipient<Together<ReadRoot>>,
     }
 
-    impl Way {
+    impl PeerRecipients {
         fn of(peer: &Addr<Peer>) -> Self {
             Self { gossip: peer.clone().recipient(), root: peer.clone().recipient() }
         }
 
-        /// Who answers.
+        /// Returns the name of the node that answers.
         async fn who(&self) -> Result<String, LinkError> {
             let answer: Result<Rumours, LinkError> = ask(Some(&self.gossip), Gossip(rumours(&node("a")))).await;
             answer.map(|rumours| rumours.from.to_string())
         }
 
-        /// Asks for what is never answered.
+        /// Sends a request that is never answered.
         async fn park(self) -> Result<RootState, RepairError> {
             ask(Some(&self.root), ReadRoot { partition: PartitionId(0) }).await
         }
     }
 
-    /// The links that it has been told of, and how often it was told.
-    type Told = Rc<RefCell<(BTreeMap<NodeId, Way>, usize)>>;
+    /// The links that the follower last received, and the number of updates.
+    type Told = Rc<RefCell<(BTreeMap<NodeId, PeerRecipients>, usize)>>;
 
     struct Follower(Told);
 
@@ -497,16 +491,16 @@ mod tests {
         type Context = Context<Self>;
     }
 
-    impl Handler<LinksChanged<Way>> for Follower {
+    impl Handler<LinksChanged<PeerRecipients>> for Follower {
         type Result = ();
 
-        fn handle(&mut self, LinksChanged(links): LinksChanged<Way>, _: &mut Self::Context) {
+        fn handle(&mut self, LinksChanged(links): LinksChanged<PeerRecipients>, _: &mut Self::Context) {
             let mut told = self.0.borrow_mut();
             *told = (links, told.1 + 1);
         }
     }
 
-    /// The node `a`, with everything that hangs on its links.
+    /// The node `a`: its links, and what they report.
     struct Caller {
         wires: Wires,
         links: Addr<Links>,
@@ -538,7 +532,7 @@ mod tests {
                 metrics: Metrics::new(),
             })
             .start();
-            links.do_send(FollowLinks::new(Follower(Rc::clone(&told)).start().recipient(), Way::of));
+            links.do_send(FollowLinks::new(Follower(Rc::clone(&told)).start().recipient(), PeerRecipients::of));
             Self { wires: wires.clone(), links, reports, told }
         }
 
@@ -551,7 +545,7 @@ mod tests {
             self.told.borrow().0.keys().map(ToString::to_string).collect()
         }
 
-        fn way(&self, name: &str) -> Way {
+        fn way(&self, name: &str) -> PeerRecipients {
             self.told.borrow().0[&node(name)].clone()
         }
 
@@ -575,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_flow_to_who_joins_and_end_at_once_for_who_leaves() {
+    fn a_joining_member_gets_a_link_and_a_leaving_one_loses_it_at_once() {
         play(async {
             let wires = Wires::default();
             let all = members(&["a", "b", "c"]);
@@ -609,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn views_that_change_nothing_about_members_tell_nothing() {
+    fn a_view_with_the_same_members_notifies_no_follower() {
         play(async {
             let caller = Caller::start(&Wires::default(), members(&["a", "b"]));
             tick().await;
@@ -621,7 +615,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_another_address_is_dialled_there() {
+    fn a_member_with_a_new_address_is_dialled_there() {
         play(async {
             let wires = Wires::default();
             let here = Callee::open("b", "b", &wires, members(&["a", "b"]));
@@ -647,7 +641,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_a_member_no_more_is_sent_away_and_let_in_again_when_he_is_one() {
+    fn a_removed_member_is_disconnected_and_admitted_again_when_it_rejoins() {
         play(async {
             let wires = Wires::default();
             let b = Callee::open("b", "b", &wires, members(&["a", "b"]));
@@ -675,7 +669,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_turnover_leads_from_any_members_to_any_others_and_touches_nobody_who_stays(
+        fn a_turnover_reaches_the_new_members_and_keeps_unchanged_links(
             before in prop::collection::btree_map(0..6_u8, 0..2_u8, 0..6),
             after in prop::collection::btree_map(0..6_u8, 0..2_u8, 0..6),
         ) {

@@ -1,10 +1,10 @@
-//! Another node, seen from one worker: takes the replica messages of a `Node` and carries them over
-//! the bridge.
+//! A proxy for another node on one worker. It takes the same replica messages as a `Node`, and
+//! carries them over the bridge.
 //!
-//! The coordinator and hinted handoff speak to it. It decides nothing: a message is encoded, its
-//! sender parked, and the reply with the same number handed back. If it dies, so does the process;
-//! if the connection breaks, every parked sender learns so at once. `Links` ends it when the other
-//! node leaves the cluster. From then on it refuses every request.
+//! Actors such as the coordinator and hinted handoff send to it. It decides nothing: it encodes a
+//! request, and matches the reply by its id. If it dies, so does the process. If the connection
+//! breaks, all requests in flight fail at once. `Links` ends it when the other node leaves the
+//! cluster, and from then on it refuses every request.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,55 +32,49 @@ use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
 use crate::wire::transport::Connector;
 
-/// How often overdue requests are looked for, while there are requests at all.
+/// How often requests in flight are checked for timeouts.
 const DEADLINE_TICK: Duration = Duration::from_millis(20);
 
-/// What a [`Peer`] is told.
+/// The dependencies and settings of a [`Peer`].
 pub struct PeerParts {
-    /// The peer.
     pub peer: MemberAddress,
-    /// This node.
     pub local: MemberAddress,
-    /// This node's data directory.
+    /// The id of this node's data directory.
     pub directory: u64,
-    /// The cluster.
     pub cluster: ClusterIdentity,
-    /// The cluster's secret.
     pub secret: Option<Secret>,
     /// The worker whose link this is.
     pub worker: usize,
-    /// Bound of one frame, in bytes.
+    /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
-    /// Bound of the requests that wait for an answer.
+    /// The most requests in flight.
     pub inflight_max: usize,
-    /// A request that is not answered within this time never will be.
+    /// How long a request waits for its reply.
     pub request_timeout: Duration,
-    /// Which processes this one is connected to.
+    /// The register of connected peer processes.
     pub register: Arc<PeerRegister>,
-    /// Dials.
     pub connector: Rc<dyn Connector>,
     /// Seeds nonces and jitter.
     pub seed: u64,
-    /// Told when the link is ready.
+    /// Notified when the link is ready.
     pub up: Recipient<PeerUp>,
-    /// Told when it is lost.
+    /// Notified when the link is lost.
     pub down: Recipient<PeerDown>,
-    /// Told how good it is.
+    /// Receives the measured quality of the link.
     pub measured: Recipient<LinkMeasured>,
-    /// Told what the peer's clock shows.
+    /// Receives the readings of the peer's clock.
     pub time: Arc<ClusterTime>,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// Hands a reply, or the reason why there is none, to the sender of the request at this place.
-type Answer = Rc<dyn Fn(usize, Result<&Frame, LinkError>)>;
+/// Passes a reply or a link error to the sender of the request with this index in its batch.
+type ReplyHandler = Rc<dyn Fn(usize, Result<&Frame, LinkError>)>;
 
 /// A request that has been sent.
 struct Waiting {
     overdue_at: Instant,
     at: usize,
-    answer: Answer,
+    answer: ReplyHandler,
 }
 
 /// The link to one peer.
@@ -89,32 +83,31 @@ pub struct Peer {
     outbox: Option<Outbox>,
     next_id: u64,
     waiting: BTreeMap<u64, Waiting>,
-    /// Whether a look for overdue requests is due. An idle link has none.
+    /// Whether a timeout check is scheduled. An idle link has none.
     looks: bool,
-    /// Keeps the connection alive. `None`: it does not yet, or has ended for good.
+    /// The task that keeps the connection alive. `None` before the start and after the end.
     link: Option<JoinHandle<()>>,
 }
 
-/// The other node is no member any more, or no longer at this address: the connection ends, and
-/// nothing more is sent or reported.
+/// Closes the link for good, because the other node has left the cluster or changed its address.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct EndLink;
 
 impl Peer {
-    /// A link that dials once the actor starts.
+    /// The link is dialled once the actor starts.
     pub fn new(parts: PeerParts) -> Self {
         Self { parts, outbox: None, next_id: 0, waiting: BTreeMap::new(), looks: false, link: None }
     }
 
-    /// Encodes one request; its answer is given when the reply comes, or will not come any more.
+    /// Encodes and queues one request. It is answered when the reply arrives or the request fails.
     fn send(
         &mut self,
         at: usize,
         operation: Operation,
         message: &dyn Payload,
         overdue_at: Instant,
-        answer: &Answer,
+        answer: &ReplyHandler,
     ) -> Result<(), LinkError> {
         let outbox = self.outbox.as_ref().filter(|outbox| !outbox.is_closed()).ok_or(LinkError::Unreachable)?;
         let max = self.parts.inflight_max;
@@ -141,8 +134,8 @@ impl Peer {
         }
     }
 
-    /// The connection, a dial or the wait for the next one ends here and now. What was reported as
-    /// up is reported as down, and nothing after that.
+    /// Aborts the connection or the dialling. A link that was reported as up is reported as down,
+    /// and nothing is reported after that.
     fn end(&mut self, why: &LinkError) {
         if let Some(link) = self.link.take() {
             link.abort();
@@ -154,14 +147,14 @@ impl Peer {
         self.fail_all(why);
     }
 
-    /// What has been sent is waited for all the same.
+    /// Stops sending new requests. Requests in flight still wait for their replies.
     fn send_no_more(&mut self) {
         if self.outbox.take().is_some() {
             self.parts.down.do_send(PeerDown { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
         }
     }
 
-    /// One look at a time, as long as a request waits.
+    /// Keeps one timeout check scheduled while any request is in flight.
     fn look_for_overdue(&mut self, ctx: &mut Context<Self>) {
         if !self.waiting.is_empty() && !std::mem::replace(&mut self.looks, true) {
             ctx.run_later(DEADLINE_TICK, |peer, ctx| {
@@ -173,7 +166,7 @@ impl Peer {
     }
 
     fn expire(&mut self) {
-        // Numbers rise with time and every request has the same time-out, so the overdue ones come
+        // Ids rise with time and all requests have the same timeout, so the overdue ones come
         // first.
         let now = Instant::now();
         while let Some(entry) = self.waiting.first_entry()
@@ -226,7 +219,7 @@ where
 
     fn handle(&mut self, Together { requests, answers }: Together<M>, ctx: &mut Self::Context) {
         let overdue_at = Instant::now() + self.parts.request_timeout;
-        let answer: Answer = Rc::new(move |at, reply| {
+        let answer: ReplyHandler = Rc::new(move |at, reply| {
             let reply = reply.and_then(|frame| frame.decode::<M::Result>().map_err(|_| LinkError::BadAnswer));
             answers.give(at, reply.unwrap_or_else(|error| Err(error.into())));
         });
@@ -276,8 +269,8 @@ impl Handler<LinkPinged> for Peer {
     }
 }
 
-/// The actor stays for those who still know it: their messages are refused, for a message that is
-/// dropped with a mailbox has no answer at all.
+/// The actor keeps running and refuses further requests, because a message that is dropped with a
+/// mailbox would get no answer at all.
 impl Handler<EndLink> for Peer {
     type Result = ();
 
@@ -294,7 +287,7 @@ impl Handler<FramesArrived> for Peer {
             self.send_no_more();
         }
         for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Reply) {
-            // A reply that came too late has no receiver any more.
+            // The request of a late reply has already timed out.
             let Some(waiting) = self.waiting.remove(&frame.id) else { continue };
             match frame.why_unsent() {
                 Some(_) => self.fail(&waiting, LinkError::BadAnswer),

@@ -1,9 +1,9 @@
-//! Which processes of other members are connected to this one, over all its threads, and what this
-//! process says of itself.
+//! Tracks which processes of other members are connected to this one, over all its threads, and
+//! whether they accept this process as its node. This detects a node that runs twice.
 //!
-//! Every connection between two members is entered here, dialled by either side. `Lives` decides;
-//! the register keeps the connections, asks over them whether the other side is alive, and closes
-//! those of a process that has lost its place to another one.
+//! Every connection between two members is entered here, whichever side dialled. `Lives` decides
+//! which process is accepted for a node. The register keeps the connections, probes over them
+//! whether the other side is alive, and closes those of a process that another one has replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,18 +20,18 @@ use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::Refusal;
 use crate::wire::outbox::Outbox;
 
-/// Pings whose number has this bit ask whether the process is alive; the rest of the number is
-/// when, in ms. No other ping has a number as large.
-const QUESTION: u64 = 1 << 63;
+/// A ping whose id has this bit is a liveness probe. The rest of the id is the time of sending, in
+/// ms. No other ping has so large an id.
+const PROBE_BIT: u64 = 1 << 63;
 
 /// A member that does not answer within this time after the start counts as absent.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// How often is looked whether all members have answered.
+/// How often `cleared` checks whether all members have answered.
 const CLEARANCE_CHECK: Duration = Duration::from_millis(5);
 
-/// A life that went on in two processes is watched for so long: the one whose link was closed dials
-/// again within it.
+/// How long a generation that ran in two processes is watched. The process whose link was closed
+/// redials within this time.
 const TWIN_WATCHED: Duration = Duration::from_secs(10);
 
 /// The register of one process.
@@ -43,30 +43,30 @@ pub struct PeerRegister {
 #[derive(Default)]
 struct State {
     own: Option<Own>,
-    /// The members, once the links have been told of them.
+    /// The members, once the links have received them.
     members: Option<BTreeSet<NodeId>>,
     /// The data directories of the members that have dialled, with the number of their connections.
     directories: BTreeMap<NodeId, (u64, usize)>,
     lives: Lives,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
-    /// Lives that go on in two processes, as after a machine was copied with its memory, and when
-    /// that was seen.
+    /// Generations that run in two processes, and when that was detected. This happens when a
+    /// machine is cloned with its memory.
     twins: BTreeMap<(NodeId, u64), Duration>,
 }
 
-/// What this process says of itself, and what others say of it.
+/// This process's claim to be its node, and the other members' verdicts on it.
 struct Own {
     generation: u64,
     port: u16,
-    /// The links that other members have let in.
+    /// The number of this process's links that other members have accepted.
     links: usize,
     held_since: Option<Duration>,
     began: Duration,
-    /// The members that have not said yet whether they know another process of this node, and those
-    /// that are finding it out.
+    /// The members that have not yet confirmed this process, or are still checking another process
+    /// of this node.
     open: BTreeMap<NodeId, Opinion>,
-    /// Another process has this one's place.
+    /// Set once another process has been accepted as this node instead.
     lost: Option<RunsTwice>,
     twice: Recipient<RunsTwice>,
 }
@@ -81,15 +81,15 @@ enum Opinion {
 struct Connection {
     node: NodeId,
     generation: u64,
-    /// The number that the other side gives the link; none if it was dialled here.
+    /// The other side's number for the link, or `None` if this process dialled.
     link: Option<u32>,
     address: String,
     outbox: Outbox,
-    /// Since when there is another connection for the same link.
+    /// When a newer connection for the same link arrived.
     replaced_at: Option<Duration>,
 }
 
-/// Who has made a connection.
+/// Which side has dialled a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialled {
     /// This process.
@@ -105,25 +105,25 @@ impl Default for PeerRegister {
 }
 
 impl PeerRegister {
-    /// From now on this process tells others which life of the node it is. `twice` is told when
-    /// another one has its place. `others` are the other members: until they have been met, or
-    /// cannot be, it is not cleared.
+    /// Makes this process state its generation in handshakes. `twice` is notified if another
+    /// process is accepted instead. This one is not cleared until each of the `others` has answered
+    /// or has proved unreachable.
     pub fn introduce(&self, generation: u64, port: u16, others: BTreeSet<NodeId>, twice: Recipient<RunsTwice>) {
         let open = others.into_iter().map(|node| (node, Opinion::Unheard)).collect();
         let began = self.now();
         self.state().own = Some(Own { generation, port, links: 0, held_since: None, began, open, lost: None, twice });
     }
 
-    /// The time of this register.
+    /// Returns the monotonic time since the register was created.
     pub fn now(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// What this process says of itself; nothing before it has been introduced.
+    /// Returns this process's claim for a handshake, or `None` before `introduce`.
     pub fn claim(&self, link: usize) -> Option<Claim> {
         let (now, state) = (self.now(), self.state());
         let own = state.own.as_ref()?;
-        // Who holds the place says so, be it since this very instant.
+        // Report at least 1 ms, because 0 means "not accepted".
         let held_ms = |since| millis(now.saturating_sub(since)).max(1);
         let held_ms = own.held_since.map_or(0, held_ms);
         Some(Claim {
@@ -139,8 +139,8 @@ impl PeerRegister {
         self.state().directories.iter().map(|(node, (directory, _))| (node.clone(), *directory)).collect()
     }
 
-    /// Lets a process in that speaks for `node`, or says why not. Its connection counts until what
-    /// is returned is dropped.
+    /// Admits or refuses a process that claims to be `node`. The connection stays registered until
+    /// the returned entry is dropped.
     pub fn enter(
         self: &Arc<Self>,
         node: &NodeId,
@@ -171,7 +171,7 @@ impl PeerRegister {
         Ok(Entry { register: Arc::clone(self), connection })
     }
 
-    /// Asks every process that is connected whether it is alive, and forgets what is over.
+    /// Probes every connected process, and forgets expired observations.
     pub fn ask_all(&self) {
         let (now, mut state) = (self.now(), self.state());
         state.ask(|_| true, now);
@@ -179,8 +179,8 @@ impl PeerRegister {
         state.twins.retain(|_, seen| now < *seen + TWIN_WATCHED);
     }
 
-    /// Whether a process of this node is connected that has said which life it is: it understands
-    /// questions about lives.
+    /// Whether a connected process of `node` has stated its generation, and therefore understands
+    /// `ReadLives`.
     pub fn knows_lives(&self, node: &NodeId) -> bool {
         self.state().lives.is_connected(node)
     }
@@ -195,8 +195,8 @@ impl PeerRegister {
         self.state().lives.doubles(self.now())
     }
 
-    /// From now on these are the members. What others have said of this process does not count any
-    /// more, because no link leads to them that could ask again.
+    /// Sets the members. The verdicts of former members are dropped, because there is no link over
+    /// which to ask them again.
     pub fn follow(&self, members: &BTreeSet<&NodeId>) {
         let mut state = self.state();
         if let Some(own) = &mut state.own {
@@ -205,7 +205,7 @@ impl PeerRegister {
         state.members = Some(members.iter().map(|node| (*node).clone()).collect());
     }
 
-    /// Takes what another member has answered, who was asked at `asked_at`.
+    /// Merges another member's observations, which were requested at `asked_at`.
     pub fn learn(&self, sightings: Vec<Sighting>, doubles: Vec<Double>, asked_at: Duration) {
         let (now, mut state) = (self.now(), self.state());
         for (node, generation) in state.lives.hear(sightings, asked_at, now) {
@@ -214,8 +214,8 @@ impl PeerRegister {
         state.lives.learn(doubles, now);
     }
 
-    /// Another member has let a link of this process in: it takes it for the node until what is
-    /// returned is dropped.
+    /// Records that another member has accepted a link of this process. The acceptance lasts until
+    /// the returned guard is dropped.
     pub fn taken(self: &Arc<Self>) -> Held {
         let (now, mut state) = (self.now(), self.state());
         if let Some(own) = &mut state.own {
@@ -225,11 +225,11 @@ impl PeerRegister {
         Held(Arc::clone(self))
     }
 
-    /// A member has been dialled, and has let this process in, or could not be met. One that
-    /// `doubts` has known another process of this node.
+    /// Records the result of dialling a member. With `doubts`, the member knows another process of
+    /// this node. Otherwise it has accepted this one or was unreachable.
     pub fn met(&self, peer: &NodeId, doubts: bool) {
         let mut state = self.state();
-        // The last word of a link that has just ended.
+        // This may be the last report of a link that has just ended.
         let is_gone = state.members.as_ref().is_some_and(|members| !members.contains(peer));
         if let Some(own) = &mut state.own {
             match doubts && !is_gone {
@@ -239,9 +239,10 @@ impl PeerRegister {
         }
     }
 
-    /// A member has said that another process has this one's place. `held`: for how long this one
-    /// had held it, in ms, as that member was told. Where it was not held, and is now, the member
-    /// has to be asked again: it may decide otherwise.
+    /// Records a member's verdict that another process runs as this node. `held_ms` is how long
+    /// this process had been accepted, as stated to that member. If that was 0 and the process is
+    /// accepted by now, the verdict is ignored, because the member may decide otherwise on the next
+    /// dial.
     pub fn runs_twice(&self, said_by: &NodeId, other: &str, held_ms: u64) {
         if let Some(own) = &mut self.state().own
             && (held_ms > 0 || own.links == 0)
@@ -257,7 +258,7 @@ impl PeerRegister {
     ///
     /// # Errors
     ///
-    /// Another process has this one's place.
+    /// Another process has been accepted as this node.
     pub async fn cleared(&self) -> Result<(), RunsTwice> {
         loop {
             if let Some(verdict) = self.verdict() {
@@ -279,14 +280,14 @@ impl PeerRegister {
         }
     }
 
-    /// A member has dialled; its connection counts until [`Self::departed`].
+    /// Registers a connection that a member has dialled, until [`Self::departed`].
     pub fn arrived(&self, node: &NodeId, directory: u64) {
         let mut state = self.state();
         let entry = state.directories.entry(node.clone()).or_insert((directory, 0));
         *entry = (directory, entry.1 + 1);
     }
 
-    /// A connection of a member that has dialled has ended.
+    /// Unregisters a connection that a member has dialled.
     pub fn departed(&self, node: &NodeId) {
         let mut state = self.state();
         if let Some((_, count)) = state.directories.get_mut(node) {
@@ -303,7 +304,8 @@ impl PeerRegister {
 }
 
 impl State {
-    /// Where the process runs whose link this is already, if the life is known to go on in two.
+    /// Returns the address of the process that already has this link, if the generation is known to
+    /// run in two processes.
     fn twin_of(&self, node: &NodeId, generation: u64, link: Option<u32>, now: Duration) -> Option<String> {
         let seen = self.twins.get(&(node.clone(), generation))?;
         let other = self.connections.values().find(|connection| {
@@ -312,14 +314,14 @@ impl State {
         (link.is_some() && now < *seen + TWIN_WATCHED).then(|| other.address.clone())
     }
 
-    /// A process dials again only once it has given up the connection before. An answer on the old
-    /// connection thus comes from another process.
+    /// Marks and probes the older connections of the same link. A process redials only after it has
+    /// closed its previous connection, so a reply on the old one must come from another process.
     fn replace(&mut self, node: &NodeId, generation: u64, link: Option<u32>, now: Duration) {
         let before = |connection: &&mut Connection| {
             link.is_some() && (&connection.node, connection.generation, connection.link) == (node, generation, link)
         };
         for connection in self.connections.values_mut().filter(before) {
-            // As the questions say when they were asked: in whole milliseconds.
+            // Round down to whole milliseconds, as the times in probes are.
             connection
                 .replaced_at
                 .get_or_insert(Duration::from_millis(u64::try_from(now.as_millis()).unwrap_or_default()));
@@ -347,7 +349,7 @@ impl State {
     }
 
     fn ask(&self, whom: impl Fn(&Connection) -> bool, now: Duration) {
-        let number = QUESTION | u64::try_from(now.as_millis()).unwrap_or_default();
+        let number = PROBE_BIT | u64::try_from(now.as_millis()).unwrap_or_default();
         for connection in self.connections.values().filter(|connection| whom(connection)) {
             // A full outbox only means that the answer comes later.
             let _ = connection.outbox.push(FrameKind::Ping, 0, number, &());
@@ -363,15 +365,15 @@ impl State {
     }
 }
 
-/// A link that another member has let in.
+/// A guard for a link that another member has accepted.
 pub struct Held(Arc<PeerRegister>);
 
 impl Drop for Held {
     fn drop(&mut self) {
         if let Some(own) = &mut self.0.state().own {
             own.links = own.links.saturating_sub(1);
-            // Without any link no member takes this process for the node, and another one may have
-            // its place.
+            // Without any link, no member accepts this process as the node, and another process may
+            // replace it.
             if own.links == 0 {
                 own.held_since = None;
             }
@@ -379,17 +381,17 @@ impl Drop for Held {
     }
 }
 
-/// A connection that counts.
+/// A guard for a registered connection.
 pub struct Entry {
     register: Arc<PeerRegister>,
     connection: u64,
 }
 
 impl Entry {
-    /// Takes the answers to questions out of what has arrived on the connection.
+    /// Processes the replies to liveness probes among these frames.
     pub fn hear(&self, frames: &[Frame]) {
-        let answers = frames.iter().filter(|frame| frame.kind == FrameKind::Pong && frame.id & QUESTION != 0);
-        if let Some(asked_ms) = answers.map(|frame| frame.id & !QUESTION).max() {
+        let answers = frames.iter().filter(|frame| frame.kind == FrameKind::Pong && frame.id & PROBE_BIT != 0);
+        if let Some(asked_ms) = answers.map(|frame| frame.id & !PROBE_BIT).max() {
             let now = self.register.now();
             self.register.state().answered(self.connection, Duration::from_millis(asked_ms), now);
         }
@@ -405,8 +407,8 @@ impl Drop for Entry {
     }
 }
 
-/// A life that goes on in two processes is found out, a link that is dialled anew is not taken for
-/// one, and a start is cleared once all members have been met.
+/// Tests that a cloned process is detected, that a redial is not mistaken for a clone, and that a
+/// start is cleared once all members have answered.
 #[cfg(test)]
 mod tests {
     use actix::{Actor, Context, Handler};
@@ -436,7 +438,7 @@ mod tests {
         tokio::task::LocalSet::new().block_on(&runtime, story);
     }
 
-    /// The first link of a life dials from this address.
+    /// Dials link 0 of one fixed generation from this address.
     fn dials(register: &Arc<PeerRegister>, address: &str) -> Result<(Entry, Outbox), Refusal> {
         let (now, outbox) = (register.now(), Outbox::new(1 << 20));
         let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0 };
@@ -445,7 +447,7 @@ mod tests {
     }
 
     fn answers(register: &PeerRegister, entry: &Entry) {
-        let id = QUESTION | u64::try_from(register.now().as_millis()).unwrap();
+        let id = PROBE_BIT | u64::try_from(register.now().as_millis()).unwrap();
         entry.hear(&[Frame { kind: FrameKind::Pong, operation: 0, id, payload: Bytes::new() }]);
     }
 
@@ -478,8 +480,8 @@ mod tests {
             let asked_before = register.now();
             advance(Duration::from_millis(100)).await;
             let Ok((second, outbox)) = dials(&register, "one") else { panic!() };
-            // What the first connection has still carried arrives late.
-            let id = QUESTION | u64::try_from(asked_before.as_millis()).unwrap();
+            // A reply on the first connection arrives late.
+            let id = PROBE_BIT | u64::try_from(asked_before.as_millis()).unwrap();
             first.hear(&[Frame { kind: FrameKind::Pong, operation: 0, id, payload: Bytes::new() }]);
             drop(first);
             advance(Duration::from_millis(100)).await;
@@ -491,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_cleared_once_everybody_was_met_or_is_silent_and_nobody_doubts() {
+    fn a_start_is_cleared_once_each_member_has_accepted_it_or_is_silent() {
         play(async {
             let register = Arc::new(PeerRegister::default());
             assert!(register.cleared().await.is_ok(), "nobody to ask");
@@ -514,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_no_member_any_more_keeps_nobody_from_starting() {
+    fn a_former_member_does_not_block_the_start() {
         play(async {
             let register = Arc::new(PeerRegister::default());
             let (a, b) = (node("a"), node("b"));
@@ -527,7 +529,7 @@ mod tests {
             assert!(register.verdict().is_none(), "b still doubts");
             register.met(&b, false);
             assert_eq!(register.verdict(), Some(Ok(())));
-            // The last word of its link comes late.
+            // The last report of the link to `a` arrives late.
             register.met(&a, true);
             assert_eq!(register.verdict(), Some(Ok(())));
         });

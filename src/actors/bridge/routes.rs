@@ -45,13 +45,14 @@ impl Routes {
         self.with::<M>(Each(receiver.into()))
     }
 
-    /// Requests that came together are one message.
+    /// Requests that arrived in one read become one message.
     #[must_use]
     pub fn together<M: BridgeRequest>(self, receiver: impl Into<Recipient<Together<M>>>) -> Self {
         self.with::<M>(Several::to([receiver.into()], |_| PartitionId(0)))
     }
 
-    /// The same, for requests that name their sender. A peer may speak for no other member.
+    /// Like [`together`](Self::together), for requests that name their sender. A peer may not name
+    /// another member.
     #[must_use]
     pub fn from_sender<M: BridgeRequest>(
         self,
@@ -61,8 +62,7 @@ impl Routes {
         self.with::<M>(Several { sender: Some(sender), ..Several::to([receiver.into()], |_| PartitionId(0)) })
     }
 
-    /// The same, for requests that belong to a partition: the receivers share the partitions among
-    /// them.
+    /// Like [`together`](Self::together), but each request goes to the shard of its partition.
     #[must_use]
     pub fn by_partition<M: BridgeRequest>(
         self,
@@ -94,7 +94,7 @@ impl Routes {
         Operation::ALL.iter().copied().filter(|operation| !self.0.contains_key(operation)).collect()
     }
 
-    /// Sends on the requests of one read, in the order of their operations.
+    /// Dispatches the requests of one read, ordered by operation.
     pub(super) fn pass_on(&self, requests: &Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for (operation, frames) in &requests.0 {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
@@ -189,7 +189,7 @@ impl<M: BridgeRequest> Route for Several<M> {
     }
 }
 
-/// A receiver that has stopped answers nothing, and the other side must not wait for ever.
+/// Closes the connection if the receiver has stopped, so that the other side does not wait forever.
 fn deliver<M: BridgeRequest>(receiver: &Recipient<Together<M>>, requests: Together<M>, outbox: &Outbox) {
     if receiver.try_send(requests).is_err() {
         outbox.close();

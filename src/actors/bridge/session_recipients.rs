@@ -34,31 +34,31 @@ pub struct SessionRecipients {
     pub scan: Recipient<Scan>,
     /// Reads items of one partition key.
     pub query: Recipient<Query>,
-    /// Changes an item as it is.
+    /// Applies a change that depends on the current item.
     pub modify: Recipient<Modify>,
     /// Changes several items.
     pub transact_write: Recipient<TransactWrite>,
-    /// Reads several items at one time.
+    /// Reads several items atomically.
     pub transact_get: Recipient<TransactGet>,
     /// This node's sequencers, for its peers.
     pub sequencers: Vec<Recipient<Together<SequenceModify>>>,
-    /// Shows a key's place.
+    /// Shows where a key is stored.
     pub place: Recipient<Where>,
     /// Lists the tables.
     pub tables: Recipient<ListTables>,
     /// This node's shards, for its peers.
     pub shards: Vec<ReplicaRecipients>,
-    /// Hears rumours.
+    /// Receives gossip.
     pub gossip: Recipient<Together<Gossip>>,
     /// Reports the state of the links between nodes.
     pub links: Recipient<DescribeLinks>,
     /// The same shards, for their anti-entropy.
     pub repairs: Vec<RepairRecipients>,
-    /// Where this node keeps hints.
+    /// Reports the partitions that this node keeps hints for.
     pub hinted: Recipient<Together<HintedPartitions>>,
     /// This node's part in the log of metadata.
     pub log: LogRecipients,
-    /// How the metadata stands.
+    /// Reports the state of the metadata log.
     pub metadata: Recipient<DescribeMetadata>,
     /// Changes the tables.
     pub change_tables: Recipient<ChangeTables>,
@@ -66,13 +66,13 @@ pub struct SessionRecipients {
     pub stage_node: Recipient<StageNode>,
     /// Changes the ring.
     pub change_ring: Recipient<ChangeRing>,
-    /// What a commit would do.
+    /// Shows what committing the staged changes would do.
     pub plan: Recipient<DescribePlan>,
-    /// Commits.
+    /// Commits the staged changes.
     pub commit_plan: Recipient<CommitPlan>,
-    /// What moves.
+    /// Lists the running moves.
     pub tasks: Recipient<DescribeTasks>,
-    /// What this node knows of a move.
+    /// Reports this node's progress in a move.
     pub moves: Recipient<Together<TendMove>>,
     /// Balances the load.
     pub rebalance: Recipient<Rebalance>,
@@ -80,9 +80,9 @@ pub struct SessionRecipients {
     pub garbage: Vec<GarbageRecipients>,
     /// Which tombstones are there, and why.
     pub tombstones: Recipient<DescribeTombstones>,
-    /// How far anti-entropy is.
+    /// Reports the progress of anti-entropy.
     pub repair_status: Recipient<DescribeRepair>,
-    /// Runs, pauses, resumes it.
+    /// Runs, pauses or resumes anti-entropy.
     pub repair_control: Recipient<ControlRepair>,
     /// The node's status.
     pub status: Recipient<DescribeStatus>,
@@ -92,11 +92,11 @@ pub struct SessionRecipients {
     pub ring: Recipient<DescribeRing>,
     /// The metrics.
     pub metrics: Recipient<ReadMetrics>,
-    /// What waits for other nodes.
+    /// Reports the hints that wait for other nodes.
     pub hints: Recipient<DescribeHints>,
-    /// What is asked of the cluster.
+    /// Reports the load of the cluster.
     pub cluster_load: Recipient<DescribeLoad>,
-    /// What is asked of this node.
+    /// Reports the load of this node.
     pub load: Recipient<Together<ReadLoad>>,
 }
 

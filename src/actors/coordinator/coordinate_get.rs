@@ -1,5 +1,5 @@
-//! Coordinates one read: asks R replicas, one more if they are slow, answers with the merge, and
-//! repairs those that were behind.
+//! Coordinates one read. It asks R replicas, and one more if they are slow (a hedge). It returns
+//! the merged result and repairs the replicas that were behind.
 
 use std::rc::Rc;
 
@@ -39,7 +39,7 @@ pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, read: KeyRead) -> R
 /// A read that got too few answers.
 struct ReadFailed {
     error: GetError,
-    /// A replica knows a newer ring.
+    /// Set if a replica knows a newer ring.
     stale: Option<StaleEpoch>,
 }
 
@@ -83,22 +83,22 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
             Err(ReadFailed { error, stale: newest(tally.failures().map(|(_, error)| error)) })
         }
     };
-    // Also after a failure: where a copy is damaged, the next read finds what the others hold.
+    // Repair after a failed read too, so that the next read finds damaged copies replaced.
     if !replies.is_empty() || !to_repair(&tally, &merged).is_empty() {
-        actix::spawn(hear_out_and_repair(cx, read, order, tally, replies));
+        actix::spawn(await_rest_and_repair(cx, read, order, tally, replies));
     }
     outcome
 }
 
-/// The newest ring that any of these failures tells of.
+/// Returns the newest ring epoch that any of these failures reports.
 pub(crate) fn newest<'a>(failures: impl Iterator<Item = &'a ReadReplicaError>) -> Option<StaleEpoch> {
     let stale =
         failures.filter_map(|error| if let ReadReplicaError::Stale(stale) = error { Some(*stale) } else { None });
     stale.max_by_key(|stale| stale.epoch)
 }
 
-/// The replicas in the order in which a read asks them: this node first, for its answer costs no
-/// message, then those that are expected to answer first.
+/// Orders the replicas for a read. This node comes first because reading it costs no message. The
+/// others follow, the fastest expected one first.
 pub(crate) fn read_order(cx: &Coordination, list: &PreferenceList, needed: usize) -> Vec<Replica> {
     let mut order = nearest_first(cx, list);
     let here = usize::from(order.first().is_some_and(|first| first.node == cx.view.local));
@@ -127,8 +127,8 @@ fn ask_replica(
     })
 }
 
-/// After the client has its answer.
-async fn hear_out_and_repair(
+/// Collects the remaining replies and runs read repair, after the client has its answer.
+async fn await_rest_and_repair(
     cx: Rc<Coordination>,
     read: KeyRead,
     order: Vec<Replica>,
@@ -141,7 +141,7 @@ async fn hear_out_and_repair(
     repair(&cx, &read, &order, &tally).await;
 }
 
-/// Who lacks something of what all answers know together, or holds a damaged copy.
+/// Returns the positions of the replicas that lack part of `merged` or hold a damaged copy.
 pub(crate) fn to_repair(tally: &Tally, merged: &Siblings) -> Vec<usize> {
     let damaged = tally.failures().filter(|(_, error)| matches!(error, ReadReplicaError::Corrupt)).map(|(at, _)| at);
     let mut replicas = tally.stale_replicas(merged);
@@ -149,7 +149,7 @@ pub(crate) fn to_repair(tally: &Tally, merged: &Siblings) -> Vec<usize> {
     replicas
 }
 
-/// Brings every primary whose copy is behind or damaged up to what all answers know together.
+/// Writes the merge of all replies to every primary whose copy is stale or damaged.
 pub(crate) async fn repair(cx: &Coordination, read: &KeyRead, order: &[Replica], tally: &Tally) {
     let merged = tally.merged();
     for at in to_repair(tally, &merged) {

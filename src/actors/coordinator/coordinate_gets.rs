@@ -1,14 +1,13 @@
-//! Coordinates reads that came together and ask the same replicas.
+//! Coordinates a group of reads that arrived together and go to the same replicas.
 //!
 //! ```text
-//!   this node's copies ──▶ "is yours like mine?" to the R - 1 others ──▶ answers
-//!                            ├─ late: one more replica is asked
-//!                            └─ failed: each read goes on by itself (coordinate_get)
+//!   read the local copies ──▶ send fingerprints to R - 1 other replicas ──▶ answer
+//!                               ├─ slow: ask one more replica
+//!                               └─ failed: retry each read alone (coordinate_get)
 //! ```
 //!
-//! They are asked, heard and answered together: per read there is no task, no timer and no future,
-//! which is most of what a read costs otherwise. A replica whose copy is the same says so without
-//! sending it.
+//! The group shares one task, one timer and one future per replica, because these are most of the
+//! cost of a single read. A replica whose copy matches the fingerprint does not send the copy.
 
 use std::rc::Rc;
 
@@ -32,12 +31,12 @@ use crate::messages::together::Answers;
 /// Where the answers to reads go.
 pub(crate) type GetAnswers = Answers<Result<GetReply, GetError>>;
 
-/// A checked read, its place among those that came together, and whom it may ask.
+/// A validated read, with its index in the batch and its preference list.
 pub(crate) struct PlacedRead {
     place: usize,
     read: KeyRead,
     list: PreferenceList,
-    /// How many answers it takes.
+    /// The read quorum, R.
     needed: usize,
 }
 
@@ -50,8 +49,8 @@ impl PlacedRead {
 
 /// Reads that ask the same replicas. Never empty.
 pub(crate) struct ReadGroup {
-    /// The replicas that all of them may ask: first as many as they need, chosen for the first
-    /// read, then those to turn to when one is late.
+    /// The replicas that every read of the group may ask. The first R were chosen for the first
+    /// read. The rest are for hedges.
     order: Vec<Replica>,
     reads: Vec<PlacedRead>,
 }
@@ -66,9 +65,9 @@ impl Group for ReadGroup {
         Self { order: read_order(cx, &first.list, first.needed), reads: vec![first] }
     }
 
-    /// The same way: as many answers from replicas that this read may ask too, be they its best or
-    /// not, and the same shard of this node. The fewer nodes are asked, the more of a question's
-    /// cost is shared; which ones they are changes with the first key.
+    /// A read joins if it has the same R and local shard, and may ask the group's first R replicas,
+    /// even if they are not its best choice. Asking fewer nodes spreads the cost of a message over
+    /// more reads. The first key of each group decides which nodes are asked.
     fn join(&mut self, cx: &Coordination, read: PlacedRead) -> Option<PlacedRead> {
         let shard = |one: &PlacedRead| cx.replicas.shard_of(one.read.key.partition());
         let needed = self.needed();
@@ -91,7 +90,7 @@ impl ReadGroup {
         self.reads[0].needed.min(self.order.len())
     }
 
-    /// Whether the first to be asked is this node's own copy.
+    /// Whether the first replica is this node, as a primary.
     fn begins_here(&self, cx: &Coordination) -> bool {
         self.order.first().is_some_and(|first| first.node == cx.view.local && first.role == Role::Primary)
     }
@@ -100,7 +99,7 @@ impl ReadGroup {
         cx.replicas.of(&self.order[at].node, self.reads[0].read.key.partition())
     }
 
-    /// What one of the replicas holds.
+    /// Reads all keys of the group from the replica at position `at`.
     fn read_replica(&self, cx: &Coordination, at: usize) -> impl Future<Output = Outcomes> + 'static {
         let (slot, epoch) = (slot(&self.order[at]), cx.epoch());
         let message = |one: &PlacedRead| {
@@ -119,7 +118,7 @@ impl ReadGroup {
         }
     }
 
-    /// What one of the replicas holds, told by what differs from what is `known`.
+    /// Like `read_replica`, but the replica sends only the copies that differ from `known`.
     fn compare_replica(
         &self,
         cx: &Coordination,
@@ -149,32 +148,32 @@ pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, group: ReadGroup, answ
     if group.reads[0].needed == 1 && group.begins_here(&cx) {
         answer_from_here(cx, group, answers).await;
     } else {
-        hear_others(cx, group, answers).await;
+        read_from_quorum(cx, group, answers).await;
     }
 }
 
-/// One answer is enough, and it costs no message.
+/// Serves reads with R = 1 from the local copies, without any network message.
 async fn answer_from_here(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
     let held = group.read_replica(&cx, 0).await;
     let now_ms = (cx.wall)();
     for (one, held) in group.reads.into_iter().zip(held) {
         match held {
             Ok(siblings) => answer(&cx, &one, siblings, now_ms, &answers),
-            Err(_) => drop(actix::spawn(go_alone(Rc::clone(&cx), one, answers.clone()))),
+            Err(_) => drop(actix::spawn(retry_alone(Rc::clone(&cx), one, answers.clone()))),
         }
     }
 }
 
-/// Asks as many replicas as it takes, this one first if it is one of them.
-async fn hear_others(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
+/// Reads from R replicas, starting with this node if it is one of them.
+async fn read_from_quorum(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
     let asked_at = Instant::now();
     cx.hedges.borrow_mut().earn(group.reads.len());
     let mut tallies = Tallies::of(&group);
     let mut own = None;
     if group.begins_here(&cx) {
         let outcomes = group.read_replica(&cx, 0).await;
-        // A copy that cannot be read is compared as if it were empty: whatever the other one holds
-        // is told.
+        // An unreadable local copy is compared as if it were empty, so the other replica sends
+        // whatever it holds.
         own = Some(outcomes.iter().map(|held| held.clone().unwrap_or_default()).collect::<Vec<_>>());
         tallies.record(0, outcomes);
     }
@@ -192,7 +191,7 @@ async fn hear_others(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers
         match replied {
             Ok(Some((at, outcomes))) => {
                 let decided = tallies.record(at, outcomes);
-                // A replica that was not asked at first was asked because another one was slow.
+                // Replicas beyond the first R are only asked as hedges.
                 if at >= group.needed() {
                     cx.metrics.hedges_won.inc_by(decided);
                 }
@@ -209,8 +208,8 @@ async fn hear_others(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers
         }
     }
     answer_all(&cx, group, tallies, &answers);
-    // The reads are over, but slow replicas are still listened to: how slow they are decides
-    // whether the next reads ask them.
+    // The reads are answered. Still wait for the slow replicas, because their latency decides
+    // whether later reads ask them.
     drop((cx, answers));
     while replies.next().await.is_some() {}
 }
@@ -232,7 +231,7 @@ impl Tallies {
         self.0.iter().any(|tally| tally.verdict() == Verdict::Pending)
     }
 
-    /// The place of the next replica, if there is one.
+    /// Returns the position of the next replica to ask, if there is one.
     fn ask_another(&mut self) -> Option<usize> {
         self.0.iter_mut().filter_map(Tally::ask_another).max()
     }
@@ -241,7 +240,7 @@ impl Tallies {
         self.0.iter().any(Tally::can_ask_another)
     }
 
-    /// How many reads have what they need now, and had not before.
+    /// Records one replica's replies. Returns how many reads reached their quorum through them.
     fn record(&mut self, at: usize, outcomes: Outcomes) -> u64 {
         let mut decided = 0;
         for (tally, outcome) in self.0.iter_mut().zip(outcomes) {
@@ -257,7 +256,7 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
     let now_ms = (cx.wall)();
     for (one, tally) in group.reads.into_iter().zip(tallies.0) {
         if tally.verdict() != Verdict::Reached {
-            actix::spawn(go_alone(Rc::clone(cx), one, answers.clone()));
+            actix::spawn(retry_alone(Rc::clone(cx), one, answers.clone()));
             continue;
         }
         let is_sound = tally.failures().next().is_none();
@@ -272,15 +271,15 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
     }
 }
 
-/// Too few answers: this read asks for itself, one replica after the other.
-async fn go_alone(cx: Rc<Coordination>, one: PlacedRead, answers: GetAnswers) {
+/// Retries a read on its own after it missed its quorum in the group.
+async fn retry_alone(cx: Rc<Coordination>, one: PlacedRead, answers: GetAnswers) {
     match coordinate_get(Rc::clone(&cx), one.read.clone()).await {
         Ok(found) => answer(&cx, &one, found, (cx.wall)(), &answers),
         Err(failed) => answers.give(one.place, Err(failed)),
     }
 }
 
-/// Answers a read, at once unless a transaction has prepared the item.
+/// Answers a read. If a transaction has prepared the item, its intent is resolved first.
 fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64, answers: &GetAnswers) {
     let (place, trace, key) = (one.place, one.read.trace, &one.read.key);
     let found = resolved(found, one.read.conflict);
@@ -295,7 +294,7 @@ fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64,
     });
 }
 
-/// What a client is told of a key.
+/// Builds the client's reply: the visible versions and their context.
 pub(crate) fn reply(siblings: Siblings, key: &[u8], now_ms: u64) -> GetReply {
     let (clock, versions) = siblings.into_visible(now_ms);
     GetReply { versions, context: Context::new(key, clock) }

@@ -1,13 +1,13 @@
 //! Coordinates a query by index.
 //!
 //! ```text
-//!   all partitions   as few nodes as hold all of them, one replica each ──▶ merged in the order of
-//!                    the index
-//!   one partition    R replicas of it ──▶ what they do not agree on is read by its key
+//!   all partitions   read one replica of each, from as few nodes as possible
+//!                    ──▶ merge in index order
+//!   one partition    read R replicas ──▶ where they disagree, read the item by its key
 //! ```
 //!
-//! An entry says where a record is that had this value when it was written. So each item is looked
-//! at again before it is shown.
+//! An entry only says that the record had this value when the entry was written. So each item is
+//! checked again before it is returned.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -41,29 +41,30 @@ use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::messages::{LinkError, TraceId};
 use crate::wire::budget::PageBudget;
 
-/// No replica is asked for more records at once.
+/// The most records requested from a replica at once.
 const SLICE_MAX: u32 = 256;
 
-/// An index of a new table is there a moment after the table: a request waits so long for it.
-const BUILDING_PATIENCE: Duration = Duration::from_millis(500);
+/// How long a request waits for an index that is being built. The index of a new table is ready
+/// shortly after the table.
+const INDEX_BUILD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The pause before the replicas are asked again.
 const BUILDING_PAUSE: Duration = Duration::from_millis(10);
 
-/// What is looked for.
+/// The validated parameters of an index query.
 struct Search {
     trace: TraceId,
     /// The name under which the table is stored.
     table: String,
     index: String,
     keys: IndexKeys,
-    /// The first partition, and the first behind them.
+    /// The range of partitions: start (inclusive) and end (exclusive).
     partitions: [PartitionId; 2],
     terms: Terms,
     conflict: Conflict,
 }
 
-/// Entries with their records, and the place up to which they are complete.
+/// Entries with their records, and the index position up to which the list is complete.
 type Found = (Vec<(EntryPlace, Siblings)>, Option<Bytes>);
 
 pub(crate) async fn coordinate_index(
@@ -91,7 +92,8 @@ pub(crate) async fn coordinate_index(
         }
         let Some(last) = covers_up_to else { return Ok(QueryIndexReply { items, next: None }) };
         let is_enough = items.len() >= query.limit.max(1) as usize || budget.is_mostly_used();
-        // Many entries of other partitions take long: the client goes on from here in good time.
+        // Skipping many entries of other partitions is slow. Return a partial page well before the
+        // deadline, and let the client continue from it.
         if is_enough || Instant::now() >= half_time {
             return Ok(QueryIndexReply { items, next: Some(last) });
         }
@@ -121,7 +123,7 @@ impl Search {
 
     async fn next(&self, cx: &mut Rc<Coordination>, range: &KeyRange, limit: u32) -> Result<Found, QueryIndexError> {
         let [first, end] = self.partitions;
-        let patience = Instant::now() + BUILDING_PATIENCE;
+        let patience = Instant::now() + INDEX_BUILD_TIMEOUT;
         loop {
             let read = match end.0 == first.0 + 1 {
                 true => self.of_replicas(cx, first, range, limit).await,
@@ -136,7 +138,7 @@ impl Search {
         }
     }
 
-    /// One replica of each partition. Another one is asked where a node does not answer.
+    /// Reads one replica of each partition. If a node fails, other replicas replace it.
     async fn of_nodes(
         &self,
         cx: &mut Rc<Coordination>,
@@ -183,7 +185,7 @@ impl Search {
         cover((first.0..end.0).map(PartitionId), &cx.view.local, primaries)
     }
 
-    /// R replicas of one partition.
+    /// Reads R replicas of one partition.
     async fn of_replicas(
         &self,
         cx: &mut Rc<Coordination>,
@@ -223,8 +225,8 @@ impl Search {
         }
     }
 
-    /// What all replicas hold alike is certain. The rest is read by its key: one of them may hold
-    /// an older version, with another value.
+    /// Accepts the records on which all replicas agree. The others are read by key, because a
+    /// replica may hold an older version with a different indexed value.
     async fn agreed(
         &self,
         cx: &Rc<Coordination>,
@@ -268,7 +270,7 @@ impl Search {
         }
     }
 
-    /// A node that does not answer in good time leaves some to ask another one.
+    /// Waits for a third of the remaining time at most, which leaves time to ask another node.
     async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
         let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
         let now = Instant::now();
@@ -290,7 +292,7 @@ impl Search {
         GetError::QuorumNotReached { needed, got: 0, failures }.into()
     }
 
-    /// The visible versions of an item, if it still has this value.
+    /// Returns the item's visible versions, or none if the item no longer matches the entry.
     async fn shown(
         &self,
         cx: &Rc<Coordination>,
@@ -309,7 +311,7 @@ impl Search {
     }
 }
 
-/// Slices in the order of the range, up to the place that all of them have covered.
+/// Merges slices in the order of the range, up to the position that all of them cover.
 fn merged(slices: Vec<IndexSlice>, range: &KeyRange) -> Found {
     let covered = slices.iter().filter_map(|slice| slice.covers_up_to.clone());
     let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));

@@ -1,10 +1,11 @@
-//! Coordinates writes that came together and go to the same replicas: mints them at one replica,
-//! writes them to all, counts until W, and completes the others.
+//! Coordinates a group of writes that arrived together and go to the same replicas. One replica
+//! mints them, and the results go to all replicas. Each write is answered as soon as W replicas
+//! hold it. A replica that fails gets a hint.
 //!
-//! A write by itself is a group of one. Each is answered as soon as its own W replicas hold it.
-//! Where a stand-in has no room for it, a spare is asked instead. Where replicas know a newer ring,
-//! the remaining steps are repeated with that ring. A write to a table with siblings keeps its dot.
-//! A write to an `lww` table gets a new one, also when a replica already holds a later time.
+//! A single write is a group of one. If a fallback has no room for a hint, a spare node replaces
+//! it. If replicas know a newer ring, the remaining steps are repeated with that ring. A write to a
+//! table with siblings then keeps its dot. A write to an `lww` table gets a new dot, as it does
+//! when a replica already holds a later timestamp.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -38,29 +39,30 @@ use crate::messages::{LinkError, TraceId};
 /// Where the answers to writes go.
 pub(crate) type PutAnswers = Answers<Result<PutReply, PutError>>;
 
-/// A checked write.
+/// A validated write.
 #[derive(Clone)]
 pub(crate) struct KeyWrite {
     pub(crate) trace: TraceId,
     pub(crate) key: RecordKey,
-    /// As the table or the request says; a small cluster has less.
+    /// The quorum that the table or the request asks for. A small cluster lowers it.
     pub(crate) terms: Terms,
     pub(crate) conflict: Conflict,
-    /// What the client has seen; `None`, on an `lww` table: whatever is there.
+    /// The versions that the client has seen. `None`, on an `lww` table, supersedes all versions.
     pub(crate) context: Option<VersionVector>,
     pub(crate) change: Change,
-    /// The epoch of the ring in which it was decided, where it was put in order with the other
-    /// writes of its key. Only its own replicas count then, and a newer ring must not acknowledge
-    /// it if another node has put writes in order since.
+    /// For a sequenced write, the ring epoch in which the sequencer decided it. Only primaries
+    /// count toward W then. A newer ring must not acknowledge the write if another node has been
+    /// the sequencer since.
     pub(crate) decided_in: Option<u64>,
-    /// The greatest time that was in its way when it was written before. Every write that was
-    /// acknowledged before this one began has that time at most.
+    /// The latest timestamp that outranked an earlier attempt. No write that was acknowledged
+    /// before this one began has a later timestamp.
     pub(crate) above: Option<HlcTime>,
 }
 
 impl KeyWrite {
-    /// What its replicas must not hold. A write that was decided with all before it read, or is
-    /// above them, is concurrent with whatever has a greater time still.
+    /// Returns which stored versions make a replica object to this write. A sequenced write has
+    /// read all earlier writes, and a restamped one ranks above them. Any version with a still
+    /// later timestamp is concurrent with such a write, so only a later tenure matters.
     fn insistence(&self) -> Insistence {
         match self.conflict {
             Conflict::Siblings => Insistence::Nothing,
@@ -70,13 +72,12 @@ impl KeyWrite {
     }
 }
 
-/// A checked write, its place among those that came together, and its replicas.
+/// A validated write, with its index in the batch and its preference list.
 #[derive(Clone)]
 pub(crate) struct PlacedWrite {
     place: usize,
     write: KeyWrite,
     list: PreferenceList,
-    /// What it waits for.
     quorum: Quorum,
 }
 
@@ -104,7 +105,7 @@ impl Group for WriteGroup {
         Self { list: first.list.clone(), writes: vec![first] }
     }
 
-    /// The same way: the same replicas, the same one to mint, and the same shard of this node.
+    /// A write joins if it has the same replicas, minting replica and local shard.
     fn join(&mut self, cx: &Coordination, write: PlacedWrite) -> Option<PlacedWrite> {
         let shard = |one: &PlacedWrite| cx.replicas.shard_of(one.write.key.partition());
         let minter = |list| nearest(cx, list).next();
@@ -121,36 +122,36 @@ impl Group for WriteGroup {
     }
 }
 
-/// Both are without repetition.
+/// Assumes that neither slice has duplicates.
 fn is_permutation<T: PartialEq>(some: &[T], others: &[T]) -> bool {
     some.len() == others.len() && some.iter().all(|one| others.contains(one))
 }
 
-/// A write that has its dot, and what its key holds with it.
+/// A write that has its dot, and the siblings of its key after the write.
 #[derive(Clone)]
 struct Minted {
     one: PlacedWrite,
     siblings: Siblings,
-    /// The replica that gave the write its dot: what it held before is superseded.
+    /// The replica that minted the write. The write supersedes what that replica held.
     by: NodeId,
-    /// What the other replicas must not hold.
+    /// Which stored versions make the other replicas object.
     insists: Insistence,
 }
 
-/// Who has taken a write, and what was in its way.
+/// The replies to one write so far.
 struct Count {
     tally: Tally,
-    /// The greatest time that a replica holds and that is beyond the write's.
+    /// The latest timestamp that a replica reported as outranking the write.
     outranked: Option<HlcTime>,
 }
 
-/// One replica's word on one write of a group.
+/// One replica's reply to one write of a group.
 struct Acknowledgement {
     replica: usize,
     at: usize,
     outcome: Result<(), WriteReplicaError>,
-    /// Where a spare answers that is asked instead. It is here, and not with the listener, so that
-    /// the channel ends once no answer can come any more.
+    /// The channel for the reply of a spare, if one has to be asked. The sender travels with each
+    /// reply instead of staying with the receiver, so the channel closes once no reply can come.
     way_back: UnboundedSender<Acknowledgement>,
 }
 
@@ -196,7 +197,7 @@ async fn replicate(cx: Rc<Coordination>, list: PreferenceList, minted: Vec<Minte
     complete_replicas(&cx, &list, minted, counts, acknowledgements).await;
 }
 
-/// The verdict on a write is there: its client is told, or the write goes on.
+/// Acts on the verdict of a write: answers the client or retries the write.
 fn conclude(cx: &Rc<Coordination>, list: &PreferenceList, minted: &Minted, count: &Count, answers: &PutAnswers) {
     let Count { tally, outranked } = count;
     match (tally.verdict(), outranked, newest_ring(tally)) {
@@ -214,15 +215,15 @@ fn conclude(cx: &Rc<Coordination>, list: &PreferenceList, minted: &Minted, count
     }
 }
 
-/// The newest ring that any replica has told of.
+/// Returns the newest ring epoch that any replica has reported.
 fn newest_ring(tally: &Tally) -> Option<StaleEpoch> {
     let stale =
         |error: &WriteReplicaError| if let WriteReplicaError::Stale(stale) = error { Some(*stale) } else { None };
     tally.failures().filter_map(|(_, error)| stale(error)).max_by_key(|stale| stale.epoch)
 }
 
-/// The write has its dot, and too few took it because they know a newer ring: it goes where that
-/// one says. `failed` is the answer where no newer ring comes in time.
+/// Resends a minted write that missed its quorum because replicas know a newer ring. The client
+/// gets `failed` if this node does not learn that ring in time.
 fn replicate_in_newer_ring(
     cx: &Rc<Coordination>,
     minted: Minted,
@@ -237,7 +238,7 @@ fn replicate_in_newer_ring(
         };
         let one = PlacedWrite::new(&cx, minted.one.place, minted.one.write);
         match one.write.conflict {
-            // Another tenure may have begun, in which this dot does not count.
+            // A new tenure may have begun, and this dot would lose to its writes.
             Conflict::Lww if one.write.decided_in.is_none() => retry_with_new_dot(&cx, one, answers),
             _ => replicate(cx, one.list.clone(), vec![Minted { one, ..minted }], answers).await,
         }
@@ -245,8 +246,8 @@ fn replicate_in_newer_ring(
     actix::spawn(again);
 }
 
-/// Gives another dot to a write to an `lww` table that had one. Some replicas may hold it with the
-/// first dot, so it can no longer be called "not done".
+/// Mints a write to an `lww` table a second time. Some replicas may hold it under the first dot, so
+/// a failure must report the outcome as unknown.
 fn retry_with_new_dot(cx: &Rc<Coordination>, write: PlacedWrite, answers: PutAnswers) {
     let may_survive = |error| match error {
         PutError::QuorumNotReached { needed, got, failures, .. } => {
@@ -258,7 +259,7 @@ fn retry_with_new_dot(cx: &Rc<Coordination>, write: PlacedWrite, answers: PutAns
     start_over(cx, write, answers);
 }
 
-/// A write by itself.
+/// Coordinates a single write.
 pub(crate) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWrite) -> Result<PutReply, PutError> {
     let (answers, answer) = Answers::to_one();
     let quorum = write.terms.quorum;
@@ -267,8 +268,8 @@ pub(crate) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWrite) -> Res
     answer.await.unwrap_or_else(|_| Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown)))
 }
 
-/// Puts back what was read, as it is, so that W replicas hold it: its writer may have died, or been
-/// refused, before they did.
+/// Writes the result of a read back unchanged, so that W replicas hold it. The original writer may
+/// have crashed or been refused before reaching W.
 pub(crate) async fn put_back(cx: Rc<Coordination>, read: KeyRead, found: Siblings) -> Result<(), PutError> {
     let KeyRead { trace, key, terms, conflict } = read;
     let (change, decided_in) = (Change { value: None, expires_at_ms: None, tenure: 0 }, Some(cx.epoch()));
@@ -300,15 +301,15 @@ async fn replicate_as_it_is(
     let (quorum, list, by) = (one.quorum, one.list.clone(), cx.view.local.clone());
     let (answers, answer) = Answers::to_one();
     actix::spawn(replicate(cx, list, vec![Minted { one, siblings, by, insists }], answers));
-    // Where there are too few replicas, no answer comes.
+    // With too few replicas, the channel closes without an answer.
     answer.await.unwrap_or_else(|_| Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown)))
 }
 
-/// One replica gives the writes their dots: this node, if it is one of them, else the first that
-/// can be reached. What is refused is answered here.
+/// Has one replica give the writes their dots: this node if it is a replica, otherwise the first
+/// reachable one. Answers the writes that are refused.
 ///
-/// Another one is tried only where it is certain that the first has done nothing: two dots for one
-/// write would be siblings.
+/// The next replica is tried only if the previous one certainly applied nothing, because two dots
+/// for one write would become siblings.
 async fn mint(
     cx: &Rc<Coordination>,
     list: &PreferenceList,
@@ -324,9 +325,9 @@ async fn mint(
             open.push((one, Vec::new()));
         }
     }
-    // What was put in order here gets its dots here: one tenure has one clock. By another one's,
-    // which may be ahead, an attempt that failed could win over all that this node writes
-    // afterwards.
+    // This node stamps the writes that it has sequenced, so that a tenure has one clock. Another
+    // replica's clock may be ahead, and a failed attempt stamped by it could outrank everything
+    // that this node writes afterwards.
     let only_here = open.iter().any(|(one, _)| one.write.decided_in.is_some());
     for replica in nearest(cx, list).filter(|replica| !only_here || replica.node == cx.view.local) {
         let outcomes = ask_to_mint(cx, replica, &open).await;
@@ -363,8 +364,8 @@ async fn mint(
     minted
 }
 
-/// No replica has minted this write, because the partition has moved on. The write starts over with
-/// a newer ring, if one is heard of in time.
+/// Restarts a write that no replica minted because its ring was stale, if this node learns the
+/// newer ring in time.
 fn retry_in_newer_ring(
     cx: &Rc<Coordination>,
     one: PlacedWrite,
@@ -387,15 +388,15 @@ fn retry_in_newer_ring(
     });
 }
 
-/// Whether a write goes on in a newer ring. What this node has put in order goes on only as long as
-/// no other node has begun to do that: the other one decides without it.
+/// Whether a write may continue in a newer ring. A sequenced write may only if this node has been
+/// the sequencer throughout, because another sequencer decides without seeing the write.
 fn may_write(cx: &Coordination, write: &KeyWrite) -> bool {
     let (topology, partition) = (&cx.view.topology, write.key.partition());
     let is_sequencer = || topology.sequencer(partition, write.terms.quorum.n()) == Some(&cx.view.local);
     write.decided_in.is_none_or(|epoch| topology.tenure(partition) <= epoch && is_sequencer())
 }
 
-/// No replica has minted this write, and it has other stand-ins now.
+/// Coordinates a write again from the minting step, as a group of one.
 fn start_over(cx: &Rc<Coordination>, write: PlacedWrite, answers: PutAnswers) {
     let group = WriteGroup::of(cx, write);
     let anew: LocalBoxFuture<'static, ()> = Box::pin(coordinate_puts(Rc::clone(cx), group, answers));
@@ -431,8 +432,8 @@ async fn ask_to_mint(
     timeout_at(cx.deadline, asked).await.unwrap_or_else(|_| open.iter().map(|_| late()).collect())
 }
 
-/// Sends the results to every replica in the list, the minting one too, and keeps hints here for
-/// the primaries that have no stand-in.
+/// Sends the minted writes to every replica in the list, including the minting one. Stores local
+/// hints for the absent primaries that have no fallback.
 fn write_everywhere(cx: &Coordination, list: &PreferenceList, minted: &[Minted]) -> UnboundedReceiver<Acknowledgement> {
     let (heard, acknowledgements) = unbounded_channel();
     let Some(first) = minted.first() else { return acknowledgements };
@@ -471,8 +472,8 @@ fn send_to(cx: &Coordination, node: &NodeId, partition: PartitionId, writes: Tog
     }
 }
 
-/// Counts one replica's word, unless it is a stand-in that has no room: then a spare, if there is
-/// one, is asked to stand in instead.
+/// Counts one replica's reply. If a fallback has no room for the hint and there is a spare, sends
+/// the write to the spare instead.
 fn hear(
     cx: &Coordination,
     list: &PreferenceList,
@@ -481,8 +482,8 @@ fn hear(
     Acknowledgement { replica, at, outcome, way_back }: Acknowledgement,
 ) -> Verdict {
     if let Err(WriteReplicaError::Outranked { time }) = outcome {
-        // It knows what it would have to know, so it counts: but then the write is not acknowledged
-        // with this dot.
+        // The replica holds a newer version, so it counts toward W. The write is stamped again
+        // before the client is answered.
         *outranked = Some(time).max(*outranked);
         return tally.record(replica, Ok(()));
     }
@@ -495,8 +496,8 @@ fn hear(
     tally.verdict()
 }
 
-/// After the clients have their answers: the replies still out are awaited, and what a primary
-/// failed to take is kept as a hint.
+/// Waits for the outstanding replies after the clients have their answers. Stores a hint for each
+/// write that a replica failed to take.
 async fn complete_replicas(
     cx: &Coordination,
     list: &PreferenceList,
@@ -504,7 +505,7 @@ async fn complete_replicas(
     mut counts: Vec<Count>,
     mut acknowledgements: UnboundedReceiver<Acknowledgement>,
 ) {
-    // Ends: a local node answers or stops, and a peer fails what is overdue.
+    // The loop ends because a local shard replies or stops, and a peer times out its requests.
     while let Some(heard) = acknowledgements.recv().await {
         let at = heard.at;
         hear(cx, list, &minted[at], &mut counts[at], heard);
@@ -518,8 +519,9 @@ async fn complete_replicas(
                 Role::Primary => node,
                 Role::Fallback { for_node } => for_node,
             };
-            // A clock that is refused now is refused as a hint too; the write is on the other
-            // replicas. A replica that knows a newer ring may be no owner any more.
+            // A timestamp that is too far ahead would be refused as a hint too, and the other
+            // replicas have the write. A replica that knows a newer ring may not own the key any
+            // more.
             let keeps = !matches!(error, WriteReplicaError::ClockTooFarAhead(_) | WriteReplicaError::Stale(_));
             if *owner != cx.view.local && keeps {
                 keep_hints(cx, owner, std::iter::once(minted));
@@ -544,7 +546,7 @@ fn write_replica(cx: &Coordination, minted: &Minted, slot: Slot) -> WriteReplica
     WriteReplica { trace, epoch, key, slot, siblings, conflict, insists: Insistence::Nothing }
 }
 
-/// The client must change something: other replicas would refuse it, too.
+/// Whether every other replica would refuse the write too, so that the client must change it.
 fn is_final(error: &CoordinateWriteError) -> bool {
     matches!(error, CoordinateWriteError::TooManySiblings { .. } | CoordinateWriteError::SiblingsTooLarge { .. })
 }
@@ -580,12 +582,12 @@ fn not_reached(list: &PreferenceList, tally: &Tally, quorum: Quorum) -> PutError
         .map(|(at, error)| ReplicaFailure { node: node(at), reason: FailureReason::Write(error.clone()) });
     let silent = tally.outstanding().map(|at| ReplicaFailure { node: node(at), reason: FailureReason::NoAnswer });
     let down = list.absent().iter().map(|node| ReplicaFailure { node: node.clone(), reason: FailureReason::Down });
-    // Also where every disk was full: a later write of the key, begun meanwhile, may carry this one
-    // with it.
+    // The outcome is unknown even if every disk was full, because a later write of the key that
+    // began meanwhile may carry this one along.
     unreached(quorum, tally.acknowledged(), failed.chain(silent).chain(down).collect(), WriteOutcome::Unknown)
 }
 
-/// Who holds this place of the list by now.
+/// Returns the node at this position of the list, or the spare that replaced it.
 fn holder<'a>(list: &'a PreferenceList, tally: &'a Tally, at: usize) -> &'a NodeId {
     tally.replacement(at).unwrap_or(&list.replicas()[at].node)
 }

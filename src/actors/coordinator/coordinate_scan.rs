@@ -1,5 +1,5 @@
-//! Coordinates scans and queries: partition by partition, R replicas each, merged as far as all of
-//! them have looked.
+//! Coordinates scans and queries, one partition at a time. It reads R replicas and merges their
+//! slices up to the last key that all of them cover.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -28,13 +28,13 @@ use crate::messages::client::{
 use crate::messages::replica::{ReadReplicaError, ScanReplica, ScanSlice};
 use crate::wire::budget::PageBudget;
 
-/// No replica is asked for more records at once.
+/// The most records requested from a replica at once.
 const SLICE_MAX: u32 = 1_000;
 
 type Tally = ReadTally<ScanSlice, ReadReplicaError>;
 
-/// What is to be gone through of one partition.
-struct Stretch<'a> {
+/// A key range to read from one partition.
+struct PartitionRead<'a> {
     trace: TraceId,
     /// The name under which the table is stored.
     table: &'a str,
@@ -45,7 +45,7 @@ struct Stretch<'a> {
     limit: u32,
 }
 
-/// Visible items, until there are enough.
+/// Collects visible items until the page is full.
 struct Gathered {
     items: Vec<Vec<Version>>,
     budget: PageBudget,
@@ -58,14 +58,14 @@ impl Gathered {
         Self { items: Vec::new(), budget, limit: limit.max(1), now_ms }
     }
 
-    /// How many more there may be in the next slice; 0: it is enough.
+    /// Returns the limit for the next slice, or 0 if the page is full.
     fn room(&self) -> u32 {
         let left = self.limit.saturating_sub(u32::try_from(self.items.len()).unwrap_or(u32::MAX));
         if self.budget.is_mostly_used() { 0 } else { left.min(SLICE_MAX) }
     }
 
-    /// Takes what is visible of these records, as a reader is shown it. Returns how many of them it
-    /// has dealt with. The others do not fit into the reply.
+    /// Adds the visible versions of these records, with intents resolved. Returns how many records
+    /// it consumed. The rest do not fit into the reply.
     async fn take(
         &mut self,
         cx: &Rc<Coordination>,
@@ -98,7 +98,8 @@ pub(crate) async fn coordinate_scan(
     let (terms, conflict, stored) = (cx.terms(found, scan.r, None)?, found.conflict, found.storage_name().into_owned());
     let mut gathered = Gathered::new(scan.limit, budget, (cx.wall)());
     let mut cursor = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
-    // Many partitions take long: the client goes on from where this request stopped in good time.
+    // Scanning many partitions is slow. Return a partial page well before the deadline, and let the
+    // client continue from it.
     let (half_time, mut has_moved) = (half_time(&cx), false);
     let end = |cx: &Coordination| scan.until.map_or(u32::MAX, |until| until.0).min(cx.view.ring().partitions());
     while cursor.partition.0 < end(&cx) {
@@ -110,8 +111,8 @@ pub(crate) async fn coordinate_scan(
         let all = KeyRange::default();
         let range = cursor.after.as_ref().map_or(all.clone(), |last| all.after(Bytes::copy_from_slice(last.key())));
         let (partition, trace, table) = (cursor.partition, scan.trace, stored.as_str());
-        let stretch = Stretch { trace, table, partition, range, terms, conflict, limit };
-        let (records, covers_up_to) = scan_stretch(&mut cx, &stretch).await?;
+        let part = PartitionRead { trace, table, partition, range, terms, conflict, limit };
+        let (records, covers_up_to) = scan_partition(&mut cx, &part).await?;
         let taken = gathered.take(&cx, trace, &records).await?;
         if taken < records.len() {
             let after = records[..taken].last().map(|(key, _)| key.clone()).or(cursor.after);
@@ -151,8 +152,8 @@ pub(crate) async fn coordinate_query(
         }
         let partition = cx.view.ring().partition_of(&query.partition_key);
         let (trace, table) = (query.trace, stored.as_str());
-        let stretch = Stretch { trace, table, partition, range: range.clone(), terms, conflict, limit };
-        let (records, covers_up_to) = scan_stretch(&mut cx, &stretch).await?;
+        let part = PartitionRead { trace, table, partition, range: range.clone(), terms, conflict, limit };
+        let (records, covers_up_to) = scan_partition(&mut cx, &part).await?;
         let taken = gathered.take(&cx, trace, &records).await?;
         if taken < records.len() {
             let next = records[..taken].last().map(|(key, _)| Bytes::copy_from_slice(key.key())).or(next);
@@ -169,16 +170,16 @@ pub(crate) async fn coordinate_query(
     }
 }
 
-/// As often as the partition turns out to have moved on. What the answers know together, in order,
-/// and the key up to which all of them have looked.
-async fn scan_stretch(
+/// Reads a range, and retries whenever a replica reports a newer ring. Returns the merged records
+/// in order, and the last key that all replicas covered.
+async fn scan_partition(
     cx: &mut Rc<Coordination>,
-    stretch: &Stretch<'_>,
+    part: &PartitionRead<'_>,
 ) -> Result<(Vec<(RecordKey, Siblings)>, Option<RecordKey>), GetError> {
     loop {
-        let (tally, order, quorum) = scan_once(cx, stretch).await;
+        let (tally, order, quorum) = scan_once(cx, part).await;
         if tally.verdict() == Verdict::Reached {
-            return Ok(merged(&tally, stretch));
+            return Ok(merged(&tally, part));
         }
         let failed = not_reached(&order, &tally, quorum);
         let Some(stale) = newest(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
@@ -186,17 +187,17 @@ async fn scan_stretch(
     }
 }
 
-async fn scan_once(cx: &Coordination, stretch: &Stretch<'_>) -> (Tally, Vec<Replica>, Quorum) {
-    let (list, quorum) = cx.replicas_of(stretch.table, stretch.partition, stretch.terms);
-    // A fallback holds hints, not a table: it cannot say what is not there.
+async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<Replica>, Quorum) {
+    let (list, quorum) = cx.replicas_of(part.table, part.partition, part.terms);
+    // A fallback holds only hints, so it cannot tell that a key is absent.
     let primaries = |replica: &Replica| matches!(replica.role, Role::Primary);
     let order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
     let mut tally = Tally::new(quorum.r(), order.len());
     let mut replies = FuturesUnordered::new();
     while tally.verdict() == Verdict::Pending {
         while let Some(at) = tally.ask() {
-            let recipient = cx.replicas.of(&order[at].node, stretch.partition).map(|r| &r.scan);
-            let message = stretch.message(cx.epoch());
+            let recipient = cx.replicas.of(&order[at].node, part.partition).map(|r| &r.scan);
+            let message = part.message(cx.epoch());
             replies.push(async move { (at, ask(recipient, message).await) });
         }
         match timeout_at(cx.deadline, replies.next()).await {
@@ -207,16 +208,16 @@ async fn scan_once(cx: &Coordination, stretch: &Stretch<'_>) -> (Tally, Vec<Repl
     (tally, order, quorum)
 }
 
-impl Stretch<'_> {
+impl PartitionRead<'_> {
     fn message(&self, epoch: u64) -> ScanReplica {
         let (trace, partition, table) = (self.trace, self.partition, self.table.to_owned());
         ScanReplica { trace, epoch, partition, table, range: self.range.clone(), limit: self.limit }
     }
 }
 
-/// What the answers know together, up to the key that all of them have covered, and that key.
-fn merged(tally: &Tally, stretch: &Stretch<'_>) -> (Vec<(RecordKey, Siblings)>, Option<RecordKey>) {
-    let Stretch { range, conflict, .. } = stretch;
+/// Merges the replies up to the last key that all of them cover. Also returns that key.
+fn merged(tally: &Tally, part: &PartitionRead<'_>) -> (Vec<(RecordKey, Siblings)>, Option<RecordKey>) {
+    let PartitionRead { range, conflict, .. } = part;
     let covered = tally.answers().filter_map(|(_, slice)| slice.covers_up_to.clone());
     let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));
     let mut records: BTreeMap<RecordKey, Siblings> = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! The steps of `where`: ask every primary for its copy and every node for the hints it keeps for
-//! one of them.
+//! Serves `where`: asks every primary for its copy of a key, and every node for the hints that it
+//! keeps for those primaries.
 
 use std::rc::Rc;
 

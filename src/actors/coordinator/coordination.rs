@@ -1,4 +1,4 @@
-//! What a request needs besides itself: the view it started with, the replicas it may speak to, its
+//! The context of a request: the view that it started with, the replicas that it can reach, and its
 //! deadline.
 
 use std::cell::{Cell, RefCell};
@@ -11,7 +11,7 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
 use tokio::time::{Instant, timeout_at};
 
-use super::read_routing::{Asked, ReadRouting};
+use super::read_routing::{PeerReads, ReadRouting};
 use super::write_gate::WriteGate;
 use crate::actors::node::WallClock;
 use crate::actors::views::Views;
@@ -34,17 +34,14 @@ use crate::metrics::Metrics;
 /// Where the messages of one replica go: a `Node` of this process or a `Peer`.
 #[derive(Clone)]
 pub struct ReplicaRecipients {
-    /// Mints.
+    /// Gives writes their dots.
     pub coordinate: Recipient<Together<CoordinateWrite>>,
-    /// Stores.
+    /// Merges and stores minted writes.
     pub write: Recipient<Together<WriteReplica>>,
-    /// Reads.
     pub read: Recipient<Together<ReadReplica>>,
-    /// Compares.
+    /// Returns a copy only if it differs from a fingerprint.
     pub compare: Recipient<Together<CompareReplica>>,
-    /// Scans.
     pub scan: Recipient<Together<ScanReplica>>,
-    /// Reads indexes.
     pub index: Recipient<Together<ReadIndex>>,
 }
 
@@ -80,16 +77,15 @@ impl ReplicaRecipients {
 /// Every replica of the cluster, as one worker reaches it.
 #[derive(Clone)]
 pub struct Replicas {
-    /// This node.
     pub local: NodeId,
-    /// Its shards, in order.
+    /// This node's shards, by shard number.
     pub shards: Vec<ReplicaRecipients>,
     /// The other members.
     pub peers: BTreeMap<NodeId, ReplicaRecipients>,
 }
 
 impl Replicas {
-    /// Who takes messages about `partition` for `node`; `None`: no such member.
+    /// Returns the recipients for `partition` on `node`, or `None` if the node is not a member.
     pub fn of(&self, node: &NodeId, partition: PartitionId) -> Option<&ReplicaRecipients> {
         if *node == self.local { Some(self.local_shard(partition)) } else { self.peers.get(node) }
     }
@@ -105,69 +101,64 @@ impl Replicas {
     }
 }
 
-/// A partition of whichever shard: any of a node's reads indexes for all of them, and requests are
-/// spread by their names.
+/// Picks a pseudo-partition from the trace id, to spread requests over the shards. Any shard of a
+/// node can read an index for all of them.
 pub(crate) fn any_shard(TraceId(name): TraceId) -> PartitionId {
     PartitionId(u32::try_from(name % u64::from(u32::MAX)).unwrap_or_default())
 }
 
-/// N, R and W of a request as they were when it came, and what it asks for beside what its table
-/// says.
+/// A request's N, R and W when it arrived, and its own overrides of the table's R and W.
 #[derive(Clone, Copy)]
 pub struct Terms {
-    /// As they were then.
+    /// The quorum when the request arrived.
     pub quorum: Quorum,
     r: Option<u8>,
     w: Option<u8>,
-    /// Only the key's own replicas count, without stand-ins.
+    /// Whether only primaries count, and no fallbacks.
     pub strict: bool,
 }
 
 impl Terms {
-    /// The same, without stand-ins.
+    /// Returns these terms without fallbacks.
     pub fn strictly(self) -> Self {
         Self { strict: true, ..self }
     }
 }
 
-/// The surroundings of one request, or of several that go together.
+/// The context of one request, or of a batch of requests.
 #[derive(Clone)]
 pub struct Coordination {
-    /// The cluster as it was when the request came, or when it turned out that it must be asked
-    /// anew.
+    /// The cluster when the request arrived, or when it was last retried in a newer ring.
     pub view: Arc<View>,
-    /// Whether that is another one than when the request came.
+    /// Whether `view` has been replaced since the request arrived.
     pub is_newer: bool,
-    /// The cluster as it is.
+    /// The current view of the cluster, and a way to wait for newer ones.
     pub views: Views,
-    /// Whom it may speak to.
     pub replicas: Rc<Replicas>,
-    /// When it is answered at the latest.
+    /// When the request times out.
     pub deadline: Instant,
     /// How long replicas take to answer a read.
     pub read_latency: Rc<RefCell<Quantile>>,
-    /// How many reads may ask one replica more.
+    /// Limits how many reads may ask an extra replica.
     pub hedges: Rc<RefCell<HedgeBudget>>,
-    /// Whom reads ask.
+    /// Chooses the replicas that reads ask.
     pub routing: Rc<ReadRouting>,
-    /// The wall clock.
     pub wall: WallClock,
-    /// Where writes begin.
+    /// Holds back new writes while a snapshot is taken.
     pub gate: Arc<WriteGate>,
-    /// Where it counts.
     pub metrics: Metrics,
-    /// Told of newer rings: this node may not hear who decides about them.
+    /// Notified of newer ring epochs, because this node may be cut off from the metadata leader.
     pub rings: Recipient<HeardOfRing>,
-    /// Given back when the request is answered.
+    /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
 }
 
 impl Coordination {
-    /// Who is responsible for a key, as things are, and how many of them it takes.
+    /// Returns the preference list and the quorum of a partition in this view.
     pub fn replicas_of(&self, table: &str, partition: PartitionId, terms: Terms) -> (PreferenceList, Quorum) {
         let view = &self.view;
         let is_resizing = view.topology.transition().is_some_and(|moving| !moving.resized().is_empty());
-        // What a table says changes seldom; it is looked up only where it may have.
+        // A table's quorum rarely changes, so look it up only if it may have.
         let quorums = match self.is_newer || is_resizing {
             true => view.quorums(table, terms.r, terms.w),
             false => terms.quorum.into(),
@@ -176,13 +167,13 @@ impl Coordination {
         replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node))
     }
 
-    /// The epoch that replica messages say.
+    /// The ring epoch that replica messages carry.
     pub fn epoch(&self) -> u64 {
         self.view.topology.epoch()
     }
 
-    /// A replica knows a newer ring: the same surroundings with a view of that epoch; `None`: none
-    /// has come before the deadline.
+    /// Waits for the newer ring that a replica reported. Returns this context with a view of that
+    /// epoch, or `None` if none arrives before the deadline.
     pub(crate) async fn caught_up(&self, StaleEpoch { epoch }: StaleEpoch) -> Option<Rc<Self>> {
         self.metrics.stale_epochs.inc();
         self.rings.do_send(HeardOfRing { epoch });
@@ -195,8 +186,8 @@ impl Coordination {
         self.view.table(name)
     }
 
-    /// The table's quorum with a request's own R and W. In a small cluster it takes fewer
-    /// ([`replicas_of`](Self::replicas_of)).
+    /// Returns the table's quorum, overridden by the request's R and W. In a small cluster,
+    /// [`replicas_of`](Self::replicas_of) lowers it.
     pub fn terms(&self, table: &TableSchema, r: Option<u8>, w: Option<u8>) -> Result<Terms, QuorumError> {
         let defaults = self.view.quorum;
         let or = |own: Option<u8>, default: usize| own.unwrap_or(u8::try_from(default).unwrap_or(u8::MAX));
@@ -205,28 +196,28 @@ impl Coordination {
         Ok(Terms { quorum, r, w, strict: false })
     }
 
-    /// The table's terms for a read from so many of the key's own replicas that one of them holds
-    /// whatever W have acknowledged.
+    /// Returns terms for a read from enough primaries to overlap every write quorum.
     pub fn sure_terms(&self, table: &TableSchema) -> Result<Terms, QuorumError> {
         let quorum = self.terms(table, None, None)?.quorum;
         let r = quorum.r().max(quorum.n() - quorum.w() + 1);
         Ok(self.terms(table, u8::try_from(r).ok(), None)?.strictly())
     }
 
-    /// The table's terms for a read from all of the key's own replicas but one, and from no fewer
-    /// than [`sure_terms`](Self::sure_terms) asks.
+    /// Returns terms for a read from all primaries but one, and from no fewer than
+    /// [`sure_terms`](Self::sure_terms) requires.
     pub(crate) fn terms_of_all_others(&self, table: &TableSchema) -> Result<Terms, QuorumError> {
         let sure = self.sure_terms(table)?.quorum;
         let r = sure.r().max(self.view.quorum_for(Some(table)).n() - 1);
         Ok(self.terms(table, u8::try_from(r).ok(), None)?.strictly())
     }
 
-    /// After this long a read asks one replica more.
+    /// How long a read waits before it asks one more replica.
     pub fn hedge_after(&self) -> Duration {
         Duration::from_secs_f64(self.read_latency.borrow().estimate())
     }
 
-    /// Whether so many reads, which wait for a slow replica, may ask one replica more.
+    /// Spends hedge budget for `reads` reads that wait for a slow replica. Returns whether they may
+    /// ask one more.
     pub fn may_hedge(&self, reads: usize) -> bool {
         let granted = self.hedges.borrow_mut().spend(reads);
         let counter = if granted { &self.metrics.hedged_reads } else { &self.metrics.hedges_withheld };
@@ -234,26 +225,26 @@ impl Coordination {
         granted
     }
 
-    /// Notes that a node is asked for so many answers, unless it is this one.
-    pub(crate) fn ask_peer(&self, node: &NodeId, count: usize) -> Option<Asked> {
+    /// Starts tracking `count` reads sent to `node`. Returns `None` for this node.
+    pub(crate) fn ask_peer(&self, node: &NodeId, count: usize) -> Option<PeerReads> {
         (*node != self.view.local).then(|| self.routing.ask(node, count))
     }
 
-    /// The key's place in storage. Items with the same partition key share a partition.
+    /// Returns the storage key of an item. Items with the same partition key share a partition.
     pub fn record_key(&self, table: &TableSchema, key: &crate::item::Key) -> RecordKey {
         let partition_of = |partition_key: &[u8]| self.view.ring().partition_of(partition_key);
         RecordKey::placed(&table.storage_name(), key.encoded_capacity(), |bytes| key.append_to(bytes), partition_of)
     }
 }
 
-/// Some of a bounded number of requests in flight; dropping it makes room for as many others.
+/// A share of the limit on requests in flight. Dropping it releases the share.
 pub struct Permit {
     used: Rc<Cell<usize>>,
     count: usize,
 }
 
 impl Permit {
-    /// Takes `count` of `max`, if there are as many.
+    /// Takes `count` out of `max`, if that many are free.
     pub fn take(used: &Rc<Cell<usize>>, count: usize, max: usize) -> Option<Self> {
         if used.get() + count > max {
             return None;
@@ -269,7 +260,7 @@ impl Drop for Permit {
     }
 }
 
-/// Requests that travel together because they go the same way.
+/// Requests that are sent together because they go to the same replicas.
 pub(crate) trait Group: Sized {
     /// One request.
     type Member;
@@ -277,11 +268,11 @@ pub(crate) trait Group: Sized {
     /// A group of one.
     fn of(cx: &Coordination, first: Self::Member) -> Self;
 
-    /// Takes in what goes the same way; hands back any other.
+    /// Adds the request if it fits the group, and returns it otherwise.
     fn join(&mut self, cx: &Coordination, one: Self::Member) -> Option<Self::Member>;
 }
 
-/// Each member joins the first group that takes it in, or founds another.
+/// Puts each request into the first group that accepts it, or into a new group.
 pub(crate) fn grouped<G: Group>(cx: &Coordination, members: impl Iterator<Item = G::Member>) -> Vec<G> {
     let mut groups: Vec<G> = Vec::new();
     for member in members {
@@ -291,7 +282,7 @@ pub(crate) fn grouped<G: Group>(cx: &Coordination, members: impl Iterator<Item =
     groups
 }
 
-/// Sends a replica message; a receiver that has stopped is an answer like any other.
+/// Sends a replica message. A missing or stopped recipient yields an ordinary link error.
 pub(crate) async fn ask<M, T, E>(recipient: Option<&Recipient<Together<M>>>, message: M) -> Result<T, E>
 where
     M: Message<Result = Result<T, E>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Reads and writes of clients, from the request to the answer.
+//! Coordinates client reads and writes, from the request to the reply.
 
 pub(super) mod coordinate_get;
 pub(super) mod coordinate_gets;

@@ -1,8 +1,7 @@
-//! Whom the reads of one coordinator ask, and what it learns of those who were asked.
+//! Chooses the replicas that a coordinator's reads ask, and tracks their latency.
 //!
-//! Not an actor: its coordinator and the tasks of its reads share it. It decides nothing:
-//! [`ReplicaRanking`] does, or chance where the configuration says so. What it has learned dies
-//! with it, and is learned again.
+//! This is not an actor: the coordinator shares it with its read tasks. The order comes from
+//! [`ReplicaRanking`], or is random if so configured. The measurements are kept in memory only.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,7 +22,7 @@ use crate::messages::cluster::View;
 use crate::messages::replica::ReadReplicaError;
 use crate::metrics::{Metrics, PeerRouting};
 
-/// What a coordinator's reads share.
+/// The routing state that a coordinator's reads share.
 pub struct ReadRouting {
     reads: ReadOrder,
     /// The ranking's times count from here.
@@ -35,12 +34,12 @@ pub struct ReadRouting {
 struct Learned {
     ranking: ReplicaRanking,
     rng: StdRng,
-    /// Of those who have been asked.
+    /// The metrics of each peer that has been asked.
     peers: BTreeMap<NodeId, PeerRouting>,
 }
 
 impl ReadRouting {
-    /// Knows no replica yet.
+    /// Starts without any measurements.
     pub fn new(reads: ReadOrder, seed: u64, metrics: Metrics) -> Self {
         let learned =
             Learned { ranking: ReplicaRanking::default(), rng: StdRng::seed_from_u64(seed), peers: BTreeMap::new() };
@@ -51,8 +50,8 @@ impl ReadRouting {
         self.epoch.elapsed()
     }
 
-    /// Brings replicas, none of them this node, into the order in which they are asked: as many as
-    /// are `needed`, then those to turn to.
+    /// Sorts remote replicas into the order in which they are asked. The first `needed` are asked
+    /// at once, and the rest are for hedges and retries.
     pub(crate) fn arrange(&self, replicas: &mut [Replica], needed: usize) {
         if replicas.len() < 2 || needed == 0 {
             return;
@@ -75,16 +74,16 @@ impl ReadRouting {
         }
     }
 
-    /// A peer is asked for `count` answers at once.
-    pub(crate) fn ask(self: &Rc<Self>, node: &NodeId, count: usize) -> Asked {
+    /// Records that `count` reads are being sent to a peer.
+    pub(crate) fn ask(self: &Rc<Self>, node: &NodeId, count: usize) -> PeerReads {
         let Learned { ranking, peers, .. } = &mut *self.learned.borrow_mut();
         peers.entry(node.clone()).or_insert_with(|| self.metrics.routing.of_peer(node));
         ranking.begin(node, count, self.now());
         let (routing, node) = (Rc::clone(self), node.clone());
-        Asked { routing, node, count, since: Instant::now(), ending: Ending::Unheard }
+        PeerReads { routing, node, count, since: Instant::now(), ending: Ending::Unheard }
     }
 
-    fn end(&self, asked: &Asked) {
+    fn end(&self, asked: &PeerReads) {
         let Learned { ranking, peers, .. } = &mut *self.learned.borrow_mut();
         let now = self.now();
         ranking.end(&asked.node, asked.count, asked.since.elapsed(), asked.ending, now);
@@ -93,7 +92,7 @@ impl ReadRouting {
         }
     }
 
-    /// Nodes that are no members any more are forgotten.
+    /// Forgets the nodes that have left the cluster.
     pub(crate) fn view_changed(&self, view: &View) {
         let (Learned { ranking, peers, .. }, members) = (&mut *self.learned.borrow_mut(), view.topology.nodes());
         ranking.keep_members(|node| members.contains(node));
@@ -101,9 +100,8 @@ impl ReadRouting {
     }
 }
 
-/// Reads that a peer has been asked for. They end with the answers, or unheard once the client has
-/// its answer.
-pub(crate) struct Asked {
+/// Reads in flight to a peer. If dropped before the replies arrive, they count as unheard.
+pub(crate) struct PeerReads {
     routing: Rc<ReadRouting>,
     node: NodeId,
     count: usize,
@@ -111,8 +109,8 @@ pub(crate) struct Asked {
     ending: Ending,
 }
 
-impl Asked {
-    /// These are the answers.
+impl PeerReads {
+    /// Ends the reads with these replies.
     pub(crate) fn answered<T>(mut self, outcomes: &[Result<T, ReadReplicaError>]) {
         let failed = outcomes.iter().find_map(|outcome| outcome.as_ref().err().filter(|error| is_failure(error)));
         if let Some(error) = failed {
@@ -122,13 +120,14 @@ impl Asked {
     }
 }
 
-impl Drop for Asked {
+impl Drop for PeerReads {
     fn drop(&mut self) {
         self.routing.end(self);
     }
 }
 
-/// A damaged copy says nothing of other keys, and is mended by the read that finds it.
+/// A damaged copy does not count against the peer. It says nothing about other keys, and the read
+/// that finds it repairs it.
 fn is_failure(error: &ReadReplicaError) -> bool {
     !matches!(error, ReadReplicaError::Corrupt)
 }

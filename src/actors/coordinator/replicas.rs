@@ -1,5 +1,4 @@
-//! What reads and writes of a key have in common: what is asked, and which replica is asked first,
-//! as what.
+//! Shared by reads and writes of a key: the order in which replicas are asked, and their slots.
 
 use super::coordination::{Coordination, Terms};
 use crate::dynamo::record_key::RecordKey;
@@ -9,7 +8,7 @@ use crate::item::Conflict;
 use crate::messages::TraceId;
 use crate::messages::replica::Slot;
 
-/// A checked read.
+/// A validated read.
 #[derive(Clone)]
 pub(crate) struct KeyRead {
     pub(crate) trace: TraceId,
@@ -18,7 +17,7 @@ pub(crate) struct KeyRead {
     pub(crate) conflict: Conflict,
 }
 
-/// What replicas know together, as the table has it: of an `lww` table one version.
+/// Applies the table's conflict rule to merged siblings. An `lww` table keeps one version.
 pub(crate) fn resolved(mut found: Siblings, conflict: Conflict) -> Siblings {
     if conflict == Conflict::Lww {
         found.keep_latest();
@@ -26,8 +25,7 @@ pub(crate) fn resolved(mut found: Siblings, conflict: Conflict) -> Siblings {
     found
 }
 
-/// The replicas that hold all there is, in the order in which they are asked: this node first, for
-/// its answer costs least.
+/// Returns the replicas that can serve reads. This node comes first because it is the cheapest.
 pub(crate) fn nearest<'a>(cx: &'a Coordination, list: &'a PreferenceList) -> impl Iterator<Item = &'a Replica> {
     let is_here = |replica: &&Replica| replica.node == cx.view.local;
     let here = list.reading().iter().filter(is_here);
@@ -38,7 +36,7 @@ pub(crate) fn nearest_first(cx: &Coordination, list: &PreferenceList) -> Vec<Rep
     nearest(cx, list).cloned().collect()
 }
 
-/// A replica in the role in which the preference list names it.
+/// Returns where a replica stores the key: as its own record, or as a hint for another node.
 pub(crate) fn slot(replica: &Replica) -> Slot {
     slot_of(&replica.role)
 }

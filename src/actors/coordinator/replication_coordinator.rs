@@ -1,9 +1,9 @@
-//! Runs client requests: checks them, takes the view as it is, and carries out what the quorum
-//! logic decides.
+//! Runs client requests. It validates each one, gives it the current view, and starts the task that
+//! coordinates it.
 //!
-//! Bridge sessions and the HTTP API of the same worker speak to it. It decides nothing about
-//! versions (a replica does) nor about who can be reached (`RingManager` does). Requests under way
-//! die with it; what was acknowledged does not.
+//! The bridge sessions and the HTTP API of the same worker send to it. It decides nothing about
+//! versions (a replica does) or about reachability (`RingManager` does). If it dies, requests in
+//! flight are lost, but acknowledged writes are not.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -63,52 +63,50 @@ use crate::messages::transaction::ReadRecords;
 use crate::metrics::{Metrics, Outcome};
 use crate::wire::budget::PageBudget;
 
-/// A read asks one replica more after this quantile of the time that replicas take to answer.
+/// A read asks one more replica once it has waited for this quantile of the replicas' latency.
 const HEDGE_QUANTILE: f64 = 0.95;
 
-/// The first guess of that time, in seconds.
+/// The initial estimate of that latency, in seconds.
 const HEDGE_FIRST_S: f64 = 0.02;
 
-/// A hedge sooner than this costs more than it saves, in seconds.
+/// The shortest hedge delay, in seconds. An earlier hedge costs more than it saves.
 const HEDGE_LEAST_S: f64 = 0.002;
 
-/// Hedges for each read, in the long run: what hedging may add to the load of replicas.
+/// Hedges per read in the long run. This bounds the load that hedging adds to replicas.
 const HEDGE_SHARE: f64 = 0.05;
 
-/// Hedges that may be saved up. A replica that hangs is found after two seconds; this is for the
-/// reads that meet it until then.
+/// The most hedges that can be saved up. They cover the two seconds that it takes to detect a hung
+/// replica.
 const HEDGES_SAVED_MAX: f64 = 1_000.0;
 
-/// What a [`ReplicationCoordinator`] is told.
+/// The dependencies and settings of a [`ReplicationCoordinator`].
 pub struct CoordinatorParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// Where replica messages go.
     pub replicas: Replicas,
-    /// The wall clock.
     pub wall: WallClock,
     /// The longest a request may take.
     pub request_timeout: Duration,
-    /// Bound of the requests under way.
+    /// The most requests that may be in flight.
     pub inflight_max: usize,
-    /// Where writes begin.
+    /// Holds back new writes while a snapshot is taken.
     pub gate: Arc<WriteGate>,
-    /// Whom reads ask.
+    /// How reads choose their replicas.
     pub reads: ReadOrder,
-    /// Told of newer rings.
+    /// Notified when a replica reports a newer ring.
     pub rings: Recipient<HeardOfRing>,
     /// Seeds the choice of replicas.
     pub seed: u64,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
 /// One worker's coordinator.
 pub struct ReplicationCoordinator {
     view: Arc<View>,
-    /// Requests that must learn of a newer view wait for it here.
+    /// Requests that need a newer view wait for it here.
     views: Views,
-    /// The same for those on other threads.
+    /// Publishes each view to other threads.
     told: watch::Sender<Arc<View>>,
     replicas: Rc<Replicas>,
     wall: WallClock,
@@ -119,7 +117,7 @@ pub struct ReplicationCoordinator {
     hedges: Rc<RefCell<HedgeBudget>>,
     routing: Rc<ReadRouting>,
     gate: Arc<WriteGate>,
-    /// Which keys this worker's clients ask for.
+    /// The keys that this worker's clients request most.
     keys: TopK<RecordKey>,
     rings: Recipient<HeardOfRing>,
     /// Each scan and query starts with a copy of this.
@@ -130,7 +128,6 @@ pub struct ReplicationCoordinator {
 }
 
 impl ReplicationCoordinator {
-    /// A coordinator that is ready at once.
     pub fn new(parts: CoordinatorParts) -> Self {
         Self {
             views: Views::new(Arc::clone(&parts.view)),
@@ -159,17 +156,17 @@ impl ReplicationCoordinator {
         Self { page_budget: PageBudget::for_frame(frame_max_bytes), ..self }
     }
 
-    /// The same coordinator on a node that may have lost its disk.
+    /// Sets the partitions that this node has lost with its disk and not yet refilled.
     pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
         Self { unfilled, ..self }
     }
 
-    /// Every view that it is told of.
+    /// Subscribes to the views that this coordinator receives.
     pub(crate) fn views(&self) -> watch::Receiver<Arc<View>> {
         self.told.subscribe()
     }
 
-    /// Takes in `count` requests that go together.
+    /// Admits `count` requests that share one context.
     fn begin(&self, count: usize, timeout_ms: Option<u32>) -> Result<Rc<Coordination>, Overloaded> {
         let permit = Permit::take(&self.inflight, count, self.inflight_max).ok_or_else(|| self.shed())?;
         let asked = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
@@ -191,14 +188,14 @@ impl ReplicationCoordinator {
         }))
     }
 
-    /// Requests that may take equally long are begun together, as far as the credits reach; what
-    /// finds none is refused by itself.
+    /// Admits requests in groups of equal timeout, up to the in-flight limit. Each request beyond
+    /// the limit is refused individually.
     fn begin_all<M>(
         &self,
         requests: Vec<M>,
         timeout_ms: impl Fn(&M) -> Option<u32>,
         refuse: impl Fn(usize, Overloaded),
-    ) -> Vec<Begun<M>> {
+    ) -> Vec<Admitted<M>> {
         let mut by_timeout: BTreeMap<Option<u32>, Vec<(usize, M)>> = BTreeMap::new();
         for (place, request) in requests.into_iter().enumerate() {
             by_timeout.entry(timeout_ms(&request)).or_default().push((place, request));
@@ -207,7 +204,7 @@ impl ReplicationCoordinator {
         for (timeout_ms, mut requests) in by_timeout {
             let free = self.inflight_max.saturating_sub(self.inflight.get());
             let refused = requests.split_off(requests.len().min(free));
-            begun.extend(self.begin(requests.len(), timeout_ms).map(|cx| Begun { cx, requests }));
+            begun.extend(self.begin(requests.len(), timeout_ms).map(|cx| Admitted { cx, requests }));
             refused.into_iter().for_each(|(place, _)| refuse(place, self.shed()));
         }
         begun
@@ -247,7 +244,7 @@ impl ReplicationCoordinator {
         let (terms, conflict) = (cx.terms(table, None, None)?.strictly(), table.conflict);
         let key = cx.record_key(table, &key);
         let context = Some(write.seen.for_key(key.as_bytes())?.clone());
-        // What a transaction leaves in the place of an item is none, and stays.
+        // A transaction's intent does not decode as an item, so the TTL attribute never hides it.
         let item = write.item.as_ref().filter(|_| table.settings.later.hides_expired);
         let item = item.and_then(|bytes| Item::from_bytes(bytes).ok());
         let hidden_from_ms = item.and_then(|item| hidden_from_ms(&item, &table.settings, (cx.wall)()));
@@ -263,8 +260,8 @@ impl ReplicationCoordinator {
         let table = cx.view.served_table(&read.table)?;
         let key = Key::from_bytes(&read.key).map_err(|error| GetError::InvalidKey { reason: error.to_string() })?;
         let (key, conflict) = (cx.record_key(table, &key), table.conflict);
-        // A sequencer that has lost its disk has lost its clock's ceiling too. A write of its
-        // former life that failed can be on any one replica, and the next write must outrank it.
+        // A sequencer that has lost its disk has lost its clock's ceiling too. A failed write from
+        // before the loss can be on any one replica, and the next write must outrank it.
         let asks_all = read.least_epoch > 0 && self.unfilled.contains(key.partition());
         let terms = if asks_all { cx.terms_of_all_others(table)? } else { cx.sure_terms(table)? };
         Ok((cx, KeyRead { trace: read.trace, key, terms, conflict }))
@@ -277,10 +274,10 @@ impl ReplicationCoordinator {
     }
 }
 
-/// Requests that have been let in together.
-struct Begun<M> {
+/// Requests that were admitted together.
+struct Admitted<M> {
     cx: Rc<Coordination>,
-    /// Each with its place among those that arrived together.
+    /// Each request with its index in the batch.
     requests: Vec<(usize, M)>,
 }
 
@@ -313,8 +310,8 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     Ok(KeyWrite { trace: put.trace, key, terms, conflict, context, change, decided_in: None, above: None })
 }
 
-/// What a write may supersede: what its context says; without one, nothing, but on an `lww` table
-/// everything.
+/// Returns the versions that a write supersedes: those in its context. Without a context it
+/// supersedes nothing, or everything (`None`) on an `lww` table.
 fn seen(
     table: &TableSchema,
     context: Option<&context::Context>,
@@ -335,8 +332,8 @@ impl Actor for ReplicationCoordinator {
     }
 }
 
-/// Puts that came together: those that go to the same replicas travel together, and each group has
-/// a task of its own, so that a slow replica delays only the writes that need it.
+/// Groups a batch of puts by their replicas. Each group has its own task, so a slow replica delays
+/// only the writes that need it.
 impl Handler<Together<Put>> for ReplicationCoordinator {
     type Result = ();
 
@@ -348,7 +345,7 @@ impl Handler<Together<Put>> for ReplicationCoordinator {
         });
         let refuse = |place, overloaded: Overloaded| answers.give(place, Err(overloaded.into()));
         let now_ms = self.now_ms();
-        for Begun { cx, requests } in self.begin_all(requests, |put| put.timeout_ms, refuse) {
+        for Admitted { cx, requests } in self.begin_all(requests, |put| put.timeout_ms, refuse) {
             let checked = requests.into_iter().filter_map(|(place, put)| match key_write(&cx, put) {
                 Ok(write) => {
                     self.keys.count(&write.key, now_ms);
@@ -412,7 +409,7 @@ impl Handler<ReadSurely> for ReplicationCoordinator {
     fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
         let ReadSurely { least_epoch, as_stored, puts_back, .. } = read;
         let checked = self.check_read_surely(&read);
-        // What is read in order to decide is part of another request.
+        // A sequencer's read is part of another request, so it is not counted as a get.
         let measured = (!as_stored).then(|| self.metrics.request("get"));
         if let Ok((_, read)) = checked.as_ref()
             && !as_stored
@@ -440,7 +437,7 @@ async fn read_surely(
     puts_back: bool,
 ) -> Result<GetReply, GetError> {
     if cx.epoch() < least_epoch {
-        // Clients of this node have been told a moment sooner.
+        // The caller has learned of the new ring slightly before this coordinator.
         cx = cx.caught_up(StaleEpoch { epoch: least_epoch }).await.unwrap_or(cx);
     }
     let decides = least_epoch > 0;
@@ -448,7 +445,8 @@ async fn read_surely(
         let found = coordinate_get(Rc::clone(&cx), read.clone()).await?;
         let tenure = cx.view.topology.tenure(read.key.partition());
         let Some(epoch) = later_tenure(&found, tenure).filter(|_| decides) else { break found };
-        // What is made of it in an older tenure would lose to it.
+        // A write based on this read would lose to the version from the later tenure, so catch up
+        // first.
         let stale = StaleEpoch { epoch };
         cx = cx.caught_up(stale).await.ok_or_else(|| too_old(&cx, read.terms, stale))?;
     };
@@ -463,25 +461,26 @@ async fn read_surely(
     Ok(GetReply { versions: settled.into(), context })
 }
 
-/// Nothing is asked of the replicas in a ring that this node does not know yet.
+/// The error of a read that needs a ring which this node has not learned in time.
 fn too_old(cx: &Coordination, terms: Terms, stale: StaleEpoch) -> GetError {
     let failure = ReplicaFailure { node: cx.view.local.clone(), reason: FailureReason::Read(stale.into()) };
     let needed = u32::try_from(terms.quorum.r()).unwrap_or(u32::MAX);
     GetError::QuorumNotReached { needed, got: 0, failures: vec![failure] }
 }
 
-/// A delete without a context means "what is there now": read it, then delete exactly that.
+/// Runs a delete without a context: reads the current versions, then deletes exactly those.
 async fn delete_what_is_there(cx: Rc<Coordination>, write: KeyWrite) -> Result<PutReply, PutError> {
     let read = KeyRead { trace: write.trace, key: write.key.clone(), terms: write.terms, conflict: write.conflict };
     let found = coordinate_get(Rc::clone(&cx), read).await.map_err(PutError::CannotReadFirst)?;
-    // Replicas hold it, so it is no claim of a client. Where the last write wins, the delete must
-    // insist on its rank like any other.
+    // This timestamp comes from replicas, so it is exempt from the skew check on client contexts.
+    // On an `lww` table `above` stays unset, because the delete must insist on its rank like any
+    // write.
     let above = found.latest().filter(|_| write.conflict == Conflict::Siblings);
     coordinate_put(cx, KeyWrite { context: Some(found.context().clone()), above, ..write }).await
 }
 
 impl ReplicationCoordinator {
-    /// Gets that came together are grouped like puts. `narrow` may rule out stand-ins.
+    /// Groups a batch of gets in the same way as puts. `narrow` may rule out fallbacks.
     fn get_all(&mut self, requests: Vec<Get>, answers: GetAnswers, narrow: fn(Terms) -> Terms) {
         let measured = self.metrics.request("get");
         let answers: GetAnswers = Answers::new(move |place, reply| {
@@ -490,7 +489,7 @@ impl ReplicationCoordinator {
         });
         let refuse = |place, overloaded: Overloaded| answers.give(place, Err(overloaded.into()));
         let now_ms = self.now_ms();
-        for Begun { cx, requests } in self.begin_all(requests, |get| get.timeout_ms, refuse) {
+        for Admitted { cx, requests } in self.begin_all(requests, |get| get.timeout_ms, refuse) {
             let checked = requests.into_iter().filter_map(|(place, get)| match key_read(&cx, &get) {
                 Ok(read) => {
                     self.keys.count(&read.key, now_ms);
@@ -541,7 +540,7 @@ impl Handler<Scan> for ReplicationCoordinator {
     }
 }
 
-/// No client has asked for it.
+/// An internal scan, which is not counted as a client request.
 impl Handler<ReadRecords> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<ScanReply, GetError>>;
 
@@ -634,7 +633,7 @@ impl Handler<ReadView> for ReplicationCoordinator {
     }
 }
 
-/// Requests under way keep the links that they began with; one that has ended refuses what is sent.
+/// Requests in flight keep the links that they started with. A closed link refuses their messages.
 impl Handler<LinksChanged<ReplicaRecipients>> for ReplicationCoordinator {
     type Result = ();
 

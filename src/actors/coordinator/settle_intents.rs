@@ -1,14 +1,14 @@
-//! What a reader is shown of an item that a transaction has prepared: what is decided, and what was
-//! there before as long as nothing is.
+//! Resolves intents for readers. A reader sees a transaction's write once the transaction has
+//! committed, and the previous item until then.
 //!
 //! ```text
-//!   intent ──▶ the record says committed ──▶ the item after
-//!          ├─▶ it says pending, or aborted ──▶ the item before
+//!   intent ──▶ the record says committed ──▶ the new item
+//!          ├─▶ it says pending or aborted ──▶ the previous item
 //!          └─▶ there is no record ──▶ read again, because the transaction is over or never began
 //! ```
 //!
-//! What is decided is shown once W replicas hold the record: if only the disk of its sequencer had
-//! it, and that were lost, another node would decide anew.
+//! A decision is shown only once W replicas hold the transaction's record. If only its sequencer
+//! had the record and lost its disk, another node could decide differently.
 
 use std::rc::Rc;
 
@@ -23,12 +23,12 @@ use crate::item::{Conflict, Decision, Intent, Standing, TableSchema, Transaction
 use crate::messages::TraceId;
 use crate::messages::client::{GetError, PutError};
 
-/// Whether one of these has been prepared by a transaction.
+/// Whether any of these versions is a transaction's intent.
 pub(crate) fn holds_intent<'a>(versions: impl IntoIterator<Item = &'a Version>) -> bool {
     versions.into_iter().any(|version| version.value.as_ref().is_some_and(|bytes| Intent::is_one(bytes)))
 }
 
-/// The versions of a key as a reader is shown them.
+/// Returns the versions of a key with all intents resolved.
 pub(crate) async fn settle(
     cx: &Rc<Coordination>,
     trace: TraceId,
@@ -58,7 +58,7 @@ fn first_intent(versions: &[Version]) -> Result<Option<Intent>, GetError> {
     bytes.map(Intent::from_bytes).transpose().map_err(|_| GetError::Damaged)
 }
 
-/// The version as it is once this is decided; `None`: there is none.
+/// Applies a transaction's decision to a version. Returns `None` if no item is left.
 pub(crate) fn shown(version: Version, transaction: TransactionId, decision: Decision) -> Option<Version> {
     let intent = version.value.as_ref().filter(|bytes| Intent::is_one(bytes)).map(Intent::from_bytes);
     match intent {
@@ -91,7 +91,7 @@ async fn read_again(cx: &Rc<Coordination>, trace: TraceId, key: &RecordKey) -> R
     read_surely(cx, trace, key.clone(), table).await
 }
 
-/// From so many of its own replicas that one of them holds whatever a sequencer has written.
+/// Reads from enough primaries to see every write that a sequencer has acknowledged.
 async fn read_surely(
     cx: &Rc<Coordination>,
     trace: TraceId,
@@ -103,7 +103,7 @@ async fn read_surely(
     Ok(versions.into_iter().collect())
 }
 
-/// What was read cannot be relied on: too few replicas hold it.
+/// Converts a failed write-back into a read error, because too few replicas hold the result.
 pub(crate) fn not_put_back(error: PutError) -> GetError {
     match error {
         PutError::QuorumNotReached { needed, got, failures, .. } => {

@@ -1,12 +1,11 @@
-//! Keeps the writes of clients from beginning for a moment, so that all members can keep one
-//! instant.
+//! Briefly holds back new client writes, so that all members can snapshot the same instant.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
-/// Each write passes it, whether this node coordinates it or a peer sends it. It is nearly always
-/// open.
+/// Every write passes this gate, whether this node coordinates it or a peer sends it. The gate is
+/// nearly always open.
 #[derive(Debug, Default)]
 pub struct WriteGate {
     is_closed: AtomicBool,
@@ -27,11 +26,11 @@ impl WriteGate {
         self.is_closed.load(Ordering::SeqCst)
     }
 
-    /// Returns once it is open.
+    /// Waits until the gate is open.
     pub(crate) async fn pass(&self) {
         while self.is_closed() {
             let opened = self.opened.notified();
-            // It may have been opened before this write listened.
+            // The gate may have opened before `notified` was called.
             if self.is_closed() {
                 opened.await;
             }

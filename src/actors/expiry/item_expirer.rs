@@ -1,12 +1,12 @@
-//! Deletes the items of tables with a TTL attribute once that lies in the past.
+//! Deletes the items whose TTL attribute lies in the past.
 //!
 //! ```text
 //!   each partition whose sequencer is here ──▶ a slice of the table ──▶ item::expiry ──▶ deletes
 //! ```
 //!
-//! It goes round all the time, with a pause after each slice, so that requests go first. A delete
-//! has a condition and removes only the version that met it, so an item that has been renewed
-//! meanwhile stays. If the node dies, the one that puts the writes in order from then on goes on.
+//! It scans continuously, and pauses after each slice so that requests go first. A delete is
+//! conditional and removes only the version that met the condition, so a renewed item stays. If the
+//! node dies, the partition's next sequencer takes over.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -32,30 +32,28 @@ use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
 
-/// So many items are read together.
+/// How many items are read at once.
 const SLICE: u32 = 256;
 
-/// What an [`ItemExpirer`] is told.
+/// The dependencies and settings of an [`ItemExpirer`].
 pub struct ExpirerParts {
     /// Reads slices of tables.
     pub records: Recipient<ReadRecords>,
     /// Deletes items.
     pub modify: Recipient<Modify>,
-    /// The cluster as it is.
+    /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
-    /// The wall clock.
     pub wall: WallClock,
     /// `garbage.walk_interval_s`.
     pub walk_interval: Duration,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// Deletes what has expired.
+/// The actor that deletes expired items.
 pub struct ItemExpirer(Rc<ExpirerParts>);
 
 impl ItemExpirer {
-    /// Begins when it is started.
+    /// The scan begins when the actor starts.
     pub fn new(parts: ExpirerParts) -> Self {
         Self(Rc::new(parts))
     }
@@ -70,7 +68,7 @@ impl Actor for ItemExpirer {
     }
 }
 
-/// Ends when the actors do that it asks.
+/// Scans all tables in a loop, until the coordinator stops.
 async fn go_round(parts: Rc<ExpirerParts>) {
     loop {
         sleep(parts.walk_interval).await;
@@ -94,7 +92,7 @@ struct Walk<'a> {
     table: &'a TableSchema,
     attribute: &'a str,
     partition: PartitionId,
-    /// When the first partition of the first table had its turn.
+    /// When the current round through all tables began.
     round_began: Instant,
 }
 
@@ -140,7 +138,7 @@ impl Walk<'_> {
             && view.topology.sequencer(self.partition, n) == Some(&view.local)
     }
 
-    /// What one replica holds is enough: each delete looks again.
+    /// Reads from one replica only, because each delete checks the item again.
     fn slice(&self, cursor: ScanCursor) -> Scan {
         Scan {
             trace: TraceId::default(),
@@ -153,7 +151,7 @@ impl Walk<'_> {
         }
     }
 
-    /// What deletes the item, if it has expired.
+    /// Returns the conditional delete for an item, if it has expired.
     fn removal(&self, item: &Item, now_ms: u64) -> Option<Modify> {
         let until = expired_by(item, self.attribute, now_ms)?;
         Some(Modify {
@@ -165,7 +163,7 @@ impl Walk<'_> {
         })
     }
 
-    /// An item that could not be deleted is met again next time.
+    /// An item that could not be deleted is found again in the next round.
     async fn delete(&self, removal: &Modify) {
         let outcome = self.parts.modify.send(removal.clone()).await;
         let is_deleted = outcome.is_ok_and(|outcome| outcome.is_ok_and(|modified| modified.old.is_some()));

@@ -1,30 +1,30 @@
-//! How fast expired items are deleted: slowly, to leave room for requests, unless more expire than
-//! are deleted.
+//! The pace at which expired items are deleted. It is slow, to leave room for requests, unless
+//! items expire faster than they are deleted.
 
 use std::time::Duration;
 
-/// A round through all tables that lasts for longer falls behind.
+/// A round through all tables that takes longer than this is falling behind.
 const ROUND_MAX: Duration = Duration::from_secs(3_600);
 
-/// The least pause: a table in which nothing expires must not keep the disk busy.
+/// The shortest pause, so that a table in which nothing expires does not keep the disk busy.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// How the expired items of a slice of a table are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pace {
-    /// So many before there is a pause.
+    /// The number of deletes between two pauses.
     pub(super) burst: usize,
-    /// So many at the same time.
+    /// The number of concurrent deletes.
     pub(super) together: usize,
 }
 
 impl Pace {
-    /// For a round that has lasted for so long.
+    /// Returns the pace for a round that has been running for `round`.
     pub(super) fn after(round: Duration) -> Self {
         if round < ROUND_MAX { Self { burst: 64, together: 1 } } else { Self { burst: 256, together: 16 } }
     }
 
-    /// The pause after deletes that have taken so long: half of the time is for requests.
+    /// Returns the pause after deletes that took this long. It leaves half of the time to requests.
     pub(super) fn pause(deletes: Duration) -> Duration {
         deletes.max(PAUSE_MIN)
     }

@@ -1,5 +1,5 @@
-//! How the hints for one node are handed over: read some, send them to where they belong, settle
-//! those that are durable there.
+//! Hands over the hints for one node. It reads a batch, sends each hint to the nodes that need it,
+//! and settles the hints that are durable there.
 //!
 //! ```text
 //!   the target                        the hint goes to      and is
@@ -41,28 +41,26 @@ use crate::wire::frame::FRAME_LIMIT;
 /// How many hints travel to one target at once.
 const BATCH_MAX: usize = 64;
 
-/// One shard of this node's `Node`.
+/// The recipients of one local `Node` shard.
 #[derive(Clone)]
 pub struct HintShard {
-    /// Names the next hints.
+    /// Returns the next hints.
     pub next: Recipient<NextHints>,
-    /// Deletes settled ones.
+    /// Deletes settled hints.
     pub settle: Recipient<SettleHints>,
-    /// Counts them.
     pub count: Recipient<CountHints>,
-    /// Tells what waits and what is dirty.
+    /// Reports the waiting hints and the dirty ranges.
     pub survey: Recipient<SurveyHints>,
-    /// Forgets dirty ranges.
     pub forget: Recipient<ForgetDirty>,
-    /// Takes writes, where this node is the owner now.
+    /// Takes the hints of partitions that this node now owns.
     pub write: Recipient<Together<WriteReplica>>,
 }
 
-/// How fast all hints together may go.
+/// The rate limit that all handovers share.
 pub(crate) struct Pacing {
     pub(crate) rate: HandoffRate,
     pub(crate) pace: Pace,
-    /// Instants are told as seconds since then.
+    /// The origin of the times that `pace` is given.
     pub(crate) since: Instant,
 }
 
@@ -74,23 +72,23 @@ impl Pacing {
     }
 }
 
-/// All hints of one node, from every shard.
+/// A handover of all hints for one target node, from every shard.
 pub(crate) struct Handover {
     pub(crate) target: NodeId,
     pub(crate) view: Arc<View>,
     pub(crate) shards: Rc<Vec<HintShard>>,
     pub(crate) peers: Rc<BTreeMap<NodeId, Recipient<Together<WriteReplica>>>>,
     pub(crate) pacing: Rc<RefCell<Pacing>>,
-    /// The partitions of the hints that the target stores no longer.
+    /// The partitions with hints that the target no longer stores.
     pub(crate) strays: BTreeSet<PartitionId>,
     /// Hints from before this instant are too old, in ms since the Unix epoch.
     pub(crate) too_old_before_ms: u64,
-    /// How many have been settled.
+    /// The number of hints settled so far.
     pub(crate) settled: Rc<Cell<u64>>,
 }
 
 impl Handover {
-    /// Whether nothing is left that should have gone by now.
+    /// Returns whether all hints were handed over.
     pub(crate) async fn run(&self) -> bool {
         let before = self.settled.get();
         let mut complete = true;
@@ -123,8 +121,8 @@ impl Handover {
         self.view.reachable.contains(&self.target) && self.peers.contains_key(&self.target)
     }
 
-    /// Hands over in the order of keys, after one of them, in one partition or all. Whether
-    /// everything has gone.
+    /// Hands over hints in key order, starting behind `after`, in one partition or in all. Returns
+    /// whether all of them were settled.
     async fn walk(&self, shard: &HintShard, mut after: Option<RecordKey>, within: Option<PartitionId>) -> bool {
         let mut complete = true;
         loop {
@@ -149,7 +147,7 @@ impl Handover {
         }
     }
 
-    /// The next hints, once there is room for them; `None`: they cannot be read.
+    /// Returns the next hints once the rate limit allows, or `None` if they cannot be read.
     async fn next(&self, shard: &HintShard, which: WhichHints) -> Option<Vec<Hint>> {
         let limit = self.pacing.borrow().rate.batch(BATCH_MAX);
         let next = NextHints { target: self.target.clone(), which, limit };
@@ -159,7 +157,7 @@ impl Handover {
         Some(hints)
     }
 
-    /// Who stores it now, where that is not the target.
+    /// Returns the current owners of the hint's key, unless the target is still one of them.
     fn owners(&self, hint: &Hint) -> Option<Vec<NodeId>> {
         let n = self.quorum(hint).n();
         match destination(&self.view.topology, hint.key.partition(), n, &self.target) {
@@ -168,7 +166,8 @@ impl Handover {
         }
     }
 
-    /// To the target. Whether it took all; an error that goes for later ones as well ends the walk.
+    /// Sends hints to the target, and returns whether it took all. An error that would affect later
+    /// hints too ends the walk.
     async fn deliver(&self, shard: &HintShard, hints: Vec<Hint>) -> Result<bool, WriteReplicaError> {
         if hints.is_empty() || !self.is_up() {
             return Ok(hints.is_empty());
@@ -182,7 +181,7 @@ impl Handover {
         refused.into_iter().find(|error| !concerns_one_hint(error)).map_or(Ok(complete), Err)
     }
 
-    /// To those who store the partition now. Whether all of them have all.
+    /// Sends hints to the current owners of their partitions. Returns whether all owners took all.
     async fn retarget(&self, shard: &HintShard, hints: Vec<(Hint, Vec<NodeId>)>) -> bool {
         let holders = self.spread(shard, &hints).await;
         let count = hints.len();
@@ -200,10 +199,10 @@ impl Handover {
             let Some(last) = hints.last() else { return };
             after = Some((last.since_ms, last.key.clone()));
             let enough = |hint: &Hint, holders: usize| is_dispensable(holders, self.quorum(hint).w());
-            let sheltered = hints.into_iter().map(|hint| (self.shelters(&hint), hint));
+            let sheltered = hints.into_iter().map(|hint| (self.other_primaries(&hint), hint));
             let old: Vec<(Hint, Vec<NodeId>)> = sheltered
-                .filter(|(shelters, hint)| enough(hint, shelters.len()))
-                .map(|(shelters, hint)| (hint, shelters))
+                .filter(|(other_primaries, hint)| enough(hint, other_primaries.len()))
+                .map(|(other_primaries, hint)| (hint, other_primaries))
                 .collect();
             let holders = self.spread(shard, &old).await;
             let settled = old.into_iter().zip(holders).filter(|((hint, _), holders)| enough(hint, *holders));
@@ -211,8 +210,8 @@ impl Handover {
         }
     }
 
-    /// The other primaries that are up. None where the hint belongs to them anyway.
-    fn shelters(&self, hint: &Hint) -> Vec<NodeId> {
+    /// Returns the other primaries that are up, or none if the hint must be retargeted anyway.
+    fn other_primaries(&self, hint: &Hint) -> Vec<NodeId> {
         if self.owners(hint).is_some() {
             return Vec::new();
         }
@@ -221,7 +220,7 @@ impl Handover {
         others
     }
 
-    /// Sends each to its nodes, as an ordinary write. How many of them have it on disk.
+    /// Sends each hint to its nodes as an ordinary write. Returns how many nodes stored each hint.
     async fn spread(&self, shard: &HintShard, hints: &[(Hint, Vec<NodeId>)]) -> Vec<usize> {
         let mut by_node: BTreeMap<&NodeId, Vec<usize>> = BTreeMap::new();
         for (at, (_, nodes)) in hints.iter().enumerate() {

@@ -1,11 +1,10 @@
-//! Brings hints to the nodes they belong to, once those are back, and no faster than those who are
-//! being served can bear.
+//! Delivers hints to their target nodes once those are back, at a rate that does not hurt client
+//! requests.
 //!
-//! It hears of every view; it asks the `Node` shards which hints wait for which node, hands them
-//! over as ordinary `WriteReplica`s, and has a hint deleted only after its write is durable where
-//! it belongs. What no hint will bring it passes on to `AntiEntropy`. It decides nothing about what
-//! is in a hint. If it dies, the hints are still on disk, and handing one over twice changes
-//! nothing.
+//! It follows the view, and asks the `Node` shards which hints wait for which node. It sends them
+//! as ordinary `WriteReplica`s, and deletes a hint only after its write is durable where it
+//! belongs. It passes dirty ranges on to `AntiEntropy`. It decides nothing about the contents of a
+//! hint. If it dies, the hints are still on disk, and delivering one twice is harmless.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -40,45 +39,42 @@ use crate::messages::replica::WriteReplica;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
-/// How often it looks for hints, and at how the requests fare. A hand-over that failed is tried
-/// again after this time.
+/// How often hints are surveyed and request latency is sampled. A failed handover is retried after
+/// this time.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Hints that are too old and could not be given up are looked at again after this time, or when
-/// the view changes.
+/// While a target is down, hints that could not be given up are checked again after this time, or
+/// when the view changes.
 const GIVE_UP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The 99th percentile is taken over so many ticks: a single second is too noisy.
+/// The 99th percentile is taken over this many ticks, because a single second is too noisy.
 const WINDOW_TICKS: usize = 3;
 
-/// Fewer reads, or writes, than this in the window say nothing, because hardly any client is
-/// served.
+/// The fewest reads or writes in the window for the percentile to be meaningful.
 const WINDOW_REQUESTS_MIN: u64 = 30;
 
-/// What a [`HintedHandoff`] is told.
+/// The dependencies and settings of a [`HintedHandoff`].
 pub struct HandoffParts {
-    /// Keep the hints.
+    /// This node's shards, which store the hints.
     pub shards: Vec<HintShard>,
-    /// Take them.
+    /// The other members, which receive them.
     pub peers: BTreeMap<NodeId, Recipient<Together<WriteReplica>>>,
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// The wall clock.
     pub wall: WallClock,
-    /// How old a hint may get.
+    /// The limits on hints, including their age.
     pub bounds: HintBounds,
-    /// How fast hints may go.
+    /// The limits on the rate of delivery.
     pub rate: RateBounds,
-    /// Compares replicas. `None`: comparisons are off, and the `Node` goes on remembering what is
-    /// dirty.
+    /// Receives the dirty ranges. `None` if anti-entropy is off, and the `Node` keeps them.
     pub repair: Option<Recipient<MarkDirty>>,
-    /// Where it counts, and where it sees how the requests fare.
+    /// Also the source of the request latencies.
     pub metrics: Metrics,
-    /// Hears how long writes have waited for replicas.
+    /// Publishes how long writes have been waiting for replicas.
     pub lag: IndexLag,
 }
 
-/// The hands that hints pass through.
+/// The hinted handoff actor.
 pub struct HintedHandoff {
     shards: Rc<Vec<HintShard>>,
     peers: Rc<BTreeMap<NodeId, Recipient<Together<WriteReplica>>>>,
@@ -89,9 +85,9 @@ pub struct HintedHandoff {
     metrics: Metrics,
     lag: IndexLag,
     pacing: Rc<RefCell<Pacing>>,
-    /// The nodes for which something waits, or which miss something, as of the last survey.
+    /// The nodes with waiting hints or dirty ranges, as of the last survey.
     targets: BTreeMap<NodeId, Target>,
-    /// How long requests took, tick by tick; the newest last.
+    /// Request latencies at the last few ticks, the newest last.
     served: VecDeque<Served>,
     ticked: Instant,
 }
@@ -106,22 +102,22 @@ struct Target {
     dirty: Vec<DirtyRange>,
     /// Whether hints are being handed over.
     busy: bool,
-    /// Whether the last hand-over has left something.
+    /// Whether the last handover left hints behind although the target was up.
     failed: bool,
-    /// Not before then is tried again.
+    /// The earliest time for the next attempt.
     retry_at: Option<Instant>,
     settled: Rc<Cell<u64>>,
-    /// How many were settled at the last tick, and how many per second lately.
+    /// The value of `settled` at the last tick. `per_s` is its recent rate.
     settled_before: u64,
     per_s: f64,
 }
 
-/// All shards have said what they keep.
+/// All shards have reported their hints.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Surveyed(HintSurvey);
 
-/// A hand-over has come to its end.
+/// A handover has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct HandoverEnded {
@@ -130,7 +126,7 @@ struct HandoverEnded {
 }
 
 impl HintedHandoff {
-    /// Begins as slowly as it may.
+    /// Delivery starts at the minimum rate.
     pub fn new(parts: HandoffParts) -> Self {
         let pacing = Pacing { rate: HandoffRate::new(parts.rate), pace: Pace::default(), since: Instant::now() };
         Self {
@@ -154,7 +150,7 @@ impl HintedHandoff {
         self.survey(ctx);
     }
 
-    /// How do the requests fare, and how do the hints?
+    /// Adapts the delivery rate to the request latency, and updates the metrics.
     fn observe(&mut self) {
         let now = self.metrics.served();
         let window = self.served.front().map(|earlier| now.since(earlier)).unwrap_or_default();
@@ -202,8 +198,8 @@ impl HintedHandoff {
             .for_each(|target| self.metrics.hints_oldest(target, 0));
     }
 
-    /// The actor that compares replicas remembers it from now on.
-    fn pass_on_what_is_dirty(&self) {
+    /// Passes the dirty ranges to anti-entropy. The shards forget them once it has stored them.
+    fn pass_on_dirty_ranges(&self) {
         let Some(repair) = self.repair.clone() else { return };
         let ranges: Vec<DirtyRange> = self.targets.values().flat_map(|target| target.dirty.iter().cloned()).collect();
         if ranges.is_empty() {
@@ -270,7 +266,7 @@ impl HintedHandoff {
     }
 }
 
-/// What all shards keep.
+/// Collects the surveys of all shards.
 async fn surveyed(shards: &[HintShard]) -> HintSurvey {
     let mut all = HintSurvey::default();
     for survey in join_all(shards.iter().map(|shard| shard.survey.send(SurveyHints))).await.into_iter().flatten() {
@@ -292,7 +288,7 @@ impl Target {
         self.dirty.clear();
     }
 
-    /// Half of the speed is that of the last tick.
+    /// Updates the smoothed rate, in which the last tick has half of the weight.
     fn measure(&mut self, passed_s: f64) {
         let settled = self.settled.get();
         self.per_s = (self.per_s + (settled - self.settled_before) as f64 / passed_s) / 2.0;
@@ -314,7 +310,7 @@ impl Actor for HintedHandoff {
     }
 }
 
-/// A node may be back: what waits for it is looked for at once.
+/// Surveys at once, because a target may be back.
 impl Handler<ViewChanged> for HintedHandoff {
     type Result = ();
 
@@ -325,8 +321,8 @@ impl Handler<ViewChanged> for HintedHandoff {
     }
 }
 
-/// A hand-over under way keeps the links that it began with; over one that has ended it does not
-/// complete, and what is left is looked at anew.
+/// A running handover keeps the links that it started with. If one has closed, the handover is
+/// incomplete and the remaining hints are retried.
 impl Handler<LinksChanged<Recipient<Together<WriteReplica>>>> for HintedHandoff {
     type Result = ();
 
@@ -340,7 +336,7 @@ impl Handler<Surveyed> for HintedHandoff {
 
     fn handle(&mut self, Surveyed(survey): Surveyed, ctx: &mut Self::Context) {
         self.take_in(survey);
-        self.pass_on_what_is_dirty();
+        self.pass_on_dirty_ranges();
         self.start_handovers(ctx);
     }
 }
@@ -396,7 +392,7 @@ impl Handler<Together<HintedPartitions>> for HintedHandoff {
     }
 }
 
-/// Counted anew: of a write that has just been refused by its node, the last survey knows nothing.
+/// Surveys again, because the last survey misses the writes that have just been refused.
 impl Handler<DescribeHints> for HintedHandoff {
     type Result = ResponseActFuture<Self, Result<Vec<HintsRow>, AdminError>>;
 

@@ -1,4 +1,4 @@
-//! Hands over what is kept for a node once it is back.
+//! Hinted handoff: delivers the writes that were kept for a node once it is back.
 
 pub mod hand_over;
 pub mod hinted_handoff;

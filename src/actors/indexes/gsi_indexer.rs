@@ -1,5 +1,5 @@
-//! Has new indexes built, entries of dropped ones deleted, and indexes compared with their tables;
-//! knows how far all members are.
+//! Drives the building of new indexes, the deletion of dropped ones, and the checking of indexes
+//! against their tables. It also collects the progress of all members.
 //!
 //! ```text
 //!   a new index        BuildIndexes to each shard, slice by slice, with pauses that leave the
@@ -8,9 +8,8 @@
 //!   DescribeIndexes    ReadIndexStates to every member
 //! ```
 //!
-//! The entries themselves are written by `Node`, in the batch of their record. So nothing is
-//! delivered later, and no index lags behind its table. If this actor dies, builds go on with the
-//! next start.
+//! `Node` writes the entries themselves, in the batch of their record. So no index lags behind its
+//! table on a replica. If this actor dies, builds resume at the next start.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -41,43 +40,41 @@ use crate::messages::index::{
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
-/// Records that are looked at together: they keep a shard from everything else for about a
-/// millisecond.
+/// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
 
-/// The least pause behind them. It is at least as long as they have taken.
+/// The shortest pause between slices. Builds and checks pause at least as long as the slice took.
 const SLICE_PAUSE: Duration = Duration::from_millis(2);
 
-/// A shard is asked so often whether there is something to build, beside when tables change.
+/// How often a shard is asked for unfinished builds, besides whenever the tables change.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A shard may hear of a table a little later than this actor.
-const HEARSAY: Duration = Duration::from_millis(20);
+/// A shard may learn of a table slightly later than this actor does.
+const TABLE_PROPAGATION_WAIT: Duration = Duration::from_millis(20);
 
-/// How often is looked for entries of indexes that are gone.
+/// How often entries of dropped indexes are looked for.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A question how far a check is gets its answer after so long, or when the check ends.
-const CHECK_PATIENCE: Duration = Duration::from_millis(250);
+/// How long a request for a check's progress waits for the check to end (long polling).
+const CHECK_POLL_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// A member that does not answer within this time counts as one that cannot be reached.
-const PEER_PATIENCE: Duration = Duration::from_secs(2);
+/// A member that does not answer within this time counts as unreachable.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// So many checks are remembered.
+/// Finished checks are forgotten once this many checks are known.
 const CHECKS_MAX: usize = 8;
 
-/// What is asked of a shard.
+/// The recipients of one local shard.
 #[derive(Clone)]
 pub struct IndexShard {
-    /// Builds.
     pub build: Recipient<BuildIndexes>,
-    /// Deletes what is left of dropped indexes.
+    /// Deletes the entries of dropped indexes.
     pub sweep: Recipient<SweepIndexes>,
-    /// Compares.
+    /// Checks entries against records.
     pub check: Recipient<CheckEntries>,
 }
 
-/// What is asked of another member.
+/// The recipients of another member.
 #[derive(Clone)]
 pub struct IndexPeer {
     states: Recipient<Together<ReadIndexStates>>,
@@ -95,21 +92,20 @@ impl IndexPeer {
     }
 }
 
-/// What a [`GsiIndexer`] is told.
+/// The dependencies and settings of a [`GsiIndexer`].
 pub struct IndexerParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// This node's shards, in order.
     pub shards: Vec<IndexShard>,
     /// The other members.
     pub peers: BTreeMap<NodeId, IndexPeer>,
-    /// How far the shards are.
+    /// The shards' progress in building indexes.
     pub register: Arc<IndexRegister>,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// Looks after the indexes of this node.
+/// The actor that maintains this node's indexes.
 pub struct GsiIndexer(Rc<Indexer>);
 
 /// What the actor and its tasks share.
@@ -118,13 +114,13 @@ struct Indexer {
     shards: Vec<IndexShard>,
     peers: RefCell<BTreeMap<NodeId, IndexPeer>>,
     register: Arc<IndexRegister>,
-    /// For each shard: the tables have changed.
+    /// Wakes each shard's task when the tables change.
     news: Vec<Notify>,
     checks: RefCell<BTreeMap<u64, Rc<Check>>>,
     metrics: Metrics,
 }
 
-/// A check of what this node holds.
+/// A check of this node's part of an index.
 #[derive(Default)]
 struct Check {
     state: RefCell<NodeCheck>,
@@ -132,7 +128,7 @@ struct Check {
 }
 
 impl GsiIndexer {
-    /// Begins when it is started.
+    /// The work begins when the actor starts.
     pub fn new(parts: IndexerParts) -> Self {
         let news = parts.shards.iter().map(|_| Notify::new()).collect();
         Self(Rc::new(Indexer {
@@ -148,12 +144,12 @@ impl GsiIndexer {
 }
 
 impl Indexer {
-    /// Ends when the shard does.
+    /// Builds and sweeps a shard's indexes until the shard stops.
     async fn build_for_ever(self: Rc<Self>, shard: usize) {
         let mut swept = Instant::now();
         loop {
             if timeout(LOOK_INTERVAL, self.news[shard].notified()).await.is_ok() {
-                sleep(HEARSAY).await;
+                sleep(TABLE_PROPAGATION_WAIT).await;
                 swept -= SWEEP_INTERVAL.min(swept.elapsed());
             }
             if self.build(shard).await.is_err() {
@@ -216,7 +212,7 @@ impl Indexer {
         Ok(())
     }
 
-    /// Compares all that this node holds of an index with its records.
+    /// Checks this node's entries of an index against its records.
     async fn check(self: Rc<Self>, asked: CheckOwnIndex, check: Rc<Check>) {
         for shard in &self.shards {
             for part in [CheckedPart::Records, CheckedPart::Entries] {
@@ -253,7 +249,7 @@ impl Indexer {
         }
     }
 
-    /// How far the check of this number is. It begins with the first question.
+    /// Returns the progress of the check with this number. The first request starts the check.
     async fn own_check(self: &Rc<Self>, asked: CheckOwnIndex) -> NodeCheck {
         let known = self.checks.borrow().get(&asked.number).cloned();
         let check = known.unwrap_or_else(|| {
@@ -268,13 +264,14 @@ impl Indexer {
         });
         let ended = check.ended.notified();
         if !check.state.borrow().is_done {
-            // Not done yet is an answer, too.
-            let _ = timeout(CHECK_PATIENCE, ended).await;
+            // After the timeout, the reply reports an unfinished check.
+            let _ = timeout(CHECK_POLL_TIMEOUT, ended).await;
         }
         check.state.borrow().clone()
     }
 
-    /// What every member says; `None` where one cannot be reached or does not answer.
+    /// Collects every member's reply. It is `None` for a member that is unreachable or does not
+    /// answer.
     async fn ask_all<T, F: Future<Output = Option<T>>>(
         &self,
         own: impl Future<Output = T>,
@@ -287,7 +284,7 @@ impl Indexer {
             let answer = peer.map(&of_peer);
             async move {
                 let told = match answer {
-                    Some(answer) => timeout(PEER_PATIENCE, answer).await.ok().flatten(),
+                    Some(answer) => timeout(PEER_TIMEOUT, answer).await.ok().flatten(),
                     None => None,
                 };
                 (node, told)
@@ -383,7 +380,6 @@ impl Handler<LinksChanged<IndexPeer>> for GsiIndexer {
     }
 }
 
-/// Another member asks.
 impl Handler<Together<ReadIndexStates>> for GsiIndexer {
     type Result = ();
 
@@ -392,7 +388,6 @@ impl Handler<Together<ReadIndexStates>> for GsiIndexer {
     }
 }
 
-/// Another member asks.
 impl Handler<Together<CheckOwnIndex>> for GsiIndexer {
     type Result = ();
 

@@ -1,5 +1,6 @@
-//! How far indexes are behind. The entries of an item are written with it, so a replica lacks those
-//! of the writes that it has missed, and another node keeps these writes for it as hints.
+//! Measures how far indexes lag. Entries are written with their item, so a replica lacks only the
+//! entries of writes that it has missed. Other nodes keep those writes as hints, and the age of the
+//! hints is the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use crate::item::{TableId, TableSchema};
 use crate::messages::hints::HintsWaiting;
 use crate::metrics::{IndexLabels, IndexMetrics};
 
-/// Shows it in the metrics, and to those who ask for the state of an index.
+/// Publishes the lag in the metrics and in the state of each index.
 pub struct IndexLag {
     register: Arc<IndexRegister>,
     metrics: IndexMetrics,
@@ -17,12 +18,11 @@ pub struct IndexLag {
 }
 
 impl IndexLag {
-    /// Shows nothing yet.
     pub fn new(register: Arc<IndexRegister>, metrics: IndexMetrics) -> Self {
         Self { register, metrics, shown: BTreeSet::new() }
     }
 
-    /// These hints wait now.
+    /// Updates the lag from the hints that are waiting now.
     pub(crate) fn note(&mut self, tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) {
         let lags = lags(tables, waiting, now_ms);
         let mut shown = BTreeSet::new();
@@ -40,7 +40,7 @@ impl IndexLag {
     }
 }
 
-/// For how long writes of a table have waited, in seconds, where some do.
+/// Returns the age of the oldest hint of each table that has any, in seconds.
 fn lags(tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) -> BTreeMap<TableId, u64> {
     let mut oldest: BTreeMap<&str, u64> = BTreeMap::new();
     for (table, since_ms) in waiting.iter().flat_map(|waiting| &waiting.oldest_by_table) {
@@ -49,7 +49,7 @@ fn lags(tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) -> BTreeM
     }
     let lag = |table: &TableSchema| {
         let since_ms = oldest.get(&*table.storage_name())?;
-        // Less than a second is no lag of zero.
+        // Round up, so that a lag below one second does not show as zero.
         Some((table.id, now_ms.saturating_sub(*since_ms).div_ceil(1_000).max(1)))
     };
     tables.iter().filter_map(lag).collect()
@@ -81,7 +81,7 @@ mod tests {
         };
         let tables = [table(3, "orders"), table(4, "people"), table(5, "quiet")];
         let [orders, people] = [0, 1].map(|at: usize| tables[at].storage_name().into_owned());
-        // The second names a table of before, which is gone.
+        // `people#1` is a dropped table of the same name.
         let hints = [waiting(&[(&orders, 9_000), ("people#1", 10)]), waiting(&[(&orders, 7_500), (&people, 9_999)])];
         let found = lags(&tables, &hints, 10_000);
         assert_eq!(found.into_iter().collect::<Vec<_>>(), [(TableId(3), 3), (TableId(4), 1)]);

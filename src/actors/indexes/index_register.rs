@@ -1,4 +1,4 @@
-//! How far each shard of this node is with each index: a reader needs all of them.
+//! Each shard's progress in building each index. An index is readable once all shards are done.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,22 +9,22 @@ use crate::dynamo::indexes::entry::IndexOwner;
 use crate::item::{IndexId, TableId};
 use crate::messages::index::IndexState;
 
-/// What all shards of a node share.
+/// The build progress that all shards of a node share.
 #[derive(Default)]
 pub struct IndexRegister {
     shards_by_index: Mutex<BTreeMap<IndexOwner, Vec<Option<Progress>>>>,
-    /// For how long this node has kept writes for replicas that miss them, in seconds.
+    /// The age of each table's oldest hint on this node, in seconds.
     lags: Mutex<BTreeMap<TableId, u64>>,
 }
 
-/// How far a shard is with an index.
+/// One shard's progress in building an index.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
-    /// Partitions that have been gone through, also those that this node does not hold.
+    /// The partitions processed so far, including those that this node does not hold.
     pub(crate) done: u32,
-    /// All that are the shard's.
+    /// The number of partitions that belong to the shard.
     pub(crate) total: u32,
-    /// Since when it has been built, and how far it was then.
+    /// When the build began or resumed, and the value of `done` then.
     pub(crate) since: Option<(Instant, u32)>,
 }
 
@@ -33,7 +33,7 @@ impl IndexRegister {
         self.shards_by_index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// This is how far a shard is.
+    /// Records a shard's progress.
     pub(crate) fn note(&self, index: IndexOwner, [shard, shards]: [usize; 2], progress: Progress) {
         let mut by_index = self.shards_by_index();
         let known = by_index.entry(index).or_default();
@@ -42,7 +42,7 @@ impl IndexRegister {
         known[shard] = Some(Progress { since: before.or(progress.since), ..progress });
     }
 
-    /// The index is gone.
+    /// Forgets a dropped index.
     pub(crate) fn forget(&self, index: IndexOwner) {
         self.shards_by_index().remove(&index);
     }
@@ -53,12 +53,12 @@ impl IndexRegister {
         self.shards_by_index().get(&index).is_some_and(|shards| shards.iter().all(is_done))
     }
 
-    /// For how long writes of each table have waited for a replica, in seconds, where some do.
+    /// Records the age of the oldest hint of each table that has any, in seconds.
     pub(crate) fn note_lags(&self, lags: BTreeMap<TableId, u64>) {
         *self.lags.lock().unwrap_or_else(PoisonError::into_inner) = lags;
     }
 
-    /// How far this node is, with those indexes that all of its shards have heard of.
+    /// Returns this node's progress with each index that all of its shards know.
     pub(crate) fn states(&self) -> Vec<IndexState> {
         let lags = self.lags.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let state = |(owner, shards): (&IndexOwner, &Vec<Option<Progress>>)| {

@@ -1,10 +1,10 @@
-//! Has owners exchange partitions where nodes bear too much or too little, or reports that an
-//! operator should.
+//! Balances load by exchanging partitions between owners, or reports that an operator should.
 //!
-//! It asks `LoadMonitor` what the cluster bears; `MetadataLog` stages, `Planner` commits. Which
-//! owners, and who has been out of balance for long enough, is `dynamo`'s to decide. By itself it
-//! acts only on the node that leads the log of metadata. If it dies, so does the process; what it
-//! has staged by itself and not committed is aborted by the next leader.
+//! It gets the cluster's load from `LoadMonitor`. `MetadataLog` stages an exchange, and `Planner`
+//! commits it. `dynamo` decides which owners to exchange, and which nodes have been out of balance
+//! for long enough. It acts automatically only on the node that leads the metadata log. If it dies,
+//! so does the process. The next leader aborts an automatic exchange that was staged but not
+//! committed.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,32 +32,30 @@ use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
 
-/// How often it looks.
+/// How often the balance is checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a [`LoadBalancer`] is told.
+/// The dependencies and settings of a [`LoadBalancer`].
 pub struct BalancerParts {
-    /// This node.
     pub local: NodeId,
     /// `balancing.placement`.
     pub placement: PlacementMode,
     /// `balancing.patience_s`.
     pub patience: Duration,
-    /// What the cluster bears.
+    /// Reports the load of the cluster.
     pub load: Recipient<DescribeLoad>,
-    /// Who leads.
+    /// Reports which node leads the metadata log.
     pub metadata: Recipient<DescribeMetadata>,
-    /// Stages and aborts.
+    /// Stages and aborts changes.
     pub log: Recipient<ChangeRing>,
-    /// What a commit would do.
+    /// Shows what committing the staged changes would do.
     pub plan: Recipient<DescribePlan>,
-    /// Commits.
+    /// Commits the staged changes.
     pub commit: Recipient<CommitPlan>,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// Balances the load by who owns what.
+/// The load balancer actor.
 pub struct LoadBalancer(Rc<BalancerState>);
 
 /// What the actor and its tasks share.
@@ -66,16 +64,17 @@ struct BalancerState {
     metadata: RefCell<Option<Arc<Metadata>>>,
     patience: RefCell<Patience>,
     started: Instant,
-    /// What is out of balance has been spoken of.
+    /// Whether the current imbalance has been logged.
     is_said: Cell<bool>,
 }
 
-/// What the members bear.
+/// The measured load of the members.
 struct Survey {
-    /// Over what their weights would have them bear.
+    /// Each node's load divided by its fair share according to its weight.
     measured: BTreeMap<NodeId, f64>,
     outside: BTreeSet<NodeId>,
-    /// What all copies of each partition bear: in sum the requests per second of all.
+    /// The load on all copies of each partition, scaled so that the sum is the cluster's requests
+    /// per second.
     loads: BTreeMap<PartitionId, f64>,
     all_per_s: f64,
 }
@@ -109,7 +108,7 @@ impl Survey {
         self.all_per_s < LOGGED_PER_S
     }
 
-    /// What these nodes bear.
+    /// Returns the relative load of these nodes.
     fn of_nodes(&self, nodes: &BTreeSet<NodeId>) -> BTreeMap<NodeId, f64> {
         self.measured.iter().filter(|(node, _)| nodes.contains(*node)).map(|(node, of)| (node.clone(), *of)).collect()
     }
@@ -145,7 +144,8 @@ impl Survey {
     }
 }
 
-/// In great rings nodes tell only of their most loaded partitions: the others share what is left.
+/// Adds the partitions that no node listed, and divides the remaining load evenly among them. In
+/// large rings, nodes report only their busiest partitions.
 fn with_unlisted(load: &ClusterLoad, ring: &Ring, all: LoadRates) -> BTreeMap<PartitionId, LoadRates> {
     let mut rates: BTreeMap<PartitionId, LoadRates> =
         load.partitions.iter().map(|listed| (listed.partition, listed.copies)).collect();
@@ -163,7 +163,7 @@ fn with_unlisted(load: &ClusterLoad, ring: &Ring, all: LoadRates) -> BTreeMap<Pa
 }
 
 impl LoadBalancer {
-    /// It acts once it has heard of the metadata.
+    /// The balancer acts once it has received the metadata.
     pub fn new(parts: BalancerParts) -> Self {
         let patience_ms = millis(parts.patience);
         let patience = Patience::new(patience_ms, SETTLING_HALF_LIVES * LOAD_DECAY.half_life_ms());
@@ -199,7 +199,7 @@ impl BalancerState {
             return self.clear_up(metadata.staged()).await;
         }
         let ring = metadata.topology().ring();
-        // Where a node does not answer, others bear its load for a while.
+        // While a node does not answer, others carry its load, so the measurements mislead.
         let Ok(survey) = self.survey(ring).await else { return self.patience.borrow_mut().forget() };
         let outside = if survey.is_idle() { BTreeSet::new() } else { survey.outside.clone() };
         if outside.is_empty() {
@@ -217,8 +217,8 @@ impl BalancerState {
         told.is_ok_and(|told| told.is_ok_and(|status| status.leader.as_ref() == Some(&self.parts.local)))
     }
 
-    /// What a leader has staged by itself and not committed stands in the way of other changes.
-    /// Here nothing of the kind is under way.
+    /// Aborts an automatic exchange that a leader staged but did not commit, because it blocks
+    /// other changes. This node has no such exchange in progress when this runs.
     async fn clear_up(&self, staged: &[StagedChange]) {
         if matches!(staged, [StagedChange::Exchange { automatic: true, .. }]) && self.leads().await {
             warn!("aborting a rebalance that a leader staged and did not commit");
@@ -230,7 +230,7 @@ impl BalancerState {
         let told = self.parts.load.send(DescribeLoad { keys: 0, partitions: u32::MAX }).await;
         match told {
             Ok(Ok(load)) => Survey::of(&load, ring),
-            // It is stopping.
+            // This node is stopping.
             Ok(Err(_)) | Err(_) => Err(RebalanceError::Silent { nodes: vec![self.parts.local.clone()] }),
         }
     }
@@ -249,7 +249,7 @@ impl BalancerState {
                 );
             }
         } else if self.parts.placement == PlacementMode::Auto {
-            match self.carry_out(placed.owners).await {
+            match self.commit_exchange(placed.owners).await {
                 Ok(epoch) => {
                     self.parts.metrics.load.balancing.committed();
                     info!(
@@ -277,8 +277,8 @@ impl BalancerState {
         }
     }
 
-    /// Commits exactly this, or nothing.
-    async fn carry_out(&self, owners: BTreeMap<PartitionId, NodeId>) -> Result<u64, ChangeError> {
+    /// Stages and commits this exchange. Commits nothing if any other change is staged too.
+    async fn commit_exchange(&self, owners: BTreeMap<PartitionId, NodeId>) -> Result<u64, ChangeError> {
         let exchange = StagedChange::Exchange { owners, automatic: true };
         self.change(RingChange::Stage(exchange.clone())).await?;
         let plan = self.parts.plan.send(DescribePlan).await.unwrap_or(Err(ChangeError::Unknown))?;
@@ -292,7 +292,7 @@ impl BalancerState {
         self.parts.log.send(ChangeRing { change }).await.unwrap_or(Err(ChangeError::Unknown))
     }
 
-    /// An operator asks.
+    /// Serves an operator's `Rebalance` request.
     async fn rebalance(&self, stage: bool) -> Result<Rebalancing, RebalanceError> {
         let metadata = self.metadata.borrow().clone().ok_or(ChangeError::NoLeader)?;
         if metadata.topology().transition().is_some() {
@@ -328,7 +328,7 @@ impl Handler<MetadataChanged> for LoadBalancer {
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
         if metadata.topology().transition().is_some() {
-            // They may have moved before it looks again.
+            // The move may be over before the next check, so record it now.
             self.0.patience.borrow_mut().moves(self.0.now_ms());
         }
         self.0.metadata.replace(Some(metadata));

@@ -1,9 +1,9 @@
-//! Knows what is asked of this node's copies and keys, and tells it to the other members and to
-//! operators, who are told of all members at once.
+//! Measures the load on this node's partitions and keys. It reports the load to the other members,
+//! and the load of all members to operators.
 //!
-//! Once a second it takes what its `Node` shards have counted; it asks for what
-//! `ReplicationCoordinator`s know of keys only when that is wanted to know. It decides nothing. If
-//! it dies, the rates are unknown until the next start; requests do not depend on it.
+//! It collects the counts of its `Node` shards once a second. It asks the `ReplicationCoordinator`s
+//! for their hot keys only on demand. It decides nothing. If it dies, the rates are unknown until
+//! the next start. Requests do not depend on it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -37,21 +37,20 @@ use crate::messages::load::{
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
-/// What was asked this long ago counts half: short enough to see a hot spot within seconds, long
+/// The half-life of load measurements: short enough to see a hot spot within seconds, and long
 /// enough to smooth bursts.
 pub const LOAD_DECAY: Decay = Decay::with_half_life_ms(10_000);
 
-/// Keys that each worker counts, and that are merged.
+/// How many of the hottest keys each worker tracks, and how many are merged.
 pub const KEYS_MAX: usize = 256;
 
-/// An answer has no more bytes of keys than this: it must fit into the smallest frame that can be
-/// configured, of 1 MiB.
+/// The most bytes of keys in a reply. It must fit into the smallest configurable frame, 1 MiB.
 const KEY_BYTES_MAX: usize = 512 * 1024;
 
-/// Partitions that a node tells of: in greater rings only the most loaded.
+/// The most partitions that a node reports. In larger rings it reports the busiest ones.
 pub const PARTITIONS_MAX: usize = 1_024;
 
-/// A key that is certainly asked for less often than this, per second, is not listed.
+/// A key whose request rate is certainly below this, per second, is not listed.
 const LISTED_PER_S: f64 = 0.01;
 
 /// How often the shards' counts are taken.
@@ -60,40 +59,39 @@ const TAKE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often this node compares its load with the others'.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// With fewer requests for copies per second, of all members together, chance decides who is out of
-/// balance: nothing is logged or done.
+/// Below this many replica requests per second in the whole cluster, an imbalance is just noise.
+/// Nothing is logged or done then.
 pub const LOGGED_PER_S: f64 = 100.0;
 
-/// After so many half-lives a sixteenth is left of what was measured before partitions moved.
+/// After this many half-lives, load that was measured before a move has decayed to a sixteenth.
 pub const SETTLING_HALF_LIVES: u64 = 4;
 
-/// The processor time that this process has taken since its start; `None` where the system does not
-/// tell. An argument, so that a simulation does not depend on the machine.
+/// Returns the CPU time of this process since its start, or `None` if the system does not report
+/// it. It is injected so that a simulation does not depend on the machine.
 pub type CpuClock = Arc<dyn Fn() -> Option<Duration> + Send + Sync>;
 
-/// What a [`LoadMonitor`] is told.
+/// The dependencies and settings of a [`LoadMonitor`].
 pub struct LoadParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// This node's shards.
     pub shards: Vec<Recipient<TakeCounts>>,
     /// The monitors of the other members.
     pub peers: BTreeMap<NodeId, Recipient<Together<ReadLoad>>>,
-    /// What this process costs.
+    /// Measures the CPU time of this process.
     pub cpu: CpuClock,
     /// `balancing.requests_weight` and so on.
     pub weights: LoadWeights,
     /// `balancing.patience_s`.
     pub patience: Duration,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// The monitor.
-pub struct LoadMonitor(Rc<Watch>);
+/// The load monitor actor.
+pub struct LoadMonitor(Rc<MonitorState>);
 
 /// What the actor and its tasks share.
-struct Watch {
+struct MonitorState {
     view: RefCell<Arc<View>>,
     shards: Vec<Recipient<TakeCounts>>,
     coordinators: RefCell<Vec<Recipient<RankKeys>>>,
@@ -101,7 +99,7 @@ struct Watch {
     cpu: CpuClock,
     weights: LoadWeights,
     patience: RefCell<Patience>,
-    /// Who has been outside the band for too long.
+    /// The nodes that have been outside the tolerated band around the mean for too long.
     imbalance: RefCell<Vec<(NodeId, Balance)>>,
     metrics: Metrics,
     started: Instant,
@@ -111,10 +109,10 @@ struct Watch {
 }
 
 impl LoadMonitor {
-    /// Counts from now on.
+    /// Measuring starts with this call.
     pub fn new(parts: LoadParts) -> Self {
         let patience_ms = millis(parts.patience);
-        Self(Rc::new(Watch {
+        Self(Rc::new(MonitorState {
             view: RefCell::new(parts.view),
             shards: parts.shards,
             coordinators: RefCell::default(),
@@ -132,8 +130,8 @@ impl LoadMonitor {
     }
 }
 
-impl Watch {
-    /// Ends when a shard does.
+impl MonitorState {
+    /// Collects the shards' counts until a shard stops.
     async fn take_for_ever(self: Rc<Self>) {
         let mut spent = (self.cpu)();
         let mut looked = Instant::now();
@@ -158,7 +156,7 @@ impl Watch {
         self.metrics.load.asked(meter.total(), hottest);
     }
 
-    /// The mean of the last seconds, faded like the load.
+    /// Updates the moving average of CPU use, which decays like the load.
     fn record_cpu(&self, before: Option<Duration>, now: Option<Duration>, elapsed: Duration) {
         let (Some(before), Some(now)) = (before, now) else { return };
         let percent = now.saturating_sub(before).as_secs_f64() / elapsed.as_secs_f64().max(f64::EPSILON) * 100.0;
@@ -172,7 +170,7 @@ impl Watch {
         let keys = (asked.keys as usize).min(KEYS_MAX);
         let coordinators = self.coordinators.borrow().clone();
         let mut ranking = Ranking::default();
-        // A coordinator that has stopped is part of a process that ends.
+        // A stopped coordinator is ignored, because the process is ending.
         for told in join_all(coordinators.iter().map(|one| one.send(RankKeys { keys }))).await.into_iter().flatten() {
             ranking = ranking.merge(told).first(keys);
         }
@@ -184,7 +182,8 @@ impl Watch {
         NodeLoad { totals: LoadTotals { copies: meter.total(), clients_per_s, cpu_percent }, keys: ranking, partitions }
     }
 
-    /// What every member tells; `None` where one cannot be reached or does not answer.
+    /// Collects every member's load. It is `None` for a member that is unreachable or does not
+    /// answer.
     async fn all(&self, asked: &ReadLoad) -> Vec<(NodeId, u32, Option<NodeLoad>)> {
         let view = Arc::clone(&self.view.borrow());
         let ask_one = |node: NodeId| {
@@ -205,8 +204,7 @@ impl Watch {
     }
 
     async fn describe(&self, asked: DescribeLoad) -> ClusterLoad {
-        // The hottest key of the cluster may rank low on each member, so all that they know is
-        // merged.
+        // The cluster's hottest key may rank low on each member, so merge their full lists.
         let all = |wanted: u32, max: usize| if wanted == 0 { 0 } else { u32::try_from(max).unwrap_or(u32::MAX) };
         let told = self
             .all(&ReadLoad { keys: all(asked.keys, KEYS_MAX), partitions: all(asked.partitions, PARTITIONS_MAX) })
@@ -235,8 +233,8 @@ impl Watch {
         }
     }
 
-    /// Says so when this node enters or leaves the band around the mean, and notes who stays
-    /// outside.
+    /// Logs when this node enters or leaves the band around the mean, and records the nodes that
+    /// stay outside it.
     async fn compare_with_others(self: Rc<Self>) {
         let load = self.describe(DescribeLoad { keys: 0, partitions: 0 }).await;
         let all_per_s: f64 =
@@ -327,7 +325,6 @@ impl Handler<LinksChanged<Recipient<Together<ReadLoad>>>> for LoadMonitor {
     }
 }
 
-/// Another member asks.
 impl Handler<Together<ReadLoad>> for LoadMonitor {
     type Result = ();
 

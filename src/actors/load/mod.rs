@@ -1,4 +1,4 @@
-//! Counts what is asked for, and evens it out.
+//! Measures the load and balances it.
 
 pub mod load_balancer;
 pub mod load_monitor;

@@ -1,15 +1,15 @@
-//! Finds out that the cluster has gone on without this node, and has it agree on where this node is
-//! reached.
+//! Detects that this node has been removed from the cluster, and registers its new address if that
+//! has changed.
 //!
 //! ```text
-//!   has another address than in the metadata ──▶ RingChange::Readdress
-//!   reaches no member ──▶ asks the next member, as an admin would
-//!                     ──▶ newer metadata without this node? ──▶ LeftCluster
+//!   its address differs from the metadata ──▶ RingChange::Readdress
+//!   it reaches no member ──▶ asks the next member, as an admin would
+//!                        ──▶ newer metadata without this node? ──▶ LeftCluster
 //! ```
 //!
-//! A member that was replaced while it was down does not hear of it: the others refuse its links,
-//! and its own log ends before. It would take requests for ever that it cannot serve. If the watch
-//! dies, so does the process.
+//! A member that was replaced while it was down is never notified: the others refuse its links, and
+//! its own log ends before the change. Without this actor it would forever accept requests that it
+//! cannot serve. If the actor dies, so does the process.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -35,63 +35,60 @@ use crate::wire::transport::{ByteStream, Connector};
 /// How often a node that reaches no other asks the next member.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Bound of one question.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// The timeout for querying one member.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Within this time a member tells its listener what its log has just learned.
-const SPREAD: Duration = Duration::from_millis(200);
+/// How long a member's listener may take to learn of a change from its log.
+const PROPAGATION_WAIT: Duration = Duration::from_millis(200);
 
-/// What [`Belonging`] is told.
+/// The dependencies and settings of [`Belonging`].
 pub struct BelongingParts {
-    /// The cluster at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// Which cluster.
     pub cluster: ClusterIdentity,
-    /// The cluster's secret.
     pub secret: Option<Secret>,
-    /// Dials.
     pub connector: Rc<dyn Connector>,
     /// Draws nonces.
     pub rng: StdRng,
-    /// Told that this node is no member any more.
+    /// Notified when this node is no longer a member.
     pub left: Recipient<LeftCluster>,
     /// Where others reach this node.
     pub address: String,
-    /// Has a change agreed on.
+    /// Takes the proposal of a new address.
     pub log: Recipient<ChangeRing>,
 }
 
 /// Watches whether this node still belongs to its cluster.
 pub struct Belonging {
     parts: BelongingParts,
-    /// The newest metadata that this node knows; `None`: not known yet.
+    /// The revision of this node's metadata, or `None` before it arrives.
     revision: Option<u64>,
-    /// Where the cluster reaches this node, as is agreed on.
+    /// This node's address according to the metadata.
     agreed: Option<String>,
     is_proposing: bool,
-    /// Who was asked last.
+    /// The member that was asked last.
     asked: Option<NodeId>,
     is_asking: bool,
 }
 
-/// What a member knows.
+/// A member's report of who belongs to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Told {
-    /// Its metadata are this old, or newer.
+struct MemberReport {
+    /// The list of members is from this revision or a later one.
     revision: u64,
     members: Vec<NodeId>,
 }
 
-impl Told {
-    /// Metadata only ever go on: where newer ones lack a node that knows older ones, it has been
-    /// taken out of them.
+impl MemberReport {
+    /// Whether the report proves that `node` was removed. It does if it is newer than the node's
+    /// own metadata and lacks the node.
     fn excludes(&self, node: &NodeId, own_revision: Option<u64>) -> bool {
         own_revision.is_some_and(|own| self.revision > own) && !self.members.contains(node)
     }
 }
 
 impl Belonging {
-    /// Begins to watch when it is started.
+    /// The checks begin when the actor starts.
     pub fn new(parts: BelongingParts) -> Self {
         Self { parts, revision: None, agreed: None, is_proposing: false, asked: None, is_asking: false }
     }
@@ -105,18 +102,19 @@ impl Belonging {
         let Some(member) = self.next_member().cloned() else { return };
         self.is_asking = true;
         self.asked = Some(member.member.id.clone());
-        let question = Question {
+        let question = MemberQuery {
             connector: Rc::clone(&self.parts.connector),
             address: member.address.clone(),
             cluster: self.parts.cluster.clone(),
             secret: self.parts.secret.clone(),
             nonces: [self.parts.rng.random(), self.parts.rng.random()],
         };
-        let asking = async move { timeout(PATIENCE, question.ask()).await.ok().flatten() };
+        let asking = async move { timeout(QUERY_TIMEOUT, question.ask()).await.ok().flatten() };
         ctx.spawn(asking.into_actor(self).map(move |told, watch, ctx| watch.hear(&member, told, ctx)));
     }
 
-    /// Until it is agreed on: where most have moved it takes until they have found each other.
+    /// Proposes this node's address until the metadata has it. If most nodes have moved, that takes
+    /// until they have found each other.
     fn tell_address(&mut self, ctx: &mut Context<Self>) {
         let address = self.parts.address.clone();
         if self.is_proposing || self.agreed.as_ref().is_none_or(|agreed| *agreed == address) {
@@ -134,7 +132,7 @@ impl Belonging {
         }));
     }
 
-    /// In turn.
+    /// Picks the other members round-robin.
     fn next_member(&self) -> Option<&MemberAddress> {
         let View { local, members, .. } = &*self.parts.view;
         let others = || members.iter().filter(|known| known.member.id != *local);
@@ -142,7 +140,7 @@ impl Belonging {
         others().find(after).or_else(|| others().next())
     }
 
-    fn hear(&mut self, member: &MemberAddress, told: Option<Told>, ctx: &mut Context<Self>) {
+    fn hear(&mut self, member: &MemberAddress, told: Option<MemberReport>, ctx: &mut Context<Self>) {
         self.is_asking = false;
         let local = &self.parts.view.local;
         if told.is_some_and(|told| told.excludes(local, self.revision)) {
@@ -153,7 +151,7 @@ impl Belonging {
     }
 }
 
-struct Question {
+struct MemberQuery {
     connector: Rc<dyn Connector>,
     address: String,
     cluster: ClusterIdentity,
@@ -161,16 +159,16 @@ struct Question {
     nonces: [[u8; 16]; 2],
 }
 
-impl Question {
-    /// `None`: no member answers there.
-    async fn ask(&self) -> Option<Told> {
+impl MemberQuery {
+    /// Returns `None` if no member answers at the address.
+    async fn ask(&self) -> Option<MemberReport> {
         let (mut stream, _) = self.introduce(self.nonces[0]).await?;
         let status = question::ask(stream.as_mut(), &DescribeMetadata).await?;
-        sleep(SPREAD).await;
-        // Asked for later than the revision, the members are no older.
+        sleep(PROPAGATION_WAIT).await;
+        // The members are fetched after the revision, so they are at least as new.
         let (_, welcome) = self.introduce(self.nonces[1]).await?;
         let members = welcome.founded?.members.into_iter().map(|known| known.member.id).collect();
-        Some(Told { revision: status.epoch, members })
+        Some(MemberReport { revision: status.epoch, members })
     }
 
     async fn introduce(&self, nonce: [u8; 16]) -> Option<(Box<dyn ByteStream>, Welcome)> {
@@ -210,12 +208,12 @@ impl Handler<MetadataChanged> for Belonging {
 
 #[cfg(test)]
 mod tests {
-    use super::{NodeId, Told};
+    use super::{NodeId, MemberReport};
 
     #[test]
     fn only_newer_metadata_can_exclude_a_node() {
         let node = |name: &str| NodeId::new(name).unwrap();
-        let told = Told { revision: 7, members: vec![node("a"), node("b")] };
+        let told = MemberReport { revision: 7, members: vec![node("a"), node("b")] };
         assert!(told.excludes(&node("c"), Some(6)));
         assert!(!told.excludes(&node("c"), Some(7)), "c may have joined since");
         assert!(!told.excludes(&node("c"), None), "c has only just begun");

@@ -1,4 +1,4 @@
-//! How a node comes to belong to a cluster, once in the life of its data directory.
+//! Founds or joins a cluster. This happens once for each data directory.
 //!
 //! ```text
 //!  CLUSTER file there? ── yes ──▶ that is the cluster; the configuration must agree with it
@@ -14,9 +14,9 @@
 //!
 //! A node with seeds never founds anything.
 //!
-//! A founder waits until it has met all the others and none of them has a cluster, so a founder
-//! that lost its disk joins its old cluster instead of founding a second one. The decision is
-//! `decide`; the rest carries it out.
+//! A founder waits until it has met all the others and none of them has a cluster. So a founder
+//! that lost its disk joins its old cluster instead of founding a second one. `decide` makes the
+//! decision, and the rest of the file acts on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -39,7 +39,7 @@ use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welco
 use crate::wire::question;
 use crate::wire::transport::Connector;
 
-/// The wait between two rounds of questions.
+/// The pause between two rounds of asking the seeds or founders.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A seed that has not answered within this time counts as absent in this round.
@@ -53,9 +53,7 @@ pub enum FoundingError {
         "the data directory belongs to the cluster `{found}`, cluster.name = `{configured}`: use another node.data_dir, or correct the name"
     )]
     OtherName {
-        /// In the data directory.
         found: String,
-        /// In the configuration.
         configured: String,
     },
     /// This node is known under another name or address.
@@ -63,35 +61,28 @@ pub enum FoundingError {
         "the cluster knows no member `{name}` at {address}: node.name is fixed once a node belongs to a cluster, and its address as long as its disk is empty"
     )]
     NotAMember {
-        /// The configured name.
         name: String,
-        /// The configured address.
         address: String,
     },
-    /// Q is fixed.
+    /// The configured number of partitions, Q, differs from the cluster's.
     #[error(
         "the ring has {found} partitions, ring.partitions = {configured}: the number is fixed once the cluster is founded"
     )]
     OtherPartitions {
-        /// In the data directory.
         found: u32,
-        /// In the configuration.
         configured: u32,
     },
-    /// N is fixed.
+    /// The configured N differs from the cluster's.
     #[error(
         "the cluster keeps {found} copies of each item, replication.n = {configured}: the number is fixed once the cluster is founded"
     )]
     OtherReplicas {
-        /// In the cluster.
         found: usize,
-        /// In the configuration.
         configured: usize,
     },
-    /// Two seeds go by one name.
+    /// Two founders have the same name.
     #[error("two members go by the name `{name}`: every node.name must be its own")]
     SameName {
-        /// The name.
         name: String,
     },
     /// No ring can be made of these members.
@@ -99,7 +90,7 @@ pub enum FoundingError {
     Claim(#[from] ClaimError),
 }
 
-/// Who this node is, before and after it belongs to a cluster.
+/// This node's identity, before and after it belongs to a cluster.
 #[derive(Clone, Debug)]
 pub struct LocalIdentity {
     /// Name, zone, weight and address.
@@ -108,19 +99,19 @@ pub struct LocalIdentity {
     pub directory: u64,
     /// The configured name of the cluster.
     pub cluster_name: String,
-    /// The bridge addresses of members of the cluster to be joined to; empty: this node founds one.
+    /// The bridge addresses of members of the cluster to join. If empty, this node is a founder.
     pub seeds: Vec<String>,
-    /// The bridge addresses of all founders; empty: this node alone.
+    /// The bridge addresses of all founders. If empty, this node is the only one.
     pub founders: Vec<String>,
-    /// Q, for a cluster that is founded.
+    /// The number of partitions, Q, if this node founds the cluster.
     pub partitions: u32,
-    /// N, for a cluster that is founded.
+    /// The number of replicas, N, if this node founds the cluster.
     pub n: usize,
 }
 
 /// A member that takes part in the founding, and its data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Met {
+struct Founder {
     known: MemberAddress,
     directory: u64,
 }
@@ -129,7 +120,7 @@ struct Met {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Decision {
     Join(FoundedCluster),
-    Found(Vec<Met>),
+    Found(Vec<Founder>),
     Wait(String),
 }
 
@@ -139,7 +130,7 @@ pub fn check_founded(local: &LocalIdentity, founded: &FoundedCluster) -> Result<
         let (found, configured) = (founded.identity.name.clone(), local.cluster_name.clone());
         return Err(FoundingError::OtherName { found, configured });
     }
-    // It may have got another address since: the disk says who it is, and the others hear of the
+    // The address may have changed. The disk identifies the node, and the others learn the new
     // address.
     if !founded.present().iter().any(|known| known.member.id == local.member.member.id) {
         return Err(not_a_member(local));
@@ -169,7 +160,7 @@ fn decide(
     if let Some(founded) = welcomes.iter().filter_map(|welcome| welcome.founded.as_ref()).next() {
         check_founded(local, founded)?;
         if !knows(&founded.present(), &local.member) {
-            // On an empty disk there is nothing but name and address to know it by.
+            // A node with an empty disk can be identified only by its name and address.
             return Err(not_a_member(local));
         }
         return Ok(Decision::Join(FoundedCluster {
@@ -191,10 +182,10 @@ fn decide(
     if !missing.is_empty() {
         return Ok(Decision::Wait(format!("waiting for {}", missing.join(", "))));
     }
-    let others = welcomes.iter().map(|welcome| Met { known: welcome.member.clone(), directory: welcome.directory });
-    let own = Met { known: local.member.clone(), directory: local.directory };
-    let mut members: Vec<Met> = others.chain([own]).collect();
-    let name = |met: &Met| met.known.member.id.clone();
+    let others = welcomes.iter().map(|welcome| Founder { known: welcome.member.clone(), directory: welcome.directory });
+    let own = Founder { known: local.member.clone(), directory: local.directory };
+    let mut members: Vec<Founder> = others.chain([own]).collect();
+    let name = |met: &Founder| met.known.member.id.clone();
     members.sort_by_key(name);
     if let Some(pair) = members.windows(2).find(|pair| name(&pair[0]) == name(&pair[1])) {
         return Err(FoundingError::SameName { name: name(&pair[0]).to_string() });
@@ -215,8 +206,7 @@ fn is_enrolled(local: &LocalIdentity, founded: &FoundedCluster) -> bool {
     log_id == Some(local.directory)
 }
 
-/// What the seeds say, where none lets this node in: that it is no member is what it waits to
-/// change.
+/// Formats the seeds' errors for the message that says what the node is waiting for.
 fn said_by(answers: &BTreeMap<String, Result<Welcome, String>>) -> String {
     let said =
         |(seed, answer): (&String, &Result<Welcome, String>)| answer.as_ref().err().map(|why| format!("{seed}: {why}"));
@@ -224,7 +214,7 @@ fn said_by(answers: &BTreeMap<String, Result<Welcome, String>>) -> String {
 }
 
 /// Makes a cluster of these members.
-fn found(local: &LocalIdentity, members: Vec<Met>, rng: &mut StdRng) -> Result<FoundedCluster, FoundingError> {
+fn found(local: &LocalIdentity, members: Vec<Founder>, rng: &mut StdRng) -> Result<FoundedCluster, FoundingError> {
     let log_ids = members.iter().map(|met| (met.known.member.id.clone(), met.directory)).collect();
     let members: Vec<MemberAddress> = members.into_iter().map(|met| met.known).collect();
     let plain: Vec<Member> = members.iter().map(|known| known.member.clone()).collect();
@@ -246,8 +236,8 @@ fn found(local: &LocalIdentity, members: Vec<Met>, rng: &mut StdRng) -> Result<F
     })
 }
 
-/// Whether a node with this configuration can be joined to the cluster of the seed at this address.
-/// What cannot be asked now is found out later.
+/// Checks that this node's Q and N match those of the seed's cluster. If the seed cannot be asked
+/// now, a mismatch is detected later.
 async fn check_shape(
     local: &LocalIdentity,
     seed: &str,
@@ -270,7 +260,8 @@ async fn check_shape(
     }
 }
 
-/// Asks until there is a cluster to belong to. `waiting` hears what it waits for.
+/// Asks the seeds or founders until this node can join or found a cluster. `waiting` is called with
+/// the reason for each wait.
 pub async fn found_or_join(
     local: &LocalIdentity,
     connector: Rc<dyn Connector>,
@@ -289,7 +280,8 @@ pub async fn found_or_join(
                 && !local.seeds.is_empty()
                 && checked.insert(seed.clone())
             {
-                // Before an operator joins it, and partitions wait for a node that cannot begin.
+                // Fail early. Once an operator has joined this node, partitions would wait for a
+                // node that cannot start.
                 let asked = check_shape(local, seed, connector.as_ref(), secret, rng.random());
                 timeout(ANSWER_TIMEOUT, asked).await.unwrap_or(Ok(()))?;
             }
@@ -314,7 +306,7 @@ pub async fn found_or_join(
     }
 }
 
-/// Asks the node at this address who it is and which cluster it belongs to.
+/// Asks the node at this address for its identity and its cluster.
 pub(crate) async fn ask_node(
     local: &LocalIdentity,
     address: &str,
@@ -328,22 +320,21 @@ pub(crate) async fn ask_node(
     dial(stream.as_mut(), &hello, secret).await
 }
 
-/// The cluster that a node belongs to, and who belongs to it now.
+/// A node's cluster and its current members.
 #[derive(Clone, Copy, Debug)]
 pub struct Membership<'a> {
-    /// As it was founded.
+    /// The cluster as it was founded.
     pub founded: &'a FoundedCluster,
-    /// The members now.
+    /// The current members.
     pub members: &'a [MemberAddress],
-    /// Whom the node reaches, itself included.
+    /// The members that the node reaches, including itself.
     pub reachable: &'a BTreeSet<NodeId>,
-    /// All that is agreed on, for a node that is about to belong to it.
+    /// The current metadata, which a joining node receives.
     pub metadata: Option<&'a Metadata>,
 }
 
 impl Membership<'_> {
-    /// Whether it was agreed on that the node of this name belongs to the cluster with this very
-    /// disk.
+    /// Whether the cluster has enrolled this node with exactly this data directory.
     fn has_enrolled(&self, node: &NodeId, directory: u64) -> bool {
         let at_the_beginning = || self.founded.log_ids.get(node).copied();
         let log_id = match self.metadata {
@@ -354,8 +345,8 @@ impl Membership<'_> {
     }
 }
 
-/// Decides on a dialler's `Hello`. `membership`: none while the cluster is being founded.
-/// `connected` are the data directories of the peers that are connected now.
+/// Admits or refuses a `Hello`. `membership` is `None` while the cluster is being founded.
+/// `connected` holds the data directories of the connected peers.
 pub fn admit(
     local: &LocalIdentity,
     membership: Option<Membership<'_>>,
@@ -402,10 +393,9 @@ fn check_cluster(local: &LocalIdentity, uuid: Option<Uuid>, hello: &Hello) -> Re
     }
 }
 
-/// A node that looks for its cluster believes what it is told, and a node that has left, or is cut
-/// off, does not know that its view is old. Where the disk is not the one that was agreed on for
-/// the name, only a member that reaches a majority answers, because no newer view can exist without
-/// one of its members.
+/// Refuses to admit a node with an unenrolled disk unless this member reaches a majority. A node
+/// that looks for its cluster trusts the reply, but a member that has left or is cut off does not
+/// know that its view is stale. No newer view can exist without a member of that majority.
 fn check_knows_enough(Membership { members, reachable, .. }: Membership<'_>, looking: &NodeId) -> Result<(), Refusal> {
     let is_there = |known: &&MemberAddress| known.member.id == *looking || reachable.contains(&known.member.id);
     let there = members.iter().filter(is_there).count();
@@ -425,9 +415,10 @@ fn check_peer(
 ) -> Result<(), Refusal> {
     let node = member.member.id.clone();
     let is_member = match membership {
-        // With the disk that was agreed on a node may come from another address.
+        // A node with its enrolled disk may connect from a new address.
         Some(membership) => knows(membership.members, member) || membership.has_enrolled(&node, directory),
-        // A node that waits tells who it is to every node that knows the cluster's name and secret.
+        // A node that waits to be joined answers every node that knows the cluster's name and
+        // secret.
         None => !local.seeds.is_empty() || local.founders.contains(&member.address),
     };
     if !is_member {
@@ -439,7 +430,7 @@ fn check_peer(
     Ok(())
 }
 
-/// Who founds, who joins, who is let in: the decisions, without a network.
+/// Tests the decisions about founding, joining and admission, without a network.
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -447,7 +438,7 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
 
-    use super::{Decision, FoundingError, LocalIdentity, Membership, Met, admit, check_founded, decide, found};
+    use super::{Decision, FoundingError, LocalIdentity, Membership, Founder, admit, check_founded, decide, found};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::ring::Member;
     use crate::messages::cluster::{FoundedCluster, MemberAddress};
@@ -470,7 +461,7 @@ mod tests {
         }
     }
 
-    /// All members that these tests know can be reached.
+    /// Returns all members that these tests use.
     fn all() -> BTreeSet<NodeId> {
         ["a", "b", "c", "d"].into_iter().map(|name| NodeId::new(name).unwrap()).collect()
     }
@@ -485,7 +476,7 @@ mod tests {
     }
 
     fn founded(names: &[&str], seed: u64) -> FoundedCluster {
-        let members = names.iter().map(|name| Met { known: member(name), directory: 2 }).collect();
+        let members = names.iter().map(|name| Founder { known: member(name), directory: 2 }).collect();
         found(&local(names[0], names), members, &mut StdRng::seed_from_u64(seed)).unwrap()
     }
 
@@ -572,7 +563,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_a_member_now_comes_in_whoever_founded_the_cluster() {
+    fn current_members_are_admitted_whether_or_not_they_are_founders() {
         let (ours, here) = (founded(&["a", "b", "c"], 1), local("a", &["a", "b", "c"]));
         let (members, reachable) = ([member("a"), member("b"), member("d")], all());
         let membership = Membership { founded: &ours, members: &members, reachable: &reachable, metadata: None };
@@ -611,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_waits_says_who_it_is_to_any_member_and_to_no_client() {
+    fn a_waiting_node_answers_any_member_and_no_client() {
         let waiting = LocalIdentity { seeds: vec![member("a").address], ..local("d", &[]) };
         let ours = founded(&["a", "b", "c"], 1);
         let welcome = admit(&waiting, None, &BTreeMap::new(), &hello(&ours, "b", 7), [0; 16]).unwrap();
@@ -621,7 +612,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_is_about_to_belong_to_the_cluster_is_told_all_that_is_agreed_on() {
+    fn only_a_joining_node_receives_the_metadata() {
         let (ours, here) = (founded(&["a", "b", "c"], 1), local("a", &["a", "b", "c"]));
         let metadata = ours.metadata(crate::dynamo::quorum::Quorum::new(3, 2, 2).unwrap()).unwrap();
         let reachable = all();
@@ -635,10 +626,10 @@ mod tests {
         assert!(!told(&hello(&ours, "b", 7)));
     }
 
-    /// A node that has left and does not know it, or is cut off, tells a node that looks for its
-    /// cluster nothing of its own view.
+    /// A member that is cut off, or has left without knowing it, does not give its view to a node
+    /// that looks for its cluster.
     #[test]
-    fn only_a_member_that_reaches_most_tells_who_belongs_to_the_cluster() {
+    fn only_a_member_that_reaches_a_majority_reports_the_members() {
         let (ours, here) = (founded(&["a", "b", "c", "d"], 1), local("a", &["a", "b", "c", "d"]));
         let come = |reached: &[&str], looks: bool, directory: u64| {
             let reachable = reached.iter().map(|name| NodeId::new(name).unwrap()).collect();

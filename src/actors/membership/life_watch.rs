@@ -5,8 +5,8 @@
 //!                  LifeWatch ── ReadLives ──▶ the next member ── its answer ──▶ PeerRegister
 //! ```
 //!
-//! A copy of a node may reach only members that the original does not reach: no single member meets
-//! both then. If the watch dies, so does the process.
+//! A copy of a node may reach only members that the original does not reach. No single member then
+//! sees both, so members compare their observations. If this actor dies, so does the process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,20 +27,20 @@ use crate::metrics::Metrics;
 /// How often the next member is asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The watch of one process.
+/// The actor that watches for duplicate processes.
 pub struct LifeWatch {
     local: NodeId,
     register: Arc<PeerRegister>,
     peers: BTreeMap<NodeId, Recipient<Together<ReadLives>>>,
-    /// Who was asked last.
+    /// The member that was asked last.
     asked: Option<NodeId>,
-    /// The doubles that the log has named.
+    /// The duplicates that have already been logged.
     named: Vec<Double>,
     metrics: Metrics,
 }
 
 impl LifeWatch {
-    /// Begins to ask when it is started.
+    /// The checks begin when the actor starts.
     pub fn new(local: NodeId, register: Arc<PeerRegister>, metrics: Metrics) -> Self {
         Self { local, register, peers: BTreeMap::new(), asked: None, named: Vec::new(), metrics }
     }
@@ -60,7 +60,7 @@ impl LifeWatch {
         }
     }
 
-    /// In turn, those that understand the question.
+    /// Picks the next peer that understands `ReadLives`, round-robin.
     fn next_peer(&self) -> Option<(NodeId, Recipient<Together<ReadLives>>)> {
         let understands = |(node, _): &(&NodeId, &Recipient<_>)| self.register.knows_lives(node);
         let after = |(node, _): &(&NodeId, &Recipient<_>)| self.asked.as_ref().is_none_or(|asked| *node > asked);
@@ -68,7 +68,7 @@ impl LifeWatch {
         next.map(|(node, peer)| (node.clone(), peer.clone()))
     }
 
-    /// One line in the log for each pair of processes.
+    /// Logs each pair of duplicate processes once.
     fn name_doubles(&mut self) {
         let doubles = self.register.doubles();
         for Double { node, stays, refused, .. } in doubles.iter().filter(|double| !self.has_named(double)) {

@@ -1,9 +1,9 @@
-//! Sees to it that partitions which move take their steps: says when this node holds what it
-//! fetched, and when old replicas may let go.
+//! Advances moving partitions. It reports when this node has fetched a partition, and when the old
+//! replicas may release it.
 //!
-//! `AntiEntropy` fetches, and tells it of every comparison; `dynamo::transfer` decides what
-//! follows; the log of metadata makes it so for all nodes. An operator asks it how far things are.
-//! If it dies, so does the process: what has been fetched is on the disk, and is compared anew.
+//! `AntiEntropy` does the fetching, and reports every comparison. `Transfers` decides the next
+//! step, and the metadata log applies it on all nodes. Operators ask this actor for the progress.
+//! If it dies, so does the process. Fetched records are on disk, and are compared again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
@@ -34,30 +34,28 @@ use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
 
-/// How often is looked for partitions that may take a step. What has come together until then is
-/// said at once.
+/// How often partitions are checked for their next step. All that are ready go into one proposal.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Nothing has arrived for so long that an operator should look.
+/// A move counts as stalled if no partition has arrived for this long.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 
-/// Speed is measured over so long.
+/// The window over which the speed of a move is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(30);
 
-/// Partitions that are told of in one command.
+/// The most partitions in one command.
 const BATCH_MAX: usize = 256;
 
-/// What a [`PartitionTransfer`] is told.
+/// The dependencies and settings of a [`PartitionTransfer`].
 pub struct TransferParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// Has it agreed on.
+    /// Takes the proposals.
     pub log: Recipient<ChangeRing>,
-    /// Counts what this node keeps for others.
+    /// Counts the hints that this node keeps.
     pub hints: Recipient<CountHints>,
-    /// Knows which comparisons are tried again, and when.
+    /// Reports which comparisons will be retried, and when.
     pub tries: Recipient<SeeToTries>,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
@@ -66,17 +64,16 @@ pub struct PartitionTransfer {
     view: Arc<View>,
     peers: BTreeMap<NodeId, Recipient<Together<TendMove>>>,
     transfers: Transfers,
-    /// Whether a command is on its way.
+    /// Whether a proposal is in flight.
     busy: bool,
-    /// Whether anything has been heard since it looked last: what no step followed from yields none
-    /// until then.
+    /// Whether anything has changed since the last check. If not, there can be no new step.
     has_news: bool,
     errors: BTreeMap<PartitionId, String>,
-    /// Of which ring, and how many partitions each node takes over in it.
+    /// A ring epoch, and how many partitions each node takes over in that ring.
     fetched: (u64, BTreeMap<NodeId, usize>),
     progress: BTreeMap<NodeId, Progress>,
-    /// Members that own nothing any more, and since when: until they have left, no other change of
-    /// the members is taken.
+    /// Members that own no partitions any more, and since when. No other membership change is
+    /// accepted until they have left.
     leavers: BTreeMap<NodeId, Instant>,
     log: Recipient<ChangeRing>,
     hints: Recipient<CountHints>,
@@ -84,18 +81,18 @@ pub struct PartitionTransfer {
     metrics: Metrics,
 }
 
-/// How a node's fetching goes.
+/// One node's progress in fetching partitions.
 struct Progress {
     total: usize,
     awaited: usize,
-    /// When how many were awaited, the oldest first.
+    /// Samples of `awaited` with their times, the oldest first.
     seen: VecDeque<(Instant, usize)>,
     moved: Instant,
     is_stalled: bool,
 }
 
 impl PartitionTransfer {
-    /// Begins to look when it is started.
+    /// The checks begin when the actor starts.
     pub fn new(parts: TransferParts) -> Self {
         let mut transfer = Self {
             view: parts.view,
@@ -129,7 +126,7 @@ impl PartitionTransfer {
         self.leave(ctx);
     }
 
-    /// What this node has to say. Only partitions that move are looked at.
+    /// Returns the next change that this node should propose for the moving partitions.
     fn next_step(&self) -> Option<RingChange> {
         let (topology, local) = (&self.view.topology, &self.view.local);
         let (quorums, reachable) = (quorums(&self.view), &self.view.reachable);
@@ -145,7 +142,7 @@ impl PartitionTransfer {
         (!partitions.is_empty()).then_some(RingChange::Release { ring_epoch, partitions })
     }
 
-    /// A node that owns nothing any more leaves the cluster once it keeps nothing for others.
+    /// Leaves the cluster if this node has neither partitions nor hints left.
     fn leave(&mut self, ctx: &mut Context<Self>) {
         let node = self.view.local.clone();
         if !self.view.is_member(&node) || self.view.topology.nodes().contains(&node) {
@@ -175,7 +172,7 @@ impl PartitionTransfer {
         ctx.spawn(heard);
     }
 
-    /// The ring has taken a step.
+    /// Updates the state after the ring's epoch has changed.
     fn follow(&mut self) {
         self.follow_leavers();
         let topology = &self.view.topology;
@@ -243,7 +240,7 @@ impl PartitionTransfer {
         }
     }
 
-    /// A member that has nothing left to do but to go.
+    /// Describes a member that has handed over its partitions and only has to leave.
     fn leaver_row(&self, node: &NodeId, since: Instant) -> TaskRow {
         let held_up = match self.view.reachable.contains(node) {
             true => "it hands over what it keeps for other nodes, and leaves then",
@@ -263,7 +260,7 @@ impl PartitionTransfer {
         }
     }
 
-    /// What this node knows of the move that began in this epoch.
+    /// Reports this node's part in the move that began in epoch `began`, and retries it if asked.
     fn tend(&mut self, TendMove { began, retry }: TendMove) -> impl Future<Output = MoveTended> + use<> {
         let is_known = self.view.topology.transition().is_some_and(|moving| moving.began() == began);
         let last_error = self.errors.values().next().cloned().filter(|_| is_known);
@@ -278,9 +275,8 @@ impl PartitionTransfer {
         }
     }
 
-    /// What each owner says of its part. Where something is to be tried again, all owners that can
-    /// be reached are told so.
-    fn ask_owners(&mut self, began: u64, retry: bool) -> Asked {
+    /// Asks each new owner for its part in the move. A retry goes to all reachable members.
+    fn ask_owners(&mut self, began: u64, retry: bool) -> OwnerReplies {
         let (local, view) = (self.view.local.clone(), Arc::clone(&self.view));
         let own = self.tend(TendMove { began, retry });
         let concerns = |node: &NodeId| retry || self.progress.contains_key(node);
@@ -298,8 +294,8 @@ impl PartitionTransfer {
     }
 }
 
-/// What owners have said.
-type Asked = Pin<Box<dyn Future<Output = BTreeMap<NodeId, MoveTended>>>>;
+/// The future replies of the owners.
+type OwnerReplies = Pin<Box<dyn Future<Output = BTreeMap<NodeId, MoveTended>>>>;
 
 impl Progress {
     fn follow(&mut self, total: usize, awaited: usize, now: Instant) {
@@ -323,7 +319,7 @@ impl Progress {
     }
 }
 
-/// N, R and W of all tables, each once.
+/// Returns the distinct quorums of all tables.
 fn quorums(view: &View) -> BTreeSet<MovingQuorum> {
     let none = BTreeMap::new();
     let resized = view.topology.transition().map_or(&none, Transition::resized);
@@ -337,8 +333,8 @@ fn quorums(view: &View) -> BTreeSet<MovingQuorum> {
     view.tables.iter().map(of_table).chain([view.quorum.into()]).collect()
 }
 
-/// For each node that takes over partitions: how many. Where none does, and old replicas are only
-/// let go of, one stands for all.
+/// Counts the partitions that each node takes over. If the move only releases old replicas, the
+/// first member is listed with 0 to represent it.
 fn fetched(topology: &Topology) -> BTreeMap<NodeId, usize> {
     let mut nodes: BTreeMap<NodeId, usize> = BTreeMap::new();
     if topology.transition().is_none() {
@@ -355,7 +351,7 @@ fn fetched(topology: &Topology) -> BTreeMap<NodeId, usize> {
     nodes
 }
 
-/// How many of them nodes do not hold yet.
+/// Counts the partitions that each node has yet to fetch.
 fn left(topology: &Topology) -> BTreeMap<NodeId, usize> {
     let mut nodes: BTreeMap<NodeId, usize> = BTreeMap::new();
     for partition in topology.moving() {
@@ -429,7 +425,7 @@ impl Handler<LinksChanged<Recipient<Together<TendMove>>>> for PartitionTransfer 
     }
 }
 
-/// Another member is asked by an operator.
+/// Another member asks on behalf of an operator.
 impl Handler<Together<TendMove>> for PartitionTransfer {
     type Result = ();
 

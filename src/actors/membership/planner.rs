@@ -1,9 +1,9 @@
-//! Does what an operator wants of the members: asks a node that waits to be joined who it is, says
-//! what a plan would move, commits it.
+//! Runs an operator's membership commands. It identifies a node that waits to be joined, describes
+//! what a plan would move, and commits the plan.
 //!
-//! Admin sessions speak to it; the log of metadata makes a change hold. It decides nothing: what
-//! may be staged and who will own what is `metadata`'s. If it dies, so does the process; what was
-//! staged is in the log.
+//! Admin sessions send to it, and the metadata log makes the changes durable. It decides nothing:
+//! `metadata` determines what may be staged and who will own what. If it dies, so does the process.
+//! Staged changes are in the log.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -26,27 +26,24 @@ use crate::storage::Storage;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
 
-/// What a [`Planner`] is told.
+/// The dependencies and settings of a [`Planner`].
 pub struct PlannerParts {
-    /// Who this node is.
+    /// This node's identity.
     pub local: LocalIdentity,
-    /// The cluster.
     pub cluster: ClusterIdentity,
-    /// Its secret.
     pub secret: Option<Secret>,
-    /// Dials.
     pub connector: Rc<dyn Connector>,
-    /// Has a change agreed on.
+    /// Takes the proposals.
     pub log: Recipient<ChangeRing>,
-    /// Says how much a copy of a partition takes.
+    /// Used to estimate the size of a copy of a partition.
     pub storage: Arc<dyn Storage>,
     /// `anti_entropy.bytes_per_s`: how fast partitions are fetched.
     pub bytes_per_s: u64,
-    /// Draws nonces.
+    /// Seeds the nonces.
     pub seed: u64,
 }
 
-/// Carries out what an operator wants of the members.
+/// The actor that runs an operator's membership commands.
 pub struct Planner {
     parts: Rc<PlannerParts>,
     metadata: Option<Arc<Metadata>>,
@@ -54,7 +51,7 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// It knows nothing of the members until it hears of the metadata.
+    /// The planner knows no members until it receives the metadata.
     pub fn new(parts: PlannerParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
         Self { parts: Rc::new(parts), metadata: None, rng }
@@ -72,7 +69,7 @@ impl Planner {
         let bytes_per_copy = self.parts.storage.usage().used_bytes / u64::from(copies_here.max(1));
         let bytes = bytes_per_copy * plan.fetches.len() as u64;
         let fetches_of = |node: &NodeId| plan.fetches.iter().filter(|(_, fetcher)| fetcher == node).count();
-        // Those who fetch do so side by side.
+        // Nodes fetch in parallel, so the busiest one determines the duration.
         let most = plan.nodes.keys().map(fetches_of).max().unwrap_or(0) as u64;
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let planned = |(node, [before, after]): (&NodeId, &[crate::metadata::Share; 2])| PlannedNode {
@@ -95,8 +92,8 @@ impl Planner {
     }
 }
 
-/// Who waits at this address to be joined.
-async fn who_waits(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Result<Enrolled, StageError> {
+/// Identifies the node that waits to be joined at this address.
+async fn identify_newcomer(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Result<Enrolled, StageError> {
     let refused = |reason: String| StageError::NotWaiting { address: address.to_owned(), reason };
     let asked = ask_node(&parts.local, address, parts.connector.as_ref(), parts.secret.as_ref(), nonce);
     let answer = timeout(NEWCOMER_PATIENCE, asked).await.map_err(|_| refused("no answer".to_owned()))?;
@@ -109,7 +106,7 @@ async fn who_waits(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Resu
         return Err(refused(reason));
     }
     if welcome.member.address != address {
-        // The others will dial what it says of itself.
+        // The other members will dial the advertised address.
         info!(
             address,
             advertises = welcome.member.address,
@@ -141,7 +138,7 @@ impl Handler<StageNode> for Planner {
     fn handle(&mut self, StageNode { address, replaces }: StageNode, _: &mut Self::Context) -> Self::Result {
         let (parts, nonce) = (Rc::clone(&self.parts), self.rng.random());
         Box::pin(async move {
-            let newcomer = who_waits(&parts, &address, nonce).await?;
+            let newcomer = identify_newcomer(&parts, &address, nonce).await?;
             let node = newcomer.known.member.id.clone();
             let change = match replaces {
                 Some(dead) => StagedChange::Replace { dead, with: newcomer },

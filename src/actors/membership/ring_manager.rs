@@ -1,9 +1,9 @@
-//! Owns this node's picture of the cluster: who belongs to it, who owns what, who can be reached.
+//! Owns this node's view of the cluster: the members, the owners of partitions, and which nodes are
+//! reachable.
 //!
-//! `FailureDetector` tells it how each peer stands, `MetadataLog` who belongs to the cluster, who
-//! owns what and which tables there are; coordinators and hinted handoff receive each new view from
-//! it. It decides nothing about requests, nor about who is up. The picture is rebuilt whenever the
-//! process starts.
+//! `FailureDetector` reports the state of each peer, and `MetadataLog` the members, owners and
+//! tables. Subscribers such as the coordinators and hinted handoff receive each new view. It
+//! decides nothing about requests or about which nodes are up. The view is rebuilt at every start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,26 +20,26 @@ use crate::messages::detection::StandingChanged;
 use crate::messages::metadata::MetadataChanged;
 use crate::metrics::Metrics;
 
-/// The manager of the ring.
+/// The actor that owns and publishes the view.
 pub struct RingManager {
     view: Arc<View>,
-    /// How each peer stands; one that is missing has not been heard of yet.
+    /// The state of each peer. A peer without an entry has not been heard from yet.
     standings: BTreeMap<NodeId, Standing>,
-    /// Members that have come from another address than the one that is agreed on.
+    /// Members that have connected with a different address than the metadata has.
     moved: BTreeMap<NodeId, String>,
     subscribers: Vec<Recipient<ViewChanged>>,
-    /// Told once this node is no member any more.
+    /// Notified when this node is no longer a member.
     left: Recipient<LeftCluster>,
     metrics: Metrics,
 }
 
 impl RingManager {
-    /// A manager whose peers are all unreachable until it is told otherwise.
+    /// All peers are unreachable until the failure detector reports otherwise.
     pub fn new(view: Arc<View>, left: Recipient<LeftCluster>, metrics: Metrics) -> Self {
         Self { view, standings: BTreeMap::new(), moved: BTreeMap::new(), subscribers: Vec::new(), left, metrics }
     }
 
-    /// Nodes that are no members in it are forgotten.
+    /// Sends a new view to the subscribers, and forgets the nodes that are not members in it.
     fn publish(&mut self, mut view: View) {
         let members: BTreeSet<&NodeId> = view.members.iter().map(|known| &known.member.id).collect();
         self.standings.retain(|node, _| members.contains(node));
@@ -65,11 +65,11 @@ impl RingManager {
         }
         info!(peer = %node, reachable, of_members = view.reachable.len(), "the reachability of a peer has changed");
         self.publish(view);
-        // Last: the receiver may rely on the view that it sees there for each request.
+        // Set the gauge last, so that a request made after reading it sees the new view.
         self.metrics.peer_up(node, reachable);
     }
 
-    /// How a member that is up takes part.
+    /// Returns the status label of a member that is up.
     fn stage(&self, node: &NodeId) -> &'static str {
         let topology = &self.view.topology;
         match (topology.ring().member(node), topology.transition()) {
@@ -123,7 +123,7 @@ impl Handler<StandingChanged> for RingManager {
     type Result = ();
 
     fn handle(&mut self, StandingChanged { node, standing }: StandingChanged, _: &mut Self::Context) {
-        // What was said of a member that has left meanwhile is out of date.
+        // Ignore a late report about a node that has left.
         if !self.view.is_member(&node) {
             return;
         }
@@ -168,8 +168,8 @@ impl Handler<MetadataChanged> for RingManager {
     }
 }
 
-/// The others can reach it there before that is agreed on: without it there might be too few to
-/// agree.
+/// Uses a member's new address before the metadata has it, because otherwise too few members might
+/// be connected to agree on the change.
 impl Handler<MemberMoved> for RingManager {
     type Result = ();
 
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[actix::test]
-    async fn who_is_no_member_any_more_is_forgotten_and_who_is_new_is_unknown() {
+    async fn a_former_member_is_forgotten_and_a_new_one_starts_unreachable() {
         let plain: Vec<Member> = members(&["a", "b"]).into_iter().map(|known| known.member).collect();
         let view = View {
             local: node("a"),

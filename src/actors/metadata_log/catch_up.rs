@@ -1,17 +1,16 @@
-//! What this node goes by, and where it comes from: its own log, or a peer that has heard more.
+//! Keeps this node's effective metadata current, from its own log or from a peer that is ahead.
 //!
 //! ```text
 //!   the log ── applied ──────▶ metadata ──┐
-//!                                         ├─ the newer one ──▶ told: what this node goes by,
-//!   a peer ── what that one goes by ──────┘                    never anything older
+//!                                         ├─ the newer one ──▶ told: the effective metadata,
+//!   a peer ── its effective metadata ─────┘                    which never goes back
 //! ```
 //!
-//! A node that does not hear the leader learns nothing from its log. Where it is told of a newer
-//! ring, or knows of no leader, it asks the peers that it reaches how far they are, and takes over
-//! what the furthest of them goes by: that was agreed on, wherever it was heard. Only what is read
-//! moves on by that. The log, its index and its votes stay as they are: it goes on where it was
-//! once the leader is heard again, and what it applies is told to no actor until it is newer than
-//! what was taken over.
+//! A node that is cut off from the leader learns nothing from its log. If it hears of a newer ring,
+//! or knows no leader, it asks the reachable peers for their revisions and adopts the newest
+//! metadata. That is safe because all of it was committed. The log, its index and its votes do not
+//! change. The log resumes once the leader is reachable, and its state is published only when it is
+//! newer than the adopted one.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -33,30 +32,30 @@ use crate::messages::metadata::{FetchMetadata, FetchedMetadata, HeardOfRing, Met
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
 
-/// What the leader says takes so long at most to arrive, where it is heard.
+/// How long to wait for the leader to deliver a change before asking the peers.
 const LEADER_FIRST: Duration = Duration::from_millis(200);
 
-/// A peer that does not say within this time how far it is, or what it goes by, is passed over.
+/// A peer that does not report its revision or metadata within this time is skipped.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The question has an answer, or will have none.
+/// The result of asking the peers: newer metadata and its source, if any peer had some.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct CaughtUp(Option<(NodeId, FetchedMetadata)>);
 
 impl MetadataLog {
-    /// What all actors of this node go by.
-    pub(super) fn goes_by(&self) -> &Arc<Metadata> {
+    /// Returns the effective metadata, which all actors of this node use.
+    pub(super) fn effective_metadata(&self) -> &Arc<Metadata> {
         &self.told
     }
 
-    /// So many changes the log here is behind what this node goes by.
+    /// Returns how many revisions the local log is behind the effective metadata.
     pub(super) fn log_behind(&self) -> u64 {
         self.told.revision().saturating_sub(self.metadata.revision())
     }
 
-    /// No actor hears of anything older than before.
-    pub(super) fn tell_of(&mut self, newer: &Arc<Metadata>, index: u64) {
+    /// Publishes metadata to the followers, if it is newer than what they have.
+    pub(super) fn publish_metadata(&mut self, newer: &Arc<Metadata>, index: u64) {
         if newest(&self.told, newer).revision() == self.told.revision() {
             return;
         }
@@ -68,14 +67,14 @@ impl MetadataLog {
         self.in_force.announced(self.told.revision());
     }
 
-    /// Who knows of no leader asks the others how far they are.
+    /// Asks the peers for newer metadata if this node knows no leader.
     pub(super) fn ask_around(&mut self, ctx: &Context<Self>) {
         if self.group.role() == LogRole::Leaderless {
             self.catch_up(ctx);
         }
     }
 
-    /// One question at a time.
+    /// Starts asking the peers, unless that is already in progress.
     fn catch_up(&mut self, ctx: &Context<Self>) {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
@@ -89,7 +88,7 @@ impl MetadataLog {
     }
 }
 
-/// Asks all how far they are, and one after the other what they go by, the furthest first.
+/// Asks all peers for their revision, then fetches the metadata from the furthest one that answers.
 pub(super) async fn ask_the_furthest(peers: Vec<(NodeId, LogRecipients)>, known: u64, here: Addr<MetadataLog>) {
     let how_far = |(node, peer): (NodeId, LogRecipients)| async move {
         let revision: Result<u64, LinkError> = timeout(ANSWER_TIMEOUT, ask(Some(&peer.epoch), ReadEpoch)).await.ok()?;
@@ -117,7 +116,7 @@ impl Handler<CaughtUp> for MetadataLog {
             return warn!(%peer, "ignoring a peer's metadata that this version cannot read");
         };
         let before = self.told.revision();
-        self.tell_of(&Arc::new(metadata), index);
+        self.publish_metadata(&Arc::new(metadata), index);
         if self.told.revision() > before {
             self.metrics.metadata.taken_over.inc();
             let (revision, log_behind) = (self.told.revision(), self.log_behind());
@@ -142,7 +141,7 @@ impl Handler<HeardOfRing> for MetadataLog {
     }
 }
 
-/// What every request to this node sees.
+/// Reports the revision that every request to this node sees.
 impl Handler<Together<ReadEpoch>> for MetadataLog {
     type Result = ();
 

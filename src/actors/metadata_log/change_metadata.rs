@@ -1,5 +1,5 @@
-//! The steps of one change that an operator wants: find the leader, propose it there, and wait
-//! until this node has applied it, and the others that are reached.
+//! Runs one metadata change. It finds the leader, proposes the change there, and waits until this
+//! node and the other reachable nodes have applied it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,22 +20,19 @@ use crate::messages::together::Together;
 /// The pause before the leader is looked for again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a change waits until all other nodes go by it: it takes a message to them and what they
-/// do with it.
+/// The longest wait for the other nodes to apply a change.
 const SPREADING_MAX: Duration = Duration::from_millis(500);
 
-/// The pause before a node is asked again whether it goes by the change.
+/// The pause before a node is asked again whether it has applied the change.
 const SPREADING_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Who leads, as far as this node knows.
+/// The leader, as far as this node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Leader {
     /// No leader is known.
     #[default]
     Nobody,
-    /// This node.
     ThisNode,
-    /// That one.
     Peer(NodeId),
 }
 
@@ -58,7 +55,8 @@ impl Proposer {
     }
 }
 
-/// Asked again until there is an answer: it has a number, and is done once.
+/// Retries the proposal until it is answered or times out. That is safe because a proposal has a
+/// number and is applied only once.
 pub(crate) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Result<u64, ChangeError> {
     let deadline = Instant::now() + CHANGE_PATIENCE;
     let mut may_be_done = false;
@@ -84,19 +82,19 @@ pub(crate) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Re
     Err(if may_be_done { ChangeError::Unknown } else { ChangeError::NoLeader })
 }
 
-/// It is agreed on. Clients that ask this node next shall see it, if it can be heard of.
+/// Waits until this node has applied the committed change, so that its clients see it next.
 async fn applied_here(proposer: &Proposer, revision: u64, deadline: Instant) {
     while proposer.applied.get() < revision && Instant::now() < deadline {
         sleep(SPREADING_INTERVAL).await;
     }
 }
 
-/// Clients that ask another node next shall see it, too, unless that node cannot be reached or is
-/// far behind.
+/// Waits briefly until the other nodes have applied the change, so that their clients see it too.
+/// Gives up on nodes that are unreachable or far behind.
 async fn applied_by_all(proposer: &Proposer, revision: u64) {
     let until = Instant::now() + SPREADING_MAX;
     let applied = |peer: LogRecipients| async move {
-        // One that is not reached goes by what it knows.
+        // An unreachable peer is not waited for.
         while timeout_at(until, ask(Some(&peer.epoch), ReadEpoch))
             .await
             .is_ok_and(|it| it.is_ok_and(|its| its < revision))

@@ -1,8 +1,8 @@
 //! Which revision of the metadata every request to this node sees.
 //!
-//! A change goes from the log to the ring manager, and from there to the workers' threads. A client
-//! may be faster than that, so its change is not answered before it has arrived. A mailbox keeps
-//! its order: an actor that answers a later question has handled the change.
+//! A change travels from the log to the ring manager, and from there to the worker threads. A
+//! client may be faster, so its change is not acknowledged before it has arrived. Mailboxes keep
+//! their order, so an actor that answers a later message has handled the change.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -31,7 +31,8 @@ impl InForce {
         self.holders.push(holder);
     }
 
-    /// The metadata of this revision has been sent to the log's followers.
+    /// Records that this revision has been sent to the log's followers. It takes effect once all
+    /// holders have handled it.
     pub(super) fn announced(&self, revision: u64) {
         if self.holders.is_empty() {
             return self.revision.set(revision);

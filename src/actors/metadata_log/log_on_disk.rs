@@ -1,12 +1,11 @@
-//! The replicated log on this node's disk: written in order, one batch at a time, and tried again
-//! where the disk had no room.
+//! Stores the replicated log on this node's disk. Batches are written in order, one at a time, and
+//! retried if the disk is full.
 //!
 //! ```text
-//!  log/id              the number under which this node takes part, where that is not its
-//!                      directory's id
+//!  log/id              this node's id in the log, if that is not its directory's id
 //!  log/hard            term, vote, commit
-//!  log/snapshot        the state that the dropped entries led to
-//!  log/entry/INDEX     the entries behind it (8 bytes, big endian)
+//!  log/snapshot        the state after the compacted entries
+//!  log/entry/INDEX     the entries after the snapshot (INDEX is 8 bytes, big endian)
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -27,17 +26,17 @@ const HARD_KEY: &[u8] = b"log/hard";
 const SNAPSHOT_KEY: &[u8] = b"log/snapshot";
 const ENTRY_PREFIX: &[u8] = b"log/entry/";
 
-/// The committing thread has written a part of the log, or refused it.
+/// The commit thread has written or refused a batch of the log.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct LogWritten(pub CommitOutcome);
 
 /// What the disk holds of the log.
 pub(crate) struct LoadedLog {
-    /// The number under which this node takes part.
+    /// This node's id in the log.
     pub(crate) id: u64,
     pub(crate) stored: Stored,
-    /// It has just begun, and is not on the disk yet.
+    /// Whether the log has just been created and is not on disk yet.
     pub(crate) is_new: bool,
 }
 
@@ -45,29 +44,29 @@ pub(crate) struct LoadedLog {
 pub(crate) struct LogOnDisk {
     committer: Box<dyn Committer>,
     last_ticket: u64,
-    /// What is to be written, the oldest first; the first is on its way if `writing`.
+    /// The batches to write, the oldest first. The first is in flight if `writing` is set.
     queue: VecDeque<Queued>,
     writing: bool,
     /// The entries that are on the disk now.
     on_disk: Extent,
-    /// The entries that are there once all of the queue is.
+    /// The entries that will be on disk once the whole queue is written.
     entries: Extent,
 }
 
-/// Places of entries: from the first number up to, and without, the second.
+/// A range of entry indexes: start (inclusive) and end (exclusive).
 type Extent = (u64, u64);
 
 struct Queued {
     batch: Batch,
-    /// What waits for it.
+    /// The number to report to the log group once the batch is on disk.
     then: Option<u64>,
     /// The entries that are on the disk once it is written.
     entries: Extent,
 }
 
 impl LogOnDisk {
-    /// Reads what earlier lives left. A log that is damaged counts as none: this node takes part
-    /// under the number `fresh` then.
+    /// Loads the stored log. A damaged log is discarded, and this node then takes part under the id
+    /// `fresh`.
     pub(crate) fn load(
         storage: &dyn Storage,
         committer: Box<dyn Committer>,
@@ -82,8 +81,8 @@ impl LogOnDisk {
         let mut disk = Self { committer, last_ticket: 0, queue, writing: false, on_disk, entries: on_disk };
         let own_id = read::<u64>(storage, ID_KEY)?;
         let id = own_id.unwrap_or(directory);
-        // All founders begin with the same log. If only the first that is ready had it, none of the
-        // others could lead until it had handed it on.
+        // All founders start with the same log. If only the first one had it, no other could lead
+        // until that one had replicated it.
         let is_founder = founded.log_ids.get(node) == Some(&directory);
         let begins_with_all =
             own_id.is_none() && is_founder && founded.joined.as_ref().is_none_or(|joined| joined.is_as_founded());
@@ -105,8 +104,8 @@ impl LogOnDisk {
         Ok((disk, loaded))
     }
 
-    /// The log begins anew with this, under another number: all at once, for a crash must leave the
-    /// one or the other.
+    /// Replaces the log with `begun`, under a new id. It uses one batch, because a crash must leave
+    /// either the old log or the new one.
     pub(crate) fn begin_anew(&mut self, id: u64, begun: &Stored) {
         let mut batch = self.without_entries(id);
         self.add(&mut batch, Change::Restore(begun.snapshot.clone()));
@@ -114,8 +113,7 @@ impl LogOnDisk {
         self.push(batch, None);
     }
 
-    /// Nothing of the log is believed any more; from now on this node takes part under another
-    /// number.
+    /// Discards the whole log. From now on this node takes part under the new id.
     pub(crate) fn forget(&mut self, id: u64) {
         let mut batch = self.without_entries(id);
         batch.delete(Space::Meta, Bytes::from_static(HARD_KEY));
@@ -123,10 +121,9 @@ impl LogOnDisk {
         self.push(batch, None);
     }
 
-    /// What was still to be written belongs to what is forgotten, and so do the requests that wait
-    /// for it. The batch that takes its place begins by deleting every entry that is on the disk,
-    /// or comes there with what is being written: one that stayed would not fit to later ones at
-    /// the next start.
+    /// Starts the batch that replaces the log, and drops the queued writes and their waiters. The
+    /// batch deletes every entry that is on disk or in flight, because a leftover entry would not
+    /// match the new ones at the next start.
     fn without_entries(&mut self, id: u64) -> Batch {
         self.queue.truncate(usize::from(self.writing));
         self.queue.iter_mut().for_each(|queued| queued.then = None);
@@ -141,7 +138,7 @@ impl LogOnDisk {
         batch
     }
 
-    /// Writes changes behind all that was to be written before.
+    /// Queues changes behind all earlier ones.
     pub(crate) fn write(&mut self, changes: Vec<Change>, then: Option<u64>) {
         let mut batch = Batch::default();
         batch.demand_sync();
@@ -186,7 +183,8 @@ impl LogOnDisk {
         indexes.for_each(|index| batch.delete(Space::Meta, entry_key(index)));
     }
 
-    /// One batch at a time: a later one must not be on the disk where an earlier one was refused.
+    /// Submits the next batch, unless one is in flight. A later batch must not reach the disk after
+    /// an earlier one was refused.
     pub(crate) fn write_next(&mut self) {
         if self.writing {
             return;
@@ -198,8 +196,8 @@ impl LogOnDisk {
         }
     }
 
-    /// What waits for the batch that has been written; `None` where it was refused: it is tried
-    /// again at the next [`write_next`](Self::write_next).
+    /// Handles the outcome of a batch, and returns its `then`. A refused batch returns `None`, and
+    /// the next [`write_next`](Self::write_next) retries it.
     pub(crate) fn written(&mut self, outcome: &CommitOutcome) -> Option<u64> {
         self.writing = false;
         if outcome.result.is_err() {
@@ -212,13 +210,13 @@ impl LogOnDisk {
     }
 }
 
-/// The metadata as the last snapshot has them: what is known before the log has been read.
+/// Returns the metadata of the stored snapshot, without replaying the log.
 pub fn stored_metadata(storage: &dyn Storage) -> Result<Option<Metadata>, ReadError> {
     let snapshot: Option<Snapshot> = read(storage, SNAPSHOT_KEY)?;
     Ok(snapshot.and_then(|snapshot| Metadata::from_bytes(&snapshot.state)))
 }
 
-/// Those who take part from the beginning: all members, the first of them by name as voters.
+/// Returns the initial electorate. All founders take part, and the first ones by name vote.
 fn first_electorate(founded: &FoundedCluster) -> Electorate {
     let ids: Vec<u64> = founded.log_ids.values().copied().collect();
     let (voters, learners) = ids.split_at(ids.len().min(crate::consensus::VOTERS_MAX));
@@ -231,12 +229,12 @@ fn first_electorate(founded: &FoundedCluster) -> Electorate {
 }
 
 struct FoundLog {
-    /// `None`: there is nothing.
+    /// `None` if no log is stored.
     stored: Option<Stored>,
     extent: (u64, u64),
 }
 
-/// What is there, and whether it is damaged.
+/// Returns the stored log, and whether it is damaged.
 fn read_log(storage: &dyn Storage) -> Result<(FoundLog, bool), ReadError> {
     let mut is_damaged = false;
     let snapshot: Option<Snapshot> = read_or_note(storage, SNAPSHOT_KEY, &mut is_damaged)?;
@@ -291,7 +289,7 @@ fn entry_index(key: &[u8]) -> Option<u64> {
     index.try_into().ok().map(u64::from_be_bytes)
 }
 
-/// What is known of every number in the log: whose it is.
+/// Maps each member's log id to its name.
 pub(crate) fn by_number(members: &BTreeMap<NodeId, Enrolled>) -> BTreeMap<u64, NodeId> {
     members.iter().map(|(node, member)| (member.log_id, node.clone())).collect()
 }
@@ -305,7 +303,7 @@ mod tests {
     use crate::messages::cluster::ClusterIdentity;
     use crate::storage::{MemoryStorage, Persist};
 
-    /// Writes at once, and keeps what it has to report.
+    /// A committer that writes at once and collects the outcomes.
     struct AtOnce {
         storage: MemoryStorage,
         outcomes: Arc<Mutex<Vec<CommitOutcome>>>,
@@ -329,7 +327,7 @@ mod tests {
         loaded: LoadedLog,
     }
 
-    /// The number of a log that is not believed.
+    /// The new id that a damaged log gets.
     const FRESH: u64 = 99;
 
     fn load(storage: &MemoryStorage) -> Fixture {
@@ -353,7 +351,7 @@ mod tests {
     }
 
     impl Fixture {
-        /// Everything is written that can be.
+        /// Writes all batches that the disk accepts.
         fn settle(&mut self) {
             self.disk.write_next();
             while let Some(outcome) = { self.outcomes.lock().expect("one thread").pop() } {

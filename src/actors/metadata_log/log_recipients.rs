@@ -1,5 +1,4 @@
-//! Where the messages of one member of the log of metadata go: this node's own part in it, or a
-//! `Peer`.
+//! The recipients of one member of the metadata log: this node's own actor, or a `Peer`.
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
@@ -12,13 +11,13 @@ use crate::messages::together::Together;
 pub struct LogRecipients {
     /// Takes the log's messages.
     pub step: Recipient<Together<StepLog>>,
-    /// Hears who takes part.
+    /// Receives the log id under which a member takes part.
     pub enrol: Recipient<Together<EnrolLog>>,
     /// Takes proposals, if it leads.
     pub propose: Recipient<Together<Propose>>,
-    /// Says how far it is.
+    /// Reports the revision of its metadata.
     pub epoch: Recipient<Together<ReadEpoch>>,
-    /// Says what it goes by.
+    /// Returns its effective metadata.
     pub fetch: Recipient<Together<FetchMetadata>>,
 }
 

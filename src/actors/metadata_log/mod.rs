@@ -1,10 +1,10 @@
-//! Takes part in the replicated log of metadata: carries what `LogGroup` decides to the disk and to
-//! the other members, and applies what is agreed on.
+//! Runs this node's member of the replicated metadata log. It stores and sends what `LogGroup`
+//! decides, and applies the committed commands.
 //!
-//! Peers' logs and operators' `ChangeTables` speak to it; `RingManager` and the `Node` shards hear
-//! of each change. It decides neither who leads nor what a command does. If it dies the process
-//! does; what was agreed on is on the disks of most voters. Reading and writing items never waits
-//! for it.
+//! It receives the messages of the peers' logs and commands such as `ChangeTables`. `RingManager`
+//! and the `Node` shards are notified of each change. It decides neither who leads nor what a
+//! command does. If it dies, so does the process. Committed entries are on the disks of a majority
+//! of the voters. Reads and writes of items never wait for it.
 
 mod catch_up;
 pub(super) mod change_metadata;
@@ -51,57 +51,57 @@ use crate::metadata::{Command, CommandError, Enrolled, Metadata, RingChange};
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
-/// One tick of the log's clock: a leader is heard of every five, and missed after twenty to forty.
+/// One tick of the log's clock. A leader sends a heartbeat every 5 ticks, and an election starts
+/// after 20 to 40 ticks without one.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often a leader looks whether the right members vote, and a node that does not take part says
-/// so.
+/// How often a leader reviews the voters, and a node outside the log asks to be enrolled.
 const CARE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A node that has heard of no leader for so long may have been removed, and says who it is.
+/// A node without a leader for this long may have been removed from the log, and asks to be
+/// enrolled.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);
 
-/// A voter that has been away for so long gives its vote to a member that is there: longer than a
-/// restart takes.
+/// A voter that is unreachable for this long is replaced by a reachable member. This is longer than
+/// a restart takes.
 const ABSENCE_MAX: Duration = Duration::from_secs(30);
 
-/// A proposal that is not agreed on within this time may be so later; its proposer waits no longer.
-const PROPOSAL_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a proposer waits. A proposal that times out may still be committed later.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So many applied entries are replaced by a snapshot.
+/// The number of applied entries that triggers compaction into a snapshot.
 const ENTRIES_MAX: usize = 256;
 
-/// What a [`MetadataLog`] is told.
+/// The dependencies and settings of a [`MetadataLog`].
 pub struct MetadataLogParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// As it was founded.
+    /// The cluster as it was founded.
     pub founded: FoundedCluster,
     /// The id of this node's data directory.
     pub directory: u64,
     /// The other members.
     pub peers: BTreeMap<NodeId, LogRecipients>,
-    /// For reading, at the start.
+    /// For loading the log at startup.
     pub storage: Arc<dyn Storage>,
-    /// For writing; reports by [`LogWritten`].
+    /// Writes the log, and reports to this actor with [`LogWritten`].
     pub committer: Box<dyn Committer>,
-    /// Told when the storage has failed: the process must end.
+    /// Notified when the storage has failed and the process must end.
     pub storage_failed: Recipient<StorageFailed>,
-    /// Decides time-outs and the numbers of proposals.
+    /// Seeds the election timeouts and the numbers of proposals.
     pub seed: u64,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
 /// What an entry of the log holds.
 #[derive(Serialize, Deserialize)]
 struct Proposal {
-    /// Drawn by the proposer, which waits for it.
+    /// A random number by which the proposer recognizes its entry.
     number: u64,
     command: Command,
 }
 
-/// An actor waits for its proposal.
+/// A proposer that waits for its proposal to be applied.
 struct Waiting {
     until: Instant,
     at: usize,
@@ -115,25 +115,25 @@ pub struct MetadataLog {
     group: LogGroup,
     disk: LogOnDisk,
     metadata: Arc<Metadata>,
-    /// The newest that followers have been told: of the log, or of a peer.
+    /// The effective metadata: the newest that the followers have received, from the log or a peer.
     told: Arc<Metadata>,
-    /// The entry of the log that it goes up to at least.
+    /// A log index that `told` is known to include.
     told_index: u64,
-    /// Whether peers are being asked for something newer.
+    /// Whether peers are being asked for newer metadata.
     catches_up: bool,
     followers: Vec<Recipient<MetadataChanged>>,
     waiting: BTreeMap<u64, Waiting>,
-    /// Who sent messages under a number that the metadata do not know (yet).
+    /// The senders of messages whose log id is not in the metadata (yet).
     heard: BTreeMap<u64, NodeId>,
-    /// Under which number nodes said lately that they take part.
+    /// The log id that each node last announced, and when.
     numbers: BTreeMap<NodeId, (u64, Instant)>,
-    /// Since when members cannot be reached.
+    /// Since when each unreachable member has been unreachable.
     away: BTreeMap<NodeId, Instant>,
-    /// When it last knew of a leader.
+    /// When this node last knew of a leader.
     led: Instant,
-    /// The disk has refused the log, and that has been said.
+    /// Whether the disk refused the last write, which has then been logged.
     is_refused: bool,
-    /// What the futures of operators' requests look at.
+    /// The current leader, shared with the futures of running changes.
     leader: Rc<RefCell<Leader>>,
     in_force: InForce,
     storage_failed: Recipient<StorageFailed>,
@@ -141,7 +141,7 @@ pub struct MetadataLog {
     metrics: Metrics,
 }
 
-/// What the protocol refuses to begin with.
+/// The error for a log that cannot be started.
 fn damaged() -> ReadError {
     ReadError::Corrupt { space: Space::Meta, key_hex: "the log of metadata".to_owned() }
 }
@@ -150,17 +150,17 @@ fn newest<'a>(one: &'a Metadata, other: &'a Metadata) -> &'a Metadata {
     if other.revision() > one.revision() { other } else { one }
 }
 
-/// What became of messages to one node.
+/// The outcome of sending messages to one node.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct StepsEnded {
-    /// The receivers' numbers, and what was said.
+    /// The receiver's log id and the kind of each message.
     messages: Vec<(u64, Kind)>,
     arrived: bool,
 }
 
 impl MetadataLog {
-    /// Reads what earlier lives left, and applies what is known to be agreed on.
+    /// Loads the stored log, and applies the entries that are known to be committed.
     pub fn open(parts: MetadataLogParts) -> Result<Self, ReadError> {
         let MetadataLogParts { view, founded, directory, storage, seed, .. } = parts;
         let mut rng = StdRng::seed_from_u64(seed);
@@ -204,17 +204,18 @@ impl MetadataLog {
             metrics: parts.metrics,
         };
         let effects = log.group.take_effects();
-        log.carry_out(effects, None);
+        log.apply_effects(effects, None);
         Ok(log)
     }
 
-    /// What is agreed on, as far as this node knows.
+    /// Returns the metadata that the local log has applied.
     pub fn metadata(&self) -> &Arc<Metadata> {
         &self.metadata
     }
 
-    /// `here` is told what becomes of messages; before the actor runs there are none.
-    fn carry_out(&mut self, effects: Vec<Effect>, here: Option<&Addr<Self>>) {
+    /// Runs the log group's effects. `here` receives the outcome of sent messages. It is `None`
+    /// before the actor starts, and nothing is sent then.
+    fn apply_effects(&mut self, effects: Vec<Effect>, here: Option<&Addr<Self>>) {
         let mut to_send: BTreeMap<NodeId, Vec<LogMessage>> = BTreeMap::new();
         for effect in effects {
             match effect {
@@ -299,7 +300,7 @@ impl MetadataLog {
         }
         // A node that has just joined already has newer metadata than the first entries of the log
         // that it replays.
-        self.tell_of(&Arc::clone(&self.metadata), self.group.applied());
+        self.publish_metadata(&Arc::clone(&self.metadata), self.group.applied());
         self.metrics.metadata.stands(self.told.revision(), leads, self.group.entries(), changed && leads);
     }
 
@@ -315,17 +316,18 @@ impl MetadataLog {
 
     fn go_on(&mut self, ctx: &Context<Self>) {
         let effects = self.group.take_effects();
-        self.carry_out(effects, Some(&ctx.address()));
+        self.apply_effects(effects, Some(&ctx.address()));
     }
 
-    /// Has the members take part that should.
+    /// Periodic upkeep of the log's members: enrols this node or, as the leader, adjusts the
+    /// voters.
     fn care(&mut self, ctx: &Context<Self>) {
         if self.group.role() != LogRole::Leaderless {
             self.led = Instant::now();
         }
         self.ask_around(ctx);
-        // A node that was set back may take itself for a member that the others have removed long
-        // ago; they do not speak to it.
+        // A node restored from an old disk may use a log id that the others removed long ago. They
+        // send it nothing, so it has to announce itself.
         if !self.group.takes_part() || self.led.elapsed() >= LEADERLESS_MAX {
             let enrol = EnrolLog { from: self.view.local.clone(), log_id: self.group.id() };
             for peer in self.peers.values() {
@@ -359,7 +361,7 @@ impl MetadataLog {
         self.group.propose(bytes)
     }
 
-    /// A member that was about to leave and has been away for long will not say so itself.
+    /// Dismisses a leaving member that has long been unreachable, because it cannot do so itself.
     fn care_for_leavers(&mut self) {
         let is_gone = |node: &&NodeId| self.away.get(*node).is_some_and(|since| since.elapsed() >= ABSENCE_MAX);
         let gone = self.metadata.members().keys().filter(|node| self.metadata.is_leaving(node)).find(is_gone).cloned();
@@ -372,8 +374,8 @@ impl MetadataLog {
         }
     }
 
-    /// A member that goes while it leads, or votes, leaves the others with fewer votes than they
-    /// count on.
+    /// Gives up the leadership before leaving. A member that leaves as a leader or voter would
+    /// leave the others with fewer votes than they count on.
     fn resign_before_leaving(&mut self) {
         let is_another = |voter: &&u64| **voter != self.group.id();
         if self.metadata.is_leaving(&self.view.local)
@@ -400,7 +402,7 @@ impl MetadataLog {
         Box::pin(change_metadata(proposer, proposal))
     }
 
-    /// This node's log is not the one that the others know: it begins anew, under another number.
+    /// Restarts the local log under a new id, because it is not the log that the others know.
     fn begin_anew(&mut self, why: StepRefusal) {
         let id = self.rng.random();
         error!(%why, old = self.group.id(), new = id, "this node rejoins the metadata log under a new id");
@@ -419,8 +421,8 @@ impl MetadataLog {
         };
         let electorate = self.group.electorate();
         MetadataStatus {
-            epoch: self.goes_by().revision(),
-            digest: self.goes_by().digest(),
+            epoch: self.effective_metadata().revision(),
+            digest: self.effective_metadata().digest(),
             log_behind: self.log_behind(),
             leader: match &*self.leader.borrow() {
                 Leader::ThisNode => Some(self.view.local.clone()),
@@ -465,7 +467,7 @@ impl Handler<AwaitViewOf> for MetadataLog {
     }
 }
 
-/// The messages are taken in; what they lead to is said by messages of its own.
+/// The reply only confirms receipt. The log's responses travel as separate messages.
 impl Handler<Together<StepLog>> for MetadataLog {
     type Result = ();
 
@@ -507,7 +509,7 @@ impl Handler<LogWritten> for MetadataLog {
     fn handle(&mut self, LogWritten(outcome): LogWritten, ctx: &mut Self::Context) {
         let was_refused = std::mem::replace(&mut self.is_refused, outcome.result.is_err());
         if let Err(error) = &outcome.result {
-            // It is tried again with every tick.
+            // Every tick retries the write, so log only the first refusal.
             if !was_refused {
                 warn!(%error, "the metadata log cannot be written: retrying until the disk has room");
             }
@@ -517,7 +519,7 @@ impl Handler<LogWritten> for MetadataLog {
         }
         if let Some(number) = self.disk.written(&outcome) {
             let effects = self.group.persisted(number);
-            self.carry_out(effects, Some(&ctx.address()));
+            self.apply_effects(effects, Some(&ctx.address()));
         }
     }
 }
@@ -547,13 +549,13 @@ impl Handler<Together<Propose>> for MetadataLog {
             if let Command::ChangeRing(RingChange::Dismiss { node }) = &command
                 && self.is_voter(node)
             {
-                // Another member gets its vote first: it asks again.
+                // Another member must take over its vote first. The proposer retries.
                 answers.give(at, Err(ProposeError::NotLeader));
                 continue;
             }
             match self.propose(number, command) {
                 Ok(()) => {
-                    let until = Instant::now() + PROPOSAL_PATIENCE;
+                    let until = Instant::now() + PROPOSAL_TIMEOUT;
                     self.waiting.insert(number, Waiting { until, at, answers: answers.clone() });
                 }
                 Err(ProposeRefusal::NotLeader | ProposeRefusal::Busy) => answers.give(at, Err(ProposeError::NotLeader)),

@@ -1,15 +1,15 @@
-//! The way out where the disks of most voters are lost: the log begins anew at one node that kept
-//! its own.
+//! Recovers from the loss of most voters' disks. The log is restarted on one node that still has
+//! its disk.
 //!
 //! ```text
 //!   RecoverMetadata ──▶ ask all reachable nodes for newer metadata ──▶ count the voters
-//!                         ├─ enough of them may decide: refused
-//!                         └─ else: a log with one voter, all that is known, and a leap
+//!                         ├─ a majority may still decide: refuse
+//!                         └─ else: a new log with one voter, the newest metadata, and a `LEAP`
 //! ```
 //!
-//! The others take part again by themselves: who has a part of the old log is sent the new one as a
-//! later state of it, and who has none says so, as always. A voter that was given up and comes back
-//! all the same follows, too, and forgets what it agreed on without this node.
+//! The other nodes rejoin automatically. A node with part of the old log receives the new one as a
+//! later state of it, and a node without a log asks to be enrolled as usual. A voter that was
+//! declared lost and returns follows too, and forgets what it committed without this node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,11 +27,10 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::metadata::{ChangeError, RecoverError, RecoverMetadata, Recovery};
 use crate::metadata::Command;
 
-/// Who does not hear a leader says its number every second. What was said longer ago does not
-/// count.
-pub(super) const NUMBER_HOLDS: Duration = Duration::from_secs(5);
+/// How long an announced log id is trusted. A node without a leader announces its id every second.
+pub(super) const ANNOUNCED_ID_TTL: Duration = Duration::from_secs(5);
 
-/// All that the peers know has been taken over: describe it, or do it.
+/// The peers' newest metadata has been adopted, so the recovery can be described or run.
 #[derive(Message)]
 #[rtype(result = "Result<Recovery, RecoverError>")]
 struct Decide(RecoverMetadata);
@@ -51,7 +50,7 @@ async fn recover(
     here: Addr<MetadataLog>,
     request: RecoverMetadata,
 ) -> Result<Recovery, RecoverError> {
-    // What it finds is with the log before the next message is.
+    // Its result reaches the log's mailbox before `Decide` does.
     ask_the_furthest(peers, known, here.clone()).await;
     here.send(Decide(request)).await.unwrap_or(Err(RecoverError::Unknown))
 }
@@ -77,7 +76,7 @@ impl Handler<Decide> for MetadataLog {
 }
 
 impl MetadataLog {
-    /// How the voters stand, if they are too few to decide.
+    /// Returns the state of each voter, or an error if the log can still decide without a recovery.
     fn survey(&self, lost: &[NodeId]) -> Result<Recovery, RecoverError> {
         let local = &self.view.local;
         match self.group.role() {
@@ -121,7 +120,7 @@ impl MetadataLog {
     fn stands(&self, number: u64, lost: &BTreeSet<&NodeId>) -> (Option<NodeId>, VoterState) {
         let known = self.metadata.members().iter().find(|(_, member)| member.log_id == number);
         let Some((node, _)) = known else { return (None, VoterState::Gone) };
-        let said = self.numbers.get(node).filter(|(_, since)| since.elapsed() < NUMBER_HOLDS);
+        let said = self.numbers.get(node).filter(|(_, since)| since.elapsed() < ANNOUNCED_ID_TTL);
         let state = match said {
             _ if *node == self.view.local => VoterState::Here,
             Some((said, _)) if *said != number => VoterState::Gone,
@@ -132,8 +131,8 @@ impl MetadataLog {
         (Some(node.clone()), state)
     }
 
-    /// From now on this node decides, until others have caught up and vote as well. The future ends
-    /// once that is on the disk.
+    /// Makes this node the only voter until others have caught up. The future resolves once the new
+    /// log is on disk.
     fn go_on_alone(
         &mut self,
         confirmed: &NodeId,
@@ -160,7 +159,7 @@ impl MetadataLog {
         self.group = group;
         self.metadata = Arc::new(metadata);
         self.go_on(ctx);
-        // It changes nothing, and is agreed on once the disk has all that was written before it.
+        // This command changes nothing. It commits once all earlier writes are on disk.
         Ok(self.change(Command::Enrol { node: self.view.local.clone(), log_id: id }, ctx))
     }
 }

@@ -1,7 +1,6 @@
-//! Logs each record of an archived table that a shard stores, in the batch of the record itself.
+//! Logs each record that a shard stores for an archived table, in the same batch as the record.
 //!
-//! A full log refuses no write. It notes that changes are missing, and the archive takes a new
-//! base.
+//! A full log does not refuse writes. It records a gap, and the archive then takes a new base.
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
@@ -19,20 +18,21 @@ use crate::messages::together::Answers;
 use crate::metadata::Metadata;
 use crate::storage::{Space, Storage};
 
-/// Where [`Logged`] is kept, because a shard that starts may take writes before it hears of tables.
+/// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives
+/// the metadata.
 const LOGGED_KEY: &[u8] = b"logged-tables";
 
 /// The tables whose changes are logged.
 #[derive(Default, Serialize, Deserialize)]
 struct Logged {
-    /// Of the metadata that has said so.
+    /// The metadata revision that this list comes from.
     #[serde(rename = "epoch")]
     revision: u64,
-    /// The name that each is stored under, and its archive.
+    /// The storage name and the archive id of each table.
     tables: Vec<(String, u64)>,
 }
 
-/// What a shard knows of its log.
+/// A shard's state of the change log.
 pub(super) struct ShardLog {
     logged: Logged,
     life: u64,
@@ -41,7 +41,7 @@ pub(super) struct ShardLog {
 
 impl ShardLog {
     pub(super) fn load(storage: &dyn Storage, life: u64) -> Self {
-        // What cannot be read comes again with the metadata.
+        // An unreadable list is restored by the next metadata update.
         let stored = storage.get(Space::Meta, LOGGED_KEY).ok().flatten();
         let logged = stored.and_then(|bytes| rmp_serde::from_slice(&bytes).ok()).unwrap_or_default();
         Self { logged, life, count: 0 }
@@ -53,7 +53,8 @@ impl Node {
         let archived = |table: &TableSchema| table.archive_id().map(|id| (table.storage_name().into_owned(), id));
         let tables: Vec<_> = metadata.tables().iter().filter_map(archived).collect();
         if metadata.revision() >= self.log.logged.revision && tables != self.log.logged.tables {
-            // If the table is dropped later, its old archive must not pass for complete.
+            // Mark the end of the archive, so that it does not look complete if the table is
+            // dropped later.
             for (name, archive) in self.log.logged.tables.iter().filter(|logged| !tables.contains(logged)) {
                 if metadata.tables().iter().any(|table| table.storage_name() == **name) {
                     self.gathered.put(Space::Meta, log_entry::end_key(*archive), Bytes::new());
@@ -67,7 +68,7 @@ impl Node {
         }
     }
 
-    /// The decision of a transaction goes to the archives of all its tables.
+    /// Logs a stored record. A transaction's decision goes to the archives of all its tables.
     pub(super) fn log_change(&mut self, at: &StorageKey, siblings: &Siblings) {
         if self.log.logged.tables.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! What a `Node` shard does for the garbage collector: drops the payload of expired values, says
-//! what it holds of a key, deletes tombstones.
+//! A `Node` shard's part in garbage collection. It drops the payload of expired values, reports its
+//! copy of a key, and deletes tombstones.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,25 +22,26 @@ use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::messages::together::{Answers, Together};
 use crate::storage::{ScanRange, Space};
 
-/// Entries of the garbage list that are looked at together.
+/// How many entries of the garbage list are scanned at once.
 const ENTRIES: usize = 1024;
 
-/// What an entry of the garbage list has led to.
-enum Found {
-    /// It was not read: it is none of this shard's, or about to change, or not due.
+/// The result of examining one entry of the garbage list.
+enum EntryOutcome {
+    /// The record was not read, because it belongs to another shard, is about to change, or is not
+    /// due.
     Passed(Option<Kept>),
-    /// It was read.
+    /// The record was read, and cannot be collected now.
     Read(Option<Kept>),
-    /// It was read, and the other replicas have to be asked.
+    /// The record is dead here. The other replicas must be asked before it is deleted.
     Dead(DeadRecord),
 }
 
 impl Node {
-    /// Drops what has expired of a record of this shard. Returns what is left of it, if that cannot
-    /// be read by any client.
+    /// Drops the expired values of a record. Returns the record if nothing was left to drop and no
+    /// client can read any of it.
     fn reap(&mut self, at: &StorageKey, key: RecordKey, record: &StoredRecord) -> Option<DeadRecord> {
-        // By a clock that is ahead a value may seem to have expired that has not: it is hidden
-        // meanwhile, and must be there afterwards.
+        // A clock that is ahead makes a value look expired too early. So an expired value is only
+        // hidden at first, and its payload stays for a minimum age.
         let mut reaped = record.siblings.clone();
         if reaped.reap((self.wall)().saturating_sub(self.limits.expired_min_age_ms)) {
             self.metrics.garbage.ttl_reaped.inc();
@@ -54,13 +55,12 @@ impl Node {
         Some(DeadRecord { tombstone, since_ms, is_expired })
     }
 
-    fn look_at(&mut self, listed: &Bytes, entry: &GarbageEntry, reap: &ReapExpired) -> Found {
-        let Ok(key) = RecordKey::try_from(entry.record.clone()) else { return Found::Passed(None) };
+    fn look_at(&mut self, listed: &Bytes, entry: &GarbageEntry, reap: &ReapExpired) -> EntryOutcome {
+        let Ok(key) = RecordKey::try_from(entry.record.clone()) else { return EntryOutcome::Passed(None) };
         let at = StorageKey { space: Space::Records, key: entry.record.clone() };
-        // A write on its way starts from what it found; its successor is looked at on the next
-        // walk.
+        // A pending write is based on the current record. The next walk examines its result.
         if !self.owns(key.partition()) || self.pending.contains(&at) || self.is_left_over(&key) {
-            return Found::Passed(None);
+            return EntryOutcome::Passed(None);
         }
         let (min_age, View { topology, local, .. }) = (reap.tombstones_min_age, &*reap.view);
         let age = Duration::from_millis((self.wall)().saturating_sub(entry.at_ms));
@@ -68,23 +68,23 @@ impl Node {
             Fate::Expires => None,
             Fate::Deleted | Fate::Expired => why_kept(topology, local, key.partition(), age, min_age),
         };
-        // Who decides has had time to: the entry may not be right.
+        // The collecting node has had enough time by now, so check whether the entry is wrong.
         let is_overdue = age >= 2 * min_age;
         if kept.is_some() && !is_overdue {
-            return Found::Passed(kept);
+            return EntryOutcome::Passed(kept);
         }
-        // Past the cache: a walk must not drive out of it what is read often. A damaged record is
-        // for anti-entropy, which hears of it from those that need it.
-        let Ok(stored) = self.storage.get(at.space, &at.key) else { return Found::Read(None) };
+        // Bypass the cache, so that a walk does not evict hot records. A damaged record is left to
+        // anti-entropy, which learns of it from the requests that need the record.
+        let Ok(stored) = self.storage.get(at.space, &at.key) else { return EntryOutcome::Read(None) };
         let record = stored.and_then(|bytes| StoredRecord::from_bytes(&bytes));
         if record.as_ref().and_then(|record| GarbageEntry::of(&at.key, &record.siblings)).as_ref() != Some(entry) {
             self.gathered.delete(Space::Meta, listed.clone());
             self.pending.add(StorageKey { space: Space::Meta, key: listed.clone() }, None);
-            return Found::Read(None);
+            return EntryOutcome::Read(None);
         }
         match record.and_then(|record| self.reap(&at, key, &record)) {
-            Some(dead) if kept.is_none() => Found::Dead(dead),
-            _ => Found::Read(kept),
+            Some(dead) if kept.is_none() => EntryOutcome::Dead(dead),
+            _ => EntryOutcome::Read(kept),
         }
     }
 
@@ -96,7 +96,7 @@ impl Node {
         if self.pending.contains(&at) {
             return CopyState::Other;
         }
-        // Past the cache: what counts is on the disk.
+        // Bypass the cache, because only the copy on disk counts.
         match self.stored(&at) {
             Ok(None) => CopyState::Absent,
             Ok(Some(record)) if self.is_dead(&at, &record, tombstone) => CopyState::Same,
@@ -104,14 +104,15 @@ impl Node {
         }
     }
 
-    /// Whether this is the record in question, and no client can read anything of it, by this
-    /// node's clock too.
+    /// Whether `held` matches the tombstone, and has no visible version by this node's clock
+    /// either.
     fn is_dead(&self, at: &StorageKey, held: &StoredRecord, tombstone: &Tombstone) -> bool {
         let is_visible = held.siblings.visible((self.wall)()).next().is_some();
         !is_visible && Digest::of_record(&at.key, &held.siblings) == tombstone.digest
     }
 
-    /// Puts the deletion on its way to the disk, where exactly this is held.
+    /// Queues the deletion of the record if it matches the tombstone exactly. Returns whether it
+    /// did.
     fn collect(&mut self, tombstone: &Tombstone) -> bool {
         if self.keeps_all || self.copy_state(tombstone) != CopyState::Same {
             return false;
@@ -124,7 +125,7 @@ impl Node {
         true
     }
 
-    /// What was on its way to the disk by now is there, or was refused.
+    /// Calls `then` once all writes that are pending now are on disk, or one has been refused.
     pub(super) fn when_durable(&mut self, then: impl Fn(Result<(), CollectError>) + Send + Sync + 'static) {
         let refused = self.trees.refused_since_now();
         let settled = Answers::new(move |_, outcome: Result<(), _>| {
@@ -147,17 +148,17 @@ impl Handler<ReapExpired> for Node {
         for (listed, _) in page.entries {
             let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
             if entry.fate == Fate::Expires && entry.at_ms > expired_by_ms {
-                // So do all behind it.
+                // The list is sorted by time, so no later entry of this kind is due either.
                 slice.resume_after = Some(Fate::Expires.end());
                 break;
             }
             let found = self.look_at(&listed, &entry, &reap);
-            read += usize::from(!matches!(found, Found::Passed(_)));
+            read += usize::from(!matches!(found, EntryOutcome::Passed(_)));
             match found {
-                Found::Passed(why) | Found::Read(why) => {
+                EntryOutcome::Passed(why) | EntryOutcome::Read(why) => {
                     why.into_iter().for_each(|why| slice.kept.add(why, entry.fate == Fate::Expired, entry.at_ms));
                 }
-                Found::Dead(dead) => slice.dead.push(dead),
+                EntryOutcome::Dead(dead) => slice.dead.push(dead),
             }
             if read == reap.limit {
                 slice.resume_after = Some(listed);

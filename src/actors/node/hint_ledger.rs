@@ -1,8 +1,8 @@
-//! What a `Node` remembers of its hints: which node each waits for, and of which ranges a node
-//! misses writes that no hint will bring.
+//! A `Node`'s in-memory index of its hints, by target node, and of its dirty ranges. A range is
+//! dirty if its node has missed writes that no hint will deliver.
 //!
-//! Both are read from disk when the node starts: hints lie under their target and key, dirty ranges
-//! in the metadata.
+//! Both are loaded from disk at startup. Hints are stored under their target and key, and dirty
+//! ranges in the meta keyspace.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +21,14 @@ use crate::storage::{ReadError, ScanRange, Space, Storage};
 /// How many hints are read from disk at once when a node starts.
 const LOAD_SLICE: usize = 1024;
 
-/// Where dirty ranges are kept: partition (4 bytes) and node follow.
+/// The key prefix of dirty ranges. The partition (4 bytes) and the node follow.
 const DIRTY_KEY_PREFIX: &[u8] = b"hints_dirty/";
 
 /// Which hints a shard keeps, by target. The hints themselves are on disk.
 pub(crate) struct HintLedger {
-    /// None of them empty.
+    /// A target without hints has no entry.
     targets: BTreeMap<NodeId, Waiting>,
-    /// Shows the sums over all shards.
+    /// The gauges sum over all shards.
     metrics: Metrics,
 }
 
@@ -46,7 +46,7 @@ impl HintLedger {
             let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
             let page = storage.scan(Space::Hints, range, LOAD_SLICE)?;
             let sized = page.entries.iter().map(|(key, value)| (key, value.len() as u64, since_ms(value)));
-            // A damaged hint is the oldest: it is looked at first, and then found out.
+            // A damaged hint counts as the oldest, so it is read first and detected early.
             for (key, bytes, since_ms) in sized.chain(page.corrupt.iter().map(|key| (key, 0, 0))) {
                 let Some((target, record)) = hint_parts(key) else { continue };
                 if record.partition().shard_of(shards) == shard {
@@ -79,7 +79,7 @@ impl HintLedger {
         self.targets.get(target)
     }
 
-    /// Whether a hint of this key waits, for whomever.
+    /// Whether there is a hint of this key for any target.
     pub(crate) fn keeps(&self, key: &RecordKey) -> bool {
         self.targets.values().any(|waiting| waiting.contains(key))
     }
@@ -103,30 +103,30 @@ fn pending(target: &NodeId, waiting: &Waiting) -> HintsPending {
     HintsPending { target: target.clone(), keys: waiting.len() as u64, bytes: waiting.bytes() }
 }
 
-/// When a stored hint was first kept; one that cannot be read counts as the oldest.
+/// Returns when a hint was first stored, in Unix ms. An unreadable hint counts as the oldest.
 pub(crate) fn since_ms(value: &[u8]) -> u64 {
     StoredRecord::from_bytes(value).map_or(0, |record| record.born.unix_ms())
 }
 
-/// The ranges of this shard's partitions of which a node misses writes that no hint will bring.
+/// The ranges of this shard in which a node has missed writes that no hint will deliver.
 #[derive(Default)]
 pub(crate) struct DirtyRanges {
     ranges: BTreeMap<(PartitionId, NodeId), Mark>,
 }
 
 struct Mark {
-    /// How often something was missed in this life.
+    /// How many writes were missed since the process started.
     times: u64,
-    /// The disk refused it: it has to be written again.
+    /// Whether the disk refused the mark, so that it must be written again.
     unsaved: bool,
 }
 
 impl DirtyRanges {
-    /// Reads those that belong to the shard.
+    /// Loads the ranges that belong to the shard.
     pub(crate) fn load(storage: &dyn Storage, shard: usize, shards: usize) -> Result<Self, ReadError> {
         let page = storage.scan(Space::Meta, ScanRange::prefix(DIRTY_KEY_PREFIX), usize::MAX)?;
         let mut dirty = Self::default();
-        // Of a damaged mark the key still says all.
+        // A damaged mark is still usable, because its key holds all the information.
         for key in page.entries.into_iter().map(|(key, _)| key).chain(page.corrupt) {
             if let Some(range) = range_of(&key)
                 && range.0.shard_of(shards) == shard
@@ -137,7 +137,8 @@ impl DirtyRanges {
         Ok(dirty)
     }
 
-    /// Something was missed. Where the mark has to be written; `None`: it is there, or on its way.
+    /// Records a missed write. Returns the key of the mark to store, or `None` if the mark is
+    /// already stored or pending.
     pub(crate) fn mark(&mut self, partition: PartitionId, peer: &NodeId) -> Option<StorageKey> {
         let mut is_new = false;
         let mark = self.ranges.entry((partition, peer.clone())).or_insert_with(|| {
@@ -148,14 +149,14 @@ impl DirtyRanges {
         is_new.then(|| storage_key(partition, peer))
     }
 
-    /// The disk has refused what was written there.
+    /// Records that the disk refused the mark at this key.
     pub(crate) fn refused(&mut self, at: &StorageKey) {
         if let Some(mark) = range_of(&at.key).and_then(|range| self.ranges.get_mut(&range)) {
             mark.unsaved = true;
         }
     }
 
-    /// What has to be written again.
+    /// Returns the keys of the marks that must be written again.
     pub(crate) fn take_unsaved(&mut self) -> Vec<StorageKey> {
         let refused = self.ranges.iter_mut().filter(|(_, mark)| mark.unsaved);
         let take = |((partition, peer), mark): (&(PartitionId, NodeId), &mut Mark)| {
@@ -165,8 +166,8 @@ impl DirtyRanges {
         refused.map(take).collect()
     }
 
-    /// Another node remembers the range. Where its mark has to be deleted; `None`: more was missed
-    /// since, or nothing is known of it.
+    /// Forgets a range that another node now tracks. Returns the key of the mark to delete, or
+    /// `None` if the range is unknown or has missed more writes since it was listed.
     pub(crate) fn forget(&mut self, range: &DirtyRange) -> Option<StorageKey> {
         let key = (range.partition, range.peer.clone());
         if self.ranges.get(&key)?.times != range.times {

@@ -1,7 +1,7 @@
-//! The hints of a `Node`: taken within their bounds, shown to hinted handoff, deleted once they are
-//! settled.
+//! The hints of a `Node`. It stores them within their limits, lists them for hinted handoff, and
+//! deletes them once they are settled.
 //!
-//! What is refused here does not count toward W. A dirty range records that the target misses it.
+//! A refused hint does not count toward W. A dirty range records that its target missed the write.
 
 use std::rc::Rc;
 
@@ -22,10 +22,10 @@ use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::metrics::HintLoss;
 use crate::storage::Space;
 
-/// At most one line per shard is logged in this time about hints that are not kept, in ms.
+/// The shortest time between a shard's log lines about lost hints, in ms.
 const LOSS_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How many hints were not kept, and how many of them have been logged.
+/// The lost hints that have not been logged yet, and the time of the last log line.
 #[derive(Default)]
 pub(super) struct Losses {
     unsaid: u64,
@@ -33,8 +33,8 @@ pub(super) struct Losses {
 }
 
 impl Node {
-    /// Whether this hint may be kept: it makes the copy no larger, or there is room for it. Else
-    /// whose hints are full.
+    /// Accepts a hint that does not grow the stored copy, or for which there is room. Otherwise
+    /// returns the target whose hints are full.
     pub(super) fn check_hint_room(&self, key: &RecordKey, slot: &Slot, payload_bytes: usize) -> Result<(), NodeId> {
         let Slot::HintFor(target) = slot else { return Ok(()) };
         let waiting = self.hints.waiting(target);
@@ -44,7 +44,7 @@ impl Node {
         if bounds.take(held, growth) { Ok(()) } else { Err(target.clone()) }
     }
 
-    /// A write for another node is not kept here: it will have to be found by comparing.
+    /// Records that a hint is not kept, so that anti-entropy repairs its range.
     pub(super) fn lose_hint(&mut self, partition: PartitionId, target: &NodeId, why: HintLoss) {
         self.metrics.hint_lost(why);
         if let Some(at) = self.dirty.mark(partition, target) {
@@ -64,8 +64,8 @@ impl Node {
         self.pending.add(at, None);
     }
 
-    /// A write of a hint or a mark, or a deletion, was refused: the disk holds what it held before.
-    pub(super) fn unkeep(&mut self, written: &Written) {
+    /// Corrects the bookkeeping after the disk refused a hint, a mark or a deletion.
+    pub(super) fn undo_refused(&mut self, written: &Written) {
         match written.at.space {
             Space::Hints if !written.superseded => {
                 let Some((target, key)) = hint_parts(&written.at.key) else { return };
@@ -76,7 +76,7 @@ impl Node {
                 }
             }
             Space::Meta => self.dirty.refused(&written.at),
-            // It may have been left over.
+            // The record that was not deleted may be a leftover, which the sweep must find again.
             Space::Records if written.record.is_none() => self.sweep_again(),
             Space::Hints | Space::Records | Space::Indexes => {}
         }
@@ -86,7 +86,7 @@ impl Node {
         match self.storage.get(at.space, &at.key) {
             Ok(Some(bytes)) => self.hints.kept(target, key, bytes.len() as u64, since_ms(&bytes)),
             Ok(None) => self.hints.gone(target, &key),
-            // It is there, and will be found corrupt when it is handed over.
+            // The hint exists, and handoff will find that it is corrupt.
             Err(_) => {}
         }
     }
@@ -100,22 +100,22 @@ impl Node {
                 older.take(next.limit).map(|(_, key)| key.clone()).collect()
             }
         };
-        // Requests of clients wait behind these hints on the link to the target.
+        // Limit the page, because client requests queue behind it on the link to the target.
         let (mut hints, mut budget) = (Vec::with_capacity(keys.len()), self.limits.page_budget());
         for key in keys {
             let at = StorageKey::of(&key, &Slot::HintFor(next.target.clone()));
-            // A hint is read once: it must not drive out of the cache what is read often.
+            // Bypass the cache. A hint is read only once and must not evict hot records.
             match self.stored(&at) {
                 Ok(Some(record)) if budget.admit_record(key.as_bytes(), &record.siblings) => {
                     hints.push(hint(key, &record));
                 }
                 Ok(Some(_)) => break,
                 Err(ReadReplicaError::Corrupt) => {
-                    // No node needs it any more.
+                    // A corrupt hint is of no use to any node.
                     self.forget_hint(&next.target, &key, at);
                     self.lose_hint(key.partition(), &next.target, HintLoss::Corrupt);
                 }
-                // Not on disk yet: it comes with the next round.
+                // The hint is not on disk yet. The next round picks it up.
                 Ok(None) => {}
                 Err(error) => return Err(error),
             }
@@ -132,7 +132,7 @@ impl Node {
     fn settle(&mut self, target: &NodeId, hint: &Hint, how: Settlement) {
         let at = StorageKey::of(&hint.key, &Slot::HintFor(target.clone()));
         let unchanged = matches!(self.latest(&at), Ok(Some(record)) if record.siblings == hint.siblings);
-        // What stays is handed over once more.
+        // A hint that stays is handed over again.
         if !unchanged || self.keeps_all {
             return;
         }
@@ -177,7 +177,7 @@ impl Handler<CountHints> for Node {
     }
 }
 
-/// A request also gives another chance to the marks that a full disk has refused.
+/// A survey also retries the marks that a full disk has refused.
 impl Handler<SurveyHints> for Node {
     type Result = actix::MessageResult<SurveyHints>;
 

@@ -1,5 +1,5 @@
-//! Compares the indexes of a `Node` shard with its records, in both directions, and puts right what
-//! is wrong. What is on its way to the disk is left out: it brings its entries.
+//! Checks a `Node` shard's indexes against its records, in both directions, and repairs them.
+//! Records with a pending write are skipped, because that write updates their entries.
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
@@ -57,7 +57,7 @@ impl Node {
             if self.pending.contains(&StorageKey { space: Space::Records, key: record.as_bytes().clone() }) {
                 continue;
             }
-            // A copy that cannot be read says nothing of its entries.
+            // The entries of an unreadable record cannot be checked.
             let Ok(stored) = self.storage.get(Space::Records, record.as_bytes()) else { continue };
             let wrong = match stored.and_then(|bytes| StoredRecord::from_bytes(&bytes)) {
                 None => WrongKind::LeftOver,

@@ -1,15 +1,15 @@
-//! The indexes of a `Node` shard: their entries follow the records, in the same batch.
+//! The indexes of a `Node` shard. Entries are written in the same batch as their records.
 //!
 //! ```text
-//!   a record changes   entries of what it was go, entries of what it is come
-//!   an index is new    the shard enters the records that it holds, slice by slice; what is written
-//!                      meanwhile brings its entries
-//!   an index is gone   its entries are deleted, slice by slice
+//!   a record changes     its old entries are deleted and its new ones written
+//!   an index is added    the shard indexes its records, slice by slice; concurrent writes add
+//!                        their own entries
+//!   an index is dropped  its entries are deleted, slice by slice
 //! ```
 //!
-//! How far a build is stands in a mark on the disk, which is written with the entries. So it goes
-//! on where it was after a restart, and a shard that starts knows its indexes before it hears of
-//! the tables.
+//! A mark on disk records the progress of a build, and is written with the entries. So a build
+//! resumes after a restart, and a restarted shard knows its indexes before it receives the
+//! metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,10 +35,10 @@ use crate::messages::together::Together;
 use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
-/// Where the marks are kept, by shard and index.
+/// The key prefix of the build marks. The shard and the index follow.
 const MARK_KEY_PREFIX: &[u8] = b"index/";
 
-/// Entries that are looked at together: each costs the read of a record.
+/// How many entries are scanned at once. Each costs one read of a record.
 const ENTRIES_MAX: usize = 256;
 
 /// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
@@ -49,42 +49,43 @@ pub(super) struct NodeIndexes {
     shard: usize,
     shards: usize,
     by_table: BTreeMap<TableId, Vec<ShardIndex>>,
-    /// Tables that this shard was written to before it heard of them.
+    /// Tables that this shard took writes for before it received their metadata.
     unheard_of: BTreeSet<TableId>,
-    /// Indexes whose marks on the disk may claim too much, each with the ticket that deletes it.
+    /// Indexes whose marks on disk may overstate the progress, each with the ticket that deletes
+    /// the mark.
     stale_marks: BTreeMap<IndexOwner, u64>,
-    /// Whether it has heard of the tables in this life.
+    /// Whether the shard has received the metadata since the process started.
     is_told: bool,
     register: Arc<IndexRegister>,
 }
 
-/// An index, and how far this shard is with it.
+/// An index, and this shard's progress in building it.
 pub(super) struct ShardIndex {
     pub(super) owner: IndexOwner,
     pub(super) keys: IndexKeys,
     /// The name under which the table is stored.
     pub(super) table: String,
-    /// What the build goes on with; `None`: it is done.
+    /// Where the build continues, or `None` if it is complete.
     next: Option<Cursor>,
-    /// If a batch up to this ticket is refused, records may be missing that were passed over.
+    /// If a batch up to this ticket is refused, records that the build has passed may lack entries.
     uncertain_up_to: u64,
 }
 
-/// A place in a walk through the records of a table.
+/// A position in a walk through the records of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Cursor {
     partition: u32,
-    /// The last record seen there.
+    /// The last record seen in that partition.
     after: Option<Bytes>,
 }
 
 impl Cursor {
-    /// As the indexer keeps it between two slices.
+    /// Encodes the cursor for the indexer, which keeps it between slices.
     pub(super) fn to_bytes(&self) -> Bytes {
         [&self.partition.to_be_bytes()[..], self.after.as_deref().unwrap_or_default()].concat().into()
     }
 
-    /// The inverse.
+    /// Decodes the result of `to_bytes`.
     pub(super) fn after(bytes: &Bytes) -> Self {
         let Some((partition, last)) = bytes.split_first_chunk::<4>() else { return Self::default() };
         let after = (!last.is_empty()).then(|| bytes.slice(partition.len()..));
@@ -92,22 +93,22 @@ impl Cursor {
     }
 }
 
-/// Records as they are stored, by their keys, and where to go on; `None`: those were all.
+/// Stored keys and values, and the cursor to continue from (`None` at the end).
 type Walked = (Vec<(Bytes, Bytes)>, Option<Cursor>);
 
-/// What the disk says of an index.
+/// The stored build state of an index on one shard.
 #[derive(Serialize, Deserialize)]
 struct Mark {
     keys: IndexKeys,
     table: String,
-    /// Another number of shards divides the records anew.
+    /// The shard count. A different count divides the records differently, which voids `next`.
     shards: usize,
     next: Option<Cursor>,
 }
 
 impl NodeIndexes {
-    /// What the last life left. Any shard's mark says that there is an index; how far this one is
-    /// only its own says.
+    /// Loads the build marks. Any shard's mark proves that an index exists. Only this shard's mark
+    /// gives its progress.
     pub(super) fn load(
         storage: &dyn Storage,
         [shard, shards]: [usize; 2],
@@ -149,12 +150,12 @@ impl NodeIndexes {
         self.by_table.values_mut().flatten()
     }
 
-    /// Says how far this shard is. Before it knows the ring nothing can be said.
+    /// Reports this shard's progress to the register. It means nothing until the ring is known.
     fn note(&self, index: &ShardIndex, partitions: u32) {
         let owned = |upto: u32| (upto + self.shards as u32 - 1 - self.shard as u32) / self.shards as u32;
         let done = index.next.as_ref().map_or(partitions, |next| next.partition.min(partitions));
         let total = owned(partitions);
-        // The partition at hand is not done.
+        // The current partition is not finished yet.
         let done = if index.next.is_some() { owned(done).min(total.saturating_sub(1)) } else { total };
         let since = index.next.is_some().then(|| (Instant::now(), done));
         self.register.note(index.owner, [self.shard, self.shards], Progress { done, total, since });
@@ -175,7 +176,7 @@ impl ShardIndex {
     }
 }
 
-/// The indexes of which a disk says that all records there have their entries.
+/// Returns the indexes that all shards have finished building, according to the marks on disk.
 pub(crate) fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOwner>, ReadError> {
     let marks = storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries;
     let mut built: BTreeMap<IndexOwner, usize> = BTreeMap::new();
@@ -201,7 +202,7 @@ impl Node {
         self.ring.partitions()
     }
 
-    /// What a record was, and what it is, in the batch that is being gathered.
+    /// Adds the index changes for a replaced record to the current batch.
     pub(super) fn replace_entries(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
         let Ok(record) = RecordKey::try_from(at.key.clone()) else { return };
         let Some(table) = TableSchema::stored_id(record.table()) else { return };
@@ -209,20 +210,20 @@ impl Node {
             self.indexes.unheard_of.insert(table);
         }
         let Some(indexes) = self.indexes.by_table.get(&table) else { return };
-        // What is on its way may be refused, and what follows it taken: then the entries of this
-        // record must all come with it.
+        // An earlier, uncommitted write of this key may fail while this one commits. So write all
+        // index entries, not only the changed ones.
         let is_certain = !self.pending.contains(at);
         for index in indexes {
             let (before, after) = (index.entries(&record, before), index.entries(&record, after));
             before.difference(&after).for_each(|entry| self.gathered.delete(Space::Indexes, entry.clone()));
-            // The build passes over what is on its way, so that must bring all of its entries, too.
+            // A build skips records with pending writes, so write all entries during a build too.
             let has_those_before = is_certain && index.next.is_none();
             let new = after.into_iter().filter(|entry| !has_those_before || !before.contains(entry));
             new.for_each(|entry| self.gathered.put(Space::Indexes, entry, Bytes::new()));
         }
     }
 
-    /// Tables have come, changed or gone. `known` are those before.
+    /// Adds and drops indexes to match new metadata. `known` holds the previous tables.
     pub(super) fn follow_indexes(&mut self, metadata: &Metadata, known: &LiveTables) {
         let partitions = self.partitions();
         let mut before = std::mem::take(&mut self.indexes.by_table);
@@ -274,18 +275,19 @@ impl Node {
         self.indexes.stale_marks.insert(owner, ticket);
     }
 
-    /// Each batch deletes the stale marks until one is taken, because a full disk may refuse some.
-    /// An index that is created anew would otherwise count as built after a restart.
+    /// Adds the deletion of the stale marks to a batch. Every batch repeats it until one commits,
+    /// because a full disk may refuse some. Otherwise a recreated index would count as built after
+    /// a restart.
     pub(super) fn delete_stale_marks(&self, batch: &mut Batch) {
         self.indexes.stale_marks.keys().for_each(|owner| batch.delete(Space::Meta, self.index_mark_key(*owner)));
     }
 
-    /// The batch with this ticket is on the disk.
+    /// Records that the batch with ticket `last` is on disk.
     pub(super) fn indexes_committed(&mut self, last: u64) {
         self.indexes.stale_marks.retain(|_, ticket| *ticket > last);
     }
 
-    /// Batches from this ticket on were refused: builds that counted on them begin anew.
+    /// Restarts the builds that relied on the refused batches, which begin at ticket `first`.
     pub(super) fn indexes_refused(&mut self, first: u64) {
         let (partitions, mut begun_anew) = (self.partitions(), Vec::new());
         for index in self.indexes.all_mut().filter(|index| index.uncertain_up_to >= first) {
@@ -299,8 +301,8 @@ impl Node {
         }
     }
 
-    /// The next records of a table in this shard's partitions. What cannot be read is left out: the
-    /// write that replaces it brings its entries.
+    /// Returns the next records of a table in this shard's partitions. Unreadable records are
+    /// skipped, because the write that replaces one adds its entries.
     pub(super) fn walk(&self, table: &str, mut at: Cursor, limit: usize) -> Result<Walked, ReadReplicaError> {
         let (mut records, mut steps) = (Vec::new(), 0);
         while steps < limit {
@@ -325,16 +327,16 @@ impl Node {
         Ok((records, Some(at)))
     }
 
-    /// Enters the next records into the first index that is not built yet.
+    /// Adds the next records to the first unfinished index.
     fn build(&mut self, limit: usize) -> Result<BuiltSlice, ReadReplicaError> {
         let partitions = self.partitions();
         let unfinished = self.indexes.by_table.values().flatten().find(|index| index.next.is_some());
         let Some(ShardIndex { owner, table, next: Some(next), .. }) = unfinished.filter(|_| partitions > 0) else {
             return Ok(BuiltSlice { records: 0, is_done: true });
         };
-        // Writes that were on their way when the index came bring no entries. They are on the disk
-        // once its first mark is. At the end, writes may still be refused because of which records
-        // were passed over. So the index counts as built only once they are on the disk, too.
+        // Writes that were pending when the index was added have no entries, so wait for the first
+        // mark: they are on disk once it is. Wait at the end too, because the build skipped records
+        // with pending writes, and those writes may still be refused.
         let (is_first, is_last) = (*next == Cursor::default(), next.partition >= partitions);
         let mark = StorageKey { space: Space::Meta, key: self.index_mark_key(*owner) };
         if (is_first || is_last) && self.pending.contains(&mark) {
@@ -345,7 +347,7 @@ impl Node {
         let Some(index) = self.indexes.index(owner) else { return Ok(BuiltSlice::default()) };
         for (key, value) in &records {
             let at = StorageKey { space: Space::Records, key: key.clone() };
-            // A write on its way brings its entries.
+            // A pending write adds its own entries.
             if self.pending.contains(&at) {
                 continue;
             }
@@ -365,7 +367,7 @@ impl Node {
         Ok(BuiltSlice { records: records.len() as u64, is_done: false })
     }
 
-    /// Deletes the next entries of indexes that are gone, as far as they are this shard's.
+    /// Deletes this shard's next entries of dropped indexes.
     fn sweep_entries(&mut self, after: Option<Bytes>, limit: usize) -> Result<SweptEntries, ReadReplicaError> {
         if !self.indexes.is_told {
             return Ok(SweptEntries::default());
@@ -377,7 +379,7 @@ impl Node {
         let Some(owner) = IndexOwner::of_entry(first) else { return Ok(SweptEntries::default()) };
         let prefix = owner.to_bytes();
         if self.indexes.index(owner).is_some() || self.tables.is_unheard_of(TableId(owner.table)) {
-            // No place begins like this.
+            // No entry continues with 0xFF, so this key skips the whole index.
             let behind = [&prefix[..], &[u8::MAX]].concat();
             return Ok(SweptEntries { deleted: 0, resume_after: Some(behind.into()) });
         }
@@ -423,7 +425,7 @@ impl Node {
             };
             let record = place.record(&read.table);
             let stored = self.storage.get(Space::Records, record.as_bytes());
-            // What is damaged here is found by comparing replicas.
+            // Skip a damaged record. Anti-entropy finds it by comparing replicas.
             let Some(stored) = stored.ok().flatten().and_then(|bytes| StoredRecord::from_bytes(&bytes)) else {
                 continue;
             };
@@ -440,7 +442,7 @@ impl Node {
     }
 }
 
-/// The slice covers the index only up to its last record.
+/// Marks the slice as covering the index only up to its last record.
 fn ended_early(slice: IndexSlice) -> IndexSlice {
     IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice }
 }

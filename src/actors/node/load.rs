@@ -1,5 +1,5 @@
-//! What a shard's copies are asked for, by partition: whether it is by a client's request, by
-//! repair or by a hint that arrives.
+//! Counts a shard's reads and writes by partition, whether they come from clients, from repair or
+//! from delivered hints.
 
 use std::rc::Rc;
 
@@ -15,7 +15,7 @@ use crate::messages::replica::{ReadReplicaError, ScanSlice, StoredRecord};
 type Found = Result<Option<Rc<StoredRecord>>, ReadReplicaError>;
 
 impl Node {
-    /// A partition that no ring can have is not counted, because its number would take memory.
+    /// Ignores a partition number that no ring can have, because it would inflate the vector.
     fn count(&mut self, partition: PartitionId, count: LoadCount) {
         let at = partition.0 as usize;
         if (self.asked.len()..MAX_PARTITIONS as usize).contains(&at) {
@@ -26,20 +26,20 @@ impl Node {
         }
     }
 
-    /// A copy is to be written. Minting is not counted: the write that follows it is.
+    /// Counts a replica write. Minting is not counted, because a replica write follows it.
     pub(super) fn count_write(&mut self, partition: PartitionId, siblings: &Siblings) {
         let bytes = siblings.payload_bytes() as u64;
         self.count(partition, LoadCount { reads: 0, writes: 1, bytes });
     }
 
-    /// A copy was read, whether or not it is sent.
+    /// Counts a read, whether or not the copy is sent.
     pub(super) fn count_read(&mut self, partition: PartitionId, found: &Found) {
         let held = found.as_ref().ok().and_then(Option::as_ref);
         let bytes = held.map_or(0, |record| record.siblings.payload_bytes() as u64);
         self.count(partition, LoadCount { reads: 1, writes: 0, bytes });
     }
 
-    /// A slice of a partition was read.
+    /// Counts a scanned slice as one read.
     pub(super) fn count_scan(&mut self, partition: PartitionId, slice: &Result<ScanSlice, ReadReplicaError>) {
         let records = slice.as_ref().map(|slice| slice.records.as_slice()).unwrap_or_default();
         let bytes: usize = records.iter().map(|(_, siblings)| siblings.payload_bytes()).sum();

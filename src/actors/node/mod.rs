@@ -1,10 +1,10 @@
-//! Owns this node's copies: the records of its partitions and the hints it keeps for others (one
-//! shard of them per worker).
+//! Owns this node's copies: the records of its partitions and the hints that it keeps for other
+//! nodes. Each worker runs one shard.
 //!
-//! Coordinators here and on other nodes speak to it, through messages that do not say which. It
-//! mints dots, merges, and answers a write when the committing thread has reported it. It decides
-//! nothing about quorums. If it dies the process dies; what was acknowledged is on disk, and the
-//! next start mints under a new generation.
+//! Local and remote coordinators send it the same messages. It mints dots, merges versions, and
+//! acknowledges a write once the commit thread has reported it. It decides nothing about quorums.
+//! If it dies, the process dies. Acknowledged writes are on disk, and the next start mints under a
+//! new generation.
 
 mod change_log;
 mod garbage;
@@ -64,33 +64,33 @@ use crate::metrics::{HintLoss, Metrics};
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 
-/// The wall clock, in ms since the Unix epoch: an argument, so that a simulation can bend it.
+/// The wall clock, in ms since the Unix epoch. It is injected so that a simulation can skew it.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Where the ceilings of the hybrid logical clocks are kept, one per shard.
+/// The key prefix of the ceilings of the hybrid logical clocks. Each shard has its own.
 const CEILING_KEY_PREFIX: &[u8] = b"hlc_ceiling/";
 
-/// What a [`Node`] is told by the configuration.
+/// The configured limits of a [`Node`].
 #[derive(Clone, Copy, Debug)]
 pub struct NodeLimits {
-    /// More siblings than this are logged.
+    /// A key that reaches this many siblings is logged.
     pub siblings_warn: usize,
-    /// A client's write that would leave more is refused.
+    /// A client's write that would leave more siblings than this is refused.
     pub siblings_max: usize,
-    /// A client's write that would leave several with more bytes together is refused: they must fit
-    /// into one frame, also after writes at several replicas at once.
+    /// A client's write is refused if it would leave several siblings with more bytes than this in
+    /// total. They must fit into one frame, even after concurrent writes at several replicas.
     pub siblings_max_bytes: u64,
     /// How far ahead of this node's time the context of a client may be, in ms.
     pub max_clock_skew_ms: u64,
-    /// Bounds of the hints kept for one node, by all shards together.
+    /// Limits on the hints for one target node, over all shards.
     pub hints: HintBounds,
-    /// Bound of the records kept in memory by this shard, in bytes.
+    /// The size of this shard's record cache, in bytes.
     pub cache_bytes: u64,
     /// For how long an expired value stays on the disk, in ms.
     pub expired_min_age_ms: u64,
     /// Whether digests of the records are kept, for anti-entropy.
     pub keeps_trees: bool,
-    /// Bound of the changes that wait for archives, of all shards together, in bytes.
+    /// The limit on logged changes that wait to be archived, over all shards, in bytes.
     pub change_log_bytes: u64,
 }
 
@@ -104,7 +104,7 @@ impl NodeLimits {
 /// What a write is applied to.
 struct WriteBase {
     record: Rc<StoredRecord>,
-    /// The stored copy cannot be read: the record is a new one.
+    /// Whether the stored copy is unreadable, in which case `record` is a new, empty one.
     is_damaged: bool,
 }
 
@@ -113,77 +113,71 @@ pub struct Node {
     shard: usize,
     shards: usize,
     minter: Minter,
-    /// How the clock's ceiling gets to the disk.
+    /// Tracks whether the clock's ceiling is on disk.
     ceiling_write: CeilingWrite,
-    /// Writes that this node has put in order, until their time stamps are safe from a restart.
+    /// Sequenced writes that wait until a stored ceiling covers their timestamps.
     sequenced: SequencedWrites,
-    /// What this node has lost and not fetched yet. `None`: no actor would fetch it.
+    /// The data that this node has lost and not yet refilled. `None` if no actor refills it.
     unfilled: Option<Arc<Unfilled>>,
     wall: WallClock,
     storage: Arc<dyn Storage>,
     committer: Box<dyn Committer>,
-    /// Writes on their way to the disk. A write sees them; a read does not.
+    /// Writes that are not on disk yet. Later writes see them, but reads do not.
     pending: Pending,
-    /// The newest of them, which go to the committing thread together when the message at hand has
-    /// been handled.
+    /// The current batch. It goes to the commit thread once the current message is handled.
     gathered: Batch,
     cache: RecordCache,
     hints: HintLedger,
-    /// What nodes miss that no hint will bring.
+    /// Ranges in which other nodes have missed writes that no hint will deliver.
     dirty: DirtyRanges,
     losses: Losses,
-    /// What stands for the records, the pending ones included.
+    /// The Merkle trees of the records, including pending ones.
     trees: NodeTrees,
-    /// How records are found by their values.
     indexes: NodeIndexes,
     log: ShardLog,
-    /// Which tables are there. What belongs to one that was dropped is neither taken nor kept.
+    /// The existing tables. Records of a dropped table are neither accepted nor kept.
     tables: LiveTables,
     ring: KnownRing,
-    /// The sweep through all records that is on its way.
+    /// The running sweep through all records, if any.
     sweep: Option<Sweep>,
-    /// No record and no hint is deleted now.
+    /// While set, no record and no hint is deleted, because a snapshot is being taken.
     keeps_all: bool,
     limits: NodeLimits,
-    /// What its copies were asked for since this was taken last, by the number of the partition.
+    /// Reads and writes since the last `TakeCounts`, indexed by partition number.
     asked: Vec<LoadCount>,
     metrics: Metrics,
     storage_failed: Recipient<StorageFailed>,
 }
 
-/// The committing thread has written a group of this shard's writes, or refused it as a whole.
+/// The commit thread has written a group of this shard's writes, or refused all of them.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Committed(pub CommitOutcome);
 
-/// What a [`Node`] stands on.
+/// The dependencies and settings of a [`Node`].
 pub struct NodeParts {
-    /// This node.
     pub local: NodeId,
     /// Which of the node's shards this is.
     pub shard: usize,
-    /// Decides which hints in the storage belong to this shard.
+    /// The number of shards. It decides which stored records and hints belong to this one.
     pub shards: usize,
-    /// The data directory in this life.
+    /// Identifies the data directory and its current generation.
     pub replica: ReplicaId,
-    /// The wall clock.
     pub wall: WallClock,
     /// For reads.
     pub storage: Arc<dyn Storage>,
     /// For writes; reports to this actor by [`Committed`].
     pub committer: Box<dyn Committer>,
-    /// From the configuration.
     pub limits: NodeLimits,
-    /// How far the shards are with indexes.
+    /// Where the shards report their progress in building indexes.
     pub indexes: Arc<IndexRegister>,
-    /// Where it counts.
     pub metrics: Metrics,
-    /// Told when the storage has failed: the process must end.
+    /// Notified when the storage has failed and the process must end.
     pub storage_failed: Recipient<StorageFailed>,
 }
 
 impl Node {
-    /// Reads what the last life left: the clock's ceiling and the hints.
+    /// Loads the shard's stored state, such as the clock's ceiling and the hints.
     pub fn open(parts: NodeParts) -> Result<Self, ReadError> {
         let floor = stored_ceiling(parts.storage.as_ref())?;
         let minter = Minter::new(parts.replica, floor, (parts.wall)(), parts.limits.max_clock_skew_ms);
@@ -228,7 +222,7 @@ impl Node {
         partition.shard_of(self.shards) == self.shard
     }
 
-    /// What the disk holds, or will hold once the pending writes are there.
+    /// Returns the record as it will be once the pending writes are on disk.
     fn latest(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
         match self.pending.latest(at) {
             Some(pending) => Ok(pending),
@@ -236,7 +230,7 @@ impl Node {
         }
     }
 
-    /// What the disk holds.
+    /// Returns the record on disk, through the cache.
     fn committed(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
         if let Some(record) = self.cache.get(at) {
             return Ok(Some(record));
@@ -250,14 +244,15 @@ impl Node {
         Ok(record)
     }
 
-    /// The same, past the cache.
+    /// Returns the record on disk, bypassing the cache.
     fn stored(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
         let bytes = self.storage.get(at.space, &at.key).map_err(|error| self.unreadable(at, &error))?;
         bytes.map(|bytes| StoredRecord::from_bytes(&bytes).map(Rc::new).ok_or_else(|| self.corrupt(at))).transpose()
     }
 
-    /// What a write starts from. A copy that cannot be read counts as forgotten: the record is born
-    /// anew, so that its next dot claims nothing about those that were lost.
+    /// Returns the record that a write applies to. An unreadable copy counts as forgotten. The
+    /// record then gets a new birth time, so that its next dot does not claim to cover the lost
+    /// versions.
     fn write_base(&mut self, at: &StorageKey) -> Result<WriteBase, StorageRefusal> {
         let (found, is_damaged) = match self.latest(at) {
             Err(ReadReplicaError::Corrupt) => (Ok(None), true),
@@ -271,8 +266,8 @@ impl Node {
         Ok(WriteBase { record, is_damaged })
     }
 
-    /// Puts a record on its way to the disk, where it replaces `base`; [`send_off`](Self::send_off)
-    /// must follow.
+    /// Adds a record that replaces `base` to the current batch, and returns its ticket.
+    /// [`send_off`](Self::send_off) must follow.
     fn store(&mut self, at: StorageKey, slot: &Slot, base: &Siblings, record: Rc<StoredRecord>) -> u64 {
         let bytes = record.to_bytes();
         self.replace(&at, base, &record.siblings);
@@ -286,7 +281,7 @@ impl Node {
         self.pending.add(at, Some(record))
     }
 
-    /// What stands for a record besides its copy follows it, in the same batch.
+    /// Updates a record's Merkle tree, index entries and garbage list entry in the current batch.
     fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
         self.trees.replace(at, before, after);
         if at.space != Space::Records {
@@ -302,33 +297,33 @@ impl Node {
         }
     }
 
-    /// Hands what has been gathered to the committing thread, which is woken once for all of it.
-    /// The clock's ceiling rides in the same batch where it has to be raised.
+    /// Submits the current batch to the commit thread, which wakes once for all of it. A raised
+    /// ceiling of the clock goes into the same batch.
     fn send_off(&mut self) {
         if self.gathered.is_empty() {
             return;
         }
         let mut batch = std::mem::take(&mut self.gathered);
         self.delete_stale_marks(&mut batch);
-        // Deletes bear no time stamps, and are taken where a put is not.
+        // Deletes carry no timestamps, and a full disk accepts them only without puts.
         let bears_stamps = !batch.only_deletes();
         if bears_stamps && self.minter.raise_ceiling().is_some() {
             self.ceiling_write = CeilingWrite::begun();
         }
-        if bears_stamps && self.ceiling_write.rides_in(self.pending.last_ticket()) {
+        if bears_stamps && self.ceiling_write.include_in(self.pending.last_ticket()) {
             let (key, ceiling) =
                 ([CEILING_KEY_PREFIX, self.shard.to_string().as_bytes()].concat(), self.minter.ceiling());
             batch.put(Space::Meta, Bytes::from(key), Bytes::copy_from_slice(&ceiling.as_u64().to_be_bytes()));
         }
-        // Deletes of hints and marks are taken also where a put no longer is: they must stay alone.
-        // Records have trees.
+        // Do not add puts to a batch that only deletes hints and marks, because a full disk would
+        // then refuse it. A deleted record does change the trees.
         if !batch.only_deletes() || batch.writes().iter().any(|write| write.space() == Space::Records) {
             self.trees.join(&mut batch, self.pending.last_ticket());
         }
         self.committer.submit(self.pending.last_ticket(), batch);
     }
 
-    /// The trees have changed, and no record.
+    /// Writes changed trees when no record has changed.
     fn send_off_trees(&mut self) {
         if let Some(mut batch) = self.trees.alone(&mut self.pending) {
             self.delete_stale_marks(&mut batch);
@@ -362,7 +357,8 @@ impl Node {
         let mint = self.minter.mint(Ground { born, above, stands_in_for, is_sequenced }, now_ms);
         let seen = match write.conflict {
             Conflict::Siblings => write.context.unwrap_or_default(),
-            // The rank says what it supersedes, here and everywhere.
+            // The write's rank, not the client's context, decides what it supersedes on every
+            // replica.
             Conflict::Lww => siblings.context().clone(),
         };
         siblings.write(&seen, mint, write.change);
@@ -380,15 +376,15 @@ impl Node {
         }
         self.store(at, &write.slot, &base.siblings, Rc::new(record));
         if self.is_of_dropped_table(&write.key) {
-            // Who sent it has not heard of that yet.
+            // The sender does not know yet that the table was dropped.
             self.sweep_again();
         }
         Ok(siblings)
     }
 
-    /// A client may claim to have seen what no replica holds. From the future that is refused,
-    /// because the item would keep the time stamp for ever. Where it is true, a replica that holds
-    /// the item takes the write.
+    /// Refuses a context from the future. A client may claim a timestamp that no replica holds, and
+    /// the item would keep it forever. If the claim is true, a replica that holds the item accepts
+    /// the write.
     fn check_context(&self, seen: HlcTime, now_ms: u64, write: &CoordinateWrite) -> Result<(), TooFarAhead> {
         if !self.minter.is_ahead(seen, now_ms) {
             return Ok(());
@@ -400,8 +396,8 @@ impl Node {
         Err(refused)
     }
 
-    /// On a client's write only, and only where it adds to the crowd: what replication and repair
-    /// bring is never refused, or replicas could not converge.
+    /// Enforces the sibling limits on a client's write that adds siblings or bytes. Replication and
+    /// repair are never refused, because replicas could not converge otherwise.
     fn check_siblings(&self, key: &RecordKey, before: &Siblings, after: &Siblings) -> Result<(), CoordinateWriteError> {
         let (found, limits) = (after.versions().len(), self.limits);
         self.metrics.siblings.observe(found as f64);
@@ -426,20 +422,21 @@ impl Node {
         Ok(())
     }
 
-    /// Merges; `Some(ticket)`: acknowledge when that is on disk; `None`: it already is.
+    /// Merges a write into the stored copy. Returns the ticket to wait for before acknowledging it,
+    /// or `None` if nothing has to reach the disk.
     fn merge(&mut self, write: WriteReplica) -> Result<Option<u64>, WriteReplicaError> {
-        // A hint finds its way also when the owners have changed.
+        // A hint is accepted from a stale ring, because handoff finds the current owners.
         if write.slot == Slot::Own
             && let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch)
         {
             return Err(stale.into());
         }
         if self.is_of_dropped_table(&write.key) {
-            // As if it had been taken and deleted with its table.
+            // Acknowledge the write as if it had been stored and then deleted with its table.
             return Ok(None);
         }
-        // A copy from the future is taken like any other: it may be all that is left of an
-        // acknowledged write.
+        // Accept a copy with a future timestamp too, because it may be the only remaining copy of
+        // an acknowledged write.
         if let Some(latest) = write.siblings.latest() {
             self.minter.hear(latest, (self.wall)());
         }
@@ -455,8 +452,8 @@ impl Node {
         if write.conflict == Conflict::Lww {
             siblings.keep_latest();
         }
-        // Over a damaged copy nothing is written, too: or a key that the others do not hold could
-        // not be read here until its next write.
+        // Replace a damaged copy even if the merge changed nothing. Otherwise a key that the other
+        // replicas do not hold stays unreadable here until its next write.
         if siblings == base.siblings && !is_damaged {
             return Ok(self.pending.ticket(&at));
         }
@@ -472,8 +469,8 @@ impl Node {
     }
 
     fn refusal(&mut self, error: &CommitError) -> StorageRefusal {
-        // What was minted and not stored is forgotten here but may live elsewhere: no span may
-        // reach back over it.
+        // Dots that were minted but not stored are forgotten here, yet may exist on other replicas.
+        // So no later span may reach back over them.
         self.minter.forget((self.wall)());
         match error {
             CommitError::DiskFull { free_bytes, reserve_bytes } => {
@@ -488,7 +485,7 @@ impl Node {
         }
     }
 
-    /// A copy, for requests that know the ring well enough.
+    /// Reads a copy, unless the request's ring epoch is stale.
     fn read(&mut self, key: &RecordKey, slot: &Slot, epoch: u64) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
         match self.ring.refuses(key.partition(), epoch) {
             Some(stale) => Err(stale.into()),
@@ -511,7 +508,7 @@ impl Node {
             page.entries.truncate(fitting);
             page.resume_after = page.entries.last().map(|(key, _)| key.clone());
         }
-        // What is damaged here is held by the other replicas of the read quorum.
+        // Damaged records are left out. The other replicas of the read quorum supply them.
         self.metrics.corrupt_records.inc_by(page.corrupt.len() as u64);
         if !page.corrupt.is_empty() {
             self.trees.distrust_partition(scan.partition);
@@ -591,7 +588,7 @@ impl Handler<Together<WriteReplica>> for Node {
     }
 }
 
-/// The committing thread reports: what it took is on disk, or was refused as a whole.
+/// The commit thread reports that a group of writes is on disk, or was refused as a whole.
 impl Handler<Committed> for Node {
     type Result = ();
 
@@ -607,15 +604,15 @@ impl Handler<Committed> for Node {
         }
         while let Some(written) = self.pending.next_up_to(outcome.last) {
             if refusal.is_some() {
-                self.unkeep(&written);
+                self.undo_refused(&written);
             }
             if refusal.is_some() && !written.superseded {
                 self.take_back(&written.at, written.record.as_deref());
             }
             match (written.record, &refusal) {
                 (Some(record), None) => self.cache.insert(written.at, record),
-                // Also where a later write is on its way: what is acknowledged now must be read
-                // now, and the cache is older.
+                // Evict the key even if a later write is pending. The write that is acknowledged
+                // now must be readable at once, and the cached copy is older.
                 _ => self.cache.remove(&written.at),
             }
             for acknowledgement in written.waiting {
@@ -659,7 +656,7 @@ impl Handler<Together<CompareReplica>> for Node {
     }
 }
 
-/// What a replica holds, unless that is known already.
+/// Returns the replica's siblings, unless they match the fingerprint `known`.
 fn differing(held: Option<&StoredRecord>, known: Fingerprint) -> Option<Siblings> {
     let nothing = Siblings::default();
     let siblings = held.map_or(&nothing, |record| &record.siblings);
@@ -678,7 +675,7 @@ impl Handler<Together<ScanReplica>> for Node {
     }
 }
 
-/// The greatest ceiling that any shard of an earlier life left.
+/// Returns the highest ceiling that any shard has stored.
 fn stored_ceiling(storage: &dyn Storage) -> Result<HlcTime, ReadError> {
     let page = storage.scan(Space::Meta, ScanRange::prefix(CEILING_KEY_PREFIX), usize::MAX)?;
     let mut floor = HlcTime::default();

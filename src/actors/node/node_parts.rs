@@ -1,4 +1,4 @@
-//! What a `Node` keeps in memory: the writes on their way to disk, and the records read last.
+//! A `Node`'s in-memory state: the pending writes and the record cache.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use crate::messages::replica::{Slot, StoredRecord, WriteReplicaError};
 use crate::messages::together::Answers;
 use crate::storage::Space;
 
-/// Where a copy lies on disk: a record under its own key, a hint under its target and key.
+/// Where a copy is stored: a record under its own key, a hint under its target and key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct StorageKey {
     pub(crate) space: Space,
@@ -28,7 +28,7 @@ impl StorageKey {
     }
 }
 
-/// Whom to tell when a write is on disk, or has been refused.
+/// Where to reply once a write is on disk or has been refused.
 pub(crate) struct Acknowledgement {
     pub(crate) answers: Answers<Result<(), WriteReplicaError>>,
     pub(crate) at: usize,
@@ -40,23 +40,23 @@ impl Acknowledgement {
     }
 }
 
-/// Most writes have one.
+/// The acknowledgements that wait for a write. Most writes have one.
 type Waiting = SmallVec<[Acknowledgement; 1]>;
 
-/// A write the disk has not reported yet.
+/// A write that has been taken out of [`Pending`] because the disk has reported it.
 pub(crate) struct Written {
     pub(crate) at: StorageKey,
-    /// What the key holds once it is there; `None`: nothing.
+    /// The record that was written. `None` for a deletion, a mark or a superseded write.
     pub(crate) record: Option<Rc<StoredRecord>>,
     pub(crate) waiting: Waiting,
-    /// Whether a later write of the same key is on its way.
+    /// Whether a later write of the same key is pending.
     pub(crate) superseded: bool,
 }
 
-/// The latest write of a key on its way: its ticket, and what the key holds then.
+/// The ticket and the record of a key's latest pending write.
 type LatestWrite = (u64, Option<Rc<StoredRecord>>);
 
-/// Writes on their way to disk, in the order of their tickets.
+/// Writes that are not on disk yet, in ticket order.
 #[derive(Default)]
 pub(crate) struct Pending {
     last_ticket: u64,
@@ -72,12 +72,13 @@ impl Pending {
         self.last_ticket
     }
 
-    /// What the key will hold; `None`: nothing of it is on its way.
+    /// Returns what the key will hold, or `None` if it has no pending write.
     pub(crate) fn latest(&self, at: &StorageKey) -> Option<Option<Rc<StoredRecord>>> {
         self.latest.get(at).map(|(_, record)| record.clone())
     }
 
-    /// The records on their way whose keys begin with `prefix`, behind `after` and up to `upto`.
+    /// Returns the keys of the pending records that begin with `prefix`, from `after` (exclusive)
+    /// to `upto` (inclusive).
     pub(crate) fn records_after(&self, prefix: &[u8], after: Option<&Bytes>, upto: Option<&Bytes>) -> Vec<Bytes> {
         let start = after.map_or_else(|| Bytes::copy_from_slice(prefix), Bytes::clone);
         let behind = self.latest.range(StorageKey { space: Space::Records, key: start }..);
@@ -96,12 +97,12 @@ impl Pending {
         self.latest.contains_key(at)
     }
 
-    /// The ticket of the latest write of this key, if one is on its way.
+    /// Returns the ticket of the key's latest pending write, if any.
     pub(crate) fn ticket(&self, at: &StorageKey) -> Option<u64> {
         self.latest.get(at).map(|(ticket, _)| *ticket)
     }
 
-    /// Told when the ticket is on disk.
+    /// Sends the acknowledgement once the disk has reported the write with this ticket.
     pub(crate) fn acknowledge(&mut self, ticket: u64, acknowledgement: Acknowledgement) {
         let first = self.in_order.front().map_or(0, |(first, _, _)| *first);
         let place = usize::try_from(ticket.saturating_sub(first)).unwrap_or(usize::MAX);
@@ -123,13 +124,13 @@ impl Pending {
     }
 }
 
-/// The way of a clock's ceiling to the disk. It rides in every batch until one of them is there:
-/// one may be refused, and the next one taken.
+/// Tracks a clock's ceiling until it is on disk. Every batch includes the ceiling until one
+/// commits, because one batch may be refused and the next accepted.
 #[derive(Default)]
 pub(crate) struct CeilingWrite {
-    /// Whether it is not known to be on the disk.
+    /// Whether the ceiling may not be on disk yet.
     is_open: bool,
-    /// The batches in which it is on its way.
+    /// The pending batches that include the ceiling.
     tickets: Vec<u64>,
 }
 
@@ -139,22 +140,23 @@ impl CeilingWrite {
         Self { is_open: true, tickets: Vec::new() }
     }
 
-    /// Whether it has to be in the batch with this ticket, which is about to be sent off.
-    pub(crate) fn rides_in(&mut self, ticket: u64) -> bool {
+    /// Returns whether the batch with this ticket, which is about to be submitted, must include the
+    /// ceiling.
+    pub(crate) fn include_in(&mut self, ticket: u64) -> bool {
         if self.is_open {
             self.tickets.push(ticket);
         }
         self.is_open
     }
 
-    /// The disk has taken, or refused, all batches up to this ticket that it had not told of.
+    /// Records that the disk has committed or refused the outstanding batches up to ticket `last`.
     pub(crate) fn settle(&mut self, last: u64, refused: bool) {
         let told = self.tickets.extract_if(.., |ticket| *ticket <= last).count();
         self.is_open &= told == 0 || refused;
     }
 }
 
-/// The records used last, up to a bound in bytes.
+/// A cache of recently used records, bounded in bytes.
 pub(crate) struct RecordCache {
     records: quick_cache::unsync::Cache<StorageKey, Rc<StoredRecord>, ByPayload>,
 }
@@ -214,14 +216,14 @@ mod tests {
     use super::CeilingWrite;
 
     #[test]
-    fn a_ceiling_rides_until_a_batch_with_it_is_on_the_disk() {
+    fn every_batch_includes_the_ceiling_until_one_commits() {
         let mut ceiling_write = CeilingWrite::begun();
-        assert!(ceiling_write.rides_in(1));
+        assert!(ceiling_write.include_in(1));
         ceiling_write.settle(1, true);
-        // A batch of deletes alone, which is taken although the disk is full.
+        // A batch with only deletes, which the full disk accepts.
         ceiling_write.settle(1, false);
-        assert!(ceiling_write.rides_in(2) && ceiling_write.rides_in(3));
+        assert!(ceiling_write.include_in(2) && ceiling_write.include_in(3));
         ceiling_write.settle(2, false);
-        assert!(!ceiling_write.rides_in(4));
+        assert!(!ceiling_write.include_in(4));
     }
 }

@@ -1,5 +1,5 @@
-//! A `Node` shard's trees: opened with the shard, changed with each record, written with each
-//! batch, checked against the records.
+//! A `Node` shard's Merkle trees. They are loaded with the shard, updated with each record, written
+//! with each batch, and audited against the records.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,24 +21,24 @@ use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 /// How many values are read from disk at once when a node starts.
 const LOAD_SLICE: usize = 1024;
 
-/// Stands for a batch that holds nothing but trees among the writes on their way.
+/// The placeholder key in `Pending` for a batch that holds only trees.
 const TREES_ALONE: &[u8] = TREE_PREFIX;
 
 /// The trees, if anti-entropy is on.
 pub(crate) struct NodeTrees {
     log: Option<TreeLog>,
     audit: Option<Audit>,
-    /// Off: what has to be said once in this life.
+    /// If trees are off, the marker that records this on disk, once per process start.
     off_marker: Option<(Bytes, Bytes)>,
-    /// Counts refused batches: a digest that was taken before one and is answered after it may
-    /// count what is not there.
+    /// The number of refused batches. A digest that was computed before a refusal and is sent after
+    /// it may include records that were never stored.
     refusals: Arc<AtomicU64>,
 }
 
-/// A partition that is being read through.
+/// The state of a running audit of one partition.
 struct Audit {
     partition: PartitionId,
-    /// The records up to this key are in the sums, and what happens to them from now on.
+    /// `leaves` covers the records up to this key, including later changes to them.
     upto: Option<Bytes>,
     leaves: Box<[Digest; LEAVES]>,
     corrupt: u64,
@@ -61,8 +61,7 @@ impl NodeTrees {
         self.log.as_ref()
     }
 
-    /// The record is about to be replaced in the batch that is being gathered. Hints are in no
-    /// tree.
+    /// Updates the tree for a record that the current batch replaces. Hints are in no tree.
     pub(crate) fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
         let (Some(log), Some(partition)) = (&mut self.log, partition_of(at)) else { return };
         let (before, after) = (Digest::of_record(&at.key, before), Digest::of_record(&at.key, after));
@@ -76,7 +75,8 @@ impl NodeTrees {
         }
     }
 
-    /// A record that cannot be read: what the tree says of it is not known.
+    /// Marks the tree of an unreadable record as unreliable, because the record's digest is
+    /// unknown.
     pub(crate) fn distrust(&mut self, at: &StorageKey) {
         if let Some(partition) = partition_of(at) {
             self.distrust_partition(partition);
@@ -89,7 +89,7 @@ impl NodeTrees {
         }
     }
 
-    /// Adds to a batch with puts in it what the trees have to write with it.
+    /// Adds the outstanding tree writes to a batch.
     pub(crate) fn join(&mut self, batch: &mut Batch, ticket: u64) {
         if let Some((key, value)) = self.off_marker.clone() {
             batch.put(Space::Meta, key, value);
@@ -102,7 +102,7 @@ impl NodeTrees {
         }
     }
 
-    /// A batch of their own, where trees wait to be written and no record does.
+    /// Returns a batch with only the outstanding tree writes, if there are any.
     pub(crate) fn alone(&mut self, pending: &mut Pending) -> Option<Batch> {
         if !self.log.as_ref()?.has_writes() {
             return None;
@@ -113,7 +113,7 @@ impl NodeTrees {
         Some(batch)
     }
 
-    /// Before any writer is told what became of the batches up to this ticket.
+    /// Records the outcome of the batches up to this ticket. Call it before any writer is answered.
     pub(crate) fn settle(&mut self, ticket: u64, refused: bool) {
         if refused {
             self.refusals.fetch_add(1, Ordering::Relaxed);
@@ -125,14 +125,14 @@ impl NodeTrees {
         }
     }
 
-    /// Says later whether a batch has been refused since now.
+    /// Returns a function that tells whether a batch has been refused since this call.
     pub(crate) fn refused_since_now(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let (refusals, before) = (Arc::clone(&self.refusals), self.refusals.load(Ordering::Relaxed));
         move || refusals.load(Ordering::Relaxed) != before
     }
 
-    /// The next slice of an audit. What is on its way to the disk counts as if it were there, as it
-    /// does in the tree.
+    /// Audits the next slice of a partition. Pending writes count as stored, as they do in the
+    /// tree.
     pub(crate) fn audit(
         &mut self,
         storage: &dyn Storage,
@@ -181,7 +181,8 @@ impl NodeTrees {
 }
 
 impl Audit {
-    /// Whether the record, as it is or will be, can be read. One that is about to go is none.
+    /// Adds a record, or its pending version, to the leaves. Returns `false` if it is unreadable. A
+    /// record that is being deleted adds nothing.
     fn add(&mut self, key: &Bytes, value: Option<&Bytes>, pending: &Pending) -> bool {
         let at = StorageKey { space: Space::Records, key: key.clone() };
         let siblings = match (pending.latest(&at), value) {
@@ -209,11 +210,7 @@ fn open_log(storage: &dyn Storage, shard: usize, shards: usize, generation: u64)
     Ok(TreeLog::new(generation, shard, recovered))
 }
 
-/// What a shard that starts on this storage makes of the trees that earlier lives left there.
-///
-/// # Errors
-///
-/// The storage cannot be read.
+/// Recovers a shard's trees from the storage, as a starting shard does.
 pub fn recover_from(storage: &dyn Storage, shard: usize, shards: usize) -> Result<Recovered, ReadError> {
     let mut entries = Vec::new();
     let mut after: Option<Bytes> = None;

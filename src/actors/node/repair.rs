@@ -1,4 +1,4 @@
-//! What a `Node` shard answers to anti-entropy: its trees, its keys, and whether they fit.
+//! A `Node` shard's part in anti-entropy. It serves its trees and keys, and audits that they match.
 
 use actix::Handler;
 
@@ -15,7 +15,8 @@ use crate::messages::together::{Answers, Together};
 use crate::storage::{ReadError, ScanRange, Space};
 
 impl Node {
-    /// What a refused write was to replace, or to delete, is still there.
+    /// Rolls the tree back after a refused write or deletion, because the old record is still
+    /// stored.
     pub(super) fn take_back(&mut self, at: &StorageKey, refused: Option<&StoredRecord>) {
         if at.space != Space::Records {
             return;
@@ -32,8 +33,8 @@ impl Node {
         self.trees.replace(at, refused.map_or(&nothing, |record| &record.siblings), &held);
     }
 
-    /// Gives the answer once all that it covers is on the disk: a peer takes it as proof that this
-    /// replica holds those records.
+    /// Replies once all records that the answer covers are on disk, because a peer takes it as
+    /// proof that this replica holds them.
     fn answer_when_durable<T: Clone + Send + Sync + 'static>(
         &mut self,
         answers: &Answers<Result<T, RepairError>>,
@@ -48,7 +49,7 @@ impl Node {
         self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers: settled, at: 0 });
     }
 
-    /// As anti-entropy last said; all of it where there is none.
+    /// Returns the speed that anti-entropy last published, or 100 if there is none.
     fn repair_speed_percent(&self) -> u8 {
         u8::try_from(self.metrics.repair.speed_percent.get())
             .ok()
@@ -86,7 +87,7 @@ impl Handler<Together<ReadRoot>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ReadRoot>, _: &mut Self::Context) {
         let epoch = self.ring.lasting_epoch();
         for (at, read) in requests.into_iter().enumerate() {
-            // A comparison with this replica would prove nothing, least of all to a new owner.
+            // A comparison with an unfilled replica proves nothing, above all to a new owner.
             if self.check_filled(read.partition).is_err() {
                 answers.give(at, Err(RepairError::Unfilled));
                 continue;
@@ -151,8 +152,8 @@ impl Handler<AuditPartition> for Node {
         if let Some(finding) = progress.finding {
             self.metrics.corrupt_records.inc_by(finding.corrupt);
             if finding.corrupt + finding.corrected > 0 {
-                // What is lost on the disk may live on in memory, and a write of the same would
-                // find nothing to do.
+                // The cache may still hold a record that the disk has lost. A repair write would
+                // then look redundant and be skipped.
                 self.cache.clear();
             }
             self.send_off_trees();

@@ -1,5 +1,5 @@
-//! What a `Node` shard knows of the ring: whom it refuses, what it must still know after a restart,
-//! and which records are no longer its own.
+//! A `Node` shard's knowledge of the ring: which requests it refuses as stale, which epoch must
+//! survive a restart, and which partitions it has handed over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,33 +18,31 @@ use crate::messages::replica::{ReadReplicaError, StaleEpoch, StorageRefusal};
 use crate::messages::together::Answers;
 use crate::storage::{ReadError, ScanRange, Space, Storage};
 
-/// Where the newest epoch that a shard has gone by is kept.
+/// The key prefix under which each shard stores the newest epoch that it has used or promised.
 const EPOCH_KEY_PREFIX: &[u8] = b"ring_epoch/";
 
 /// The ring, as a shard knows it.
 pub(super) struct KnownRing {
-    /// This node.
     local: NodeId,
-    /// `None` until it has been told.
+    /// `None` until the metadata arrives.
     topology: Option<Arc<Topology>>,
     /// The greatest number of replicas that any table has.
     widest: usize,
-    /// The newest epoch that an earlier life went by or promised: whatever is older is refused even
-    /// where an older ring is all that is known.
+    /// The newest epoch that was used or promised before this process started. Older requests are
+    /// refused, even while this shard itself knows only an older ring.
     inherited: u64,
-    /// What the disk says of this life: the next one inherits it.
+    /// The epoch on disk, which the next start inherits.
     on_disk: u64,
-    /// What is on its way to the disk: the ticket and the epoch.
+    /// The ticket and the epoch of the pending write, if any.
     on_its_way: Option<(u64, u64)>,
-    /// For partitions of which a sender has spoken that knows more: what it was promised.
+    /// The epoch promised for each partition to a sender that knows a newer ring than this shard.
     promised: BTreeMap<PartitionId, u64>,
-    /// Senders that were promised an epoch that is not on the disk yet, with what they are told
-    /// then.
-    bound: Vec<Bound>,
+    /// Binding reads whose promised epoch is not on disk yet.
+    bound: Vec<BindingRead>,
 }
 
-/// A read that binds, and waits for that.
-struct Bound {
+/// A binding read that waits for its promise to reach the disk.
+struct BindingRead {
     epoch: u64,
     answers: Answers<Result<Siblings, ReadReplicaError>>,
     at: usize,
@@ -52,7 +50,7 @@ struct Bound {
 }
 
 impl KnownRing {
-    /// What the last life left: the newest epoch that any shard went by or promised.
+    /// Loads the newest epoch that any shard has used or promised.
     pub(super) fn load(local: NodeId, storage: &dyn Storage) -> Result<Self, ReadError> {
         let page = storage.scan(Space::Meta, ScanRange::prefix(EPOCH_KEY_PREFIX), usize::MAX)?;
         let epoch = |value: &Bytes| <[u8; 8]>::try_from(value.as_ref()).ok().map(u64::from_be_bytes);
@@ -69,7 +67,7 @@ impl KnownRing {
         })
     }
 
-    /// Of the ring; none until it has been told.
+    /// Returns the ring's partition count, or 0 until the metadata arrives.
     pub(super) fn partitions(&self) -> u32 {
         self.topology.as_ref().map_or(0, |topology| topology.ring().partitions())
     }
@@ -78,17 +76,17 @@ impl KnownRing {
         self.topology.as_ref().map_or(0, |topology| topology.epoch())
     }
 
-    /// The epoch that this shard goes by once all that is on its way is on the disk.
+    /// Returns the epoch that this shard both uses and has stored, once pending writes are on disk.
     pub(super) fn lasting_epoch(&self) -> u64 {
         self.on_its_way.map_or(self.on_disk, |(_, epoch)| epoch).min(self.epoch())
     }
 
-    /// What the next life must know.
-    fn bequest(&self) -> u64 {
+    /// Returns the epoch that must survive a restart.
+    fn epoch_to_persist(&self) -> u64 {
         self.promised.values().copied().fold(self.epoch(), u64::max)
     }
 
-    /// A request for the partition that assumes this epoch knows too little.
+    /// Returns the required epoch if `epoch` is too old for a request to this partition.
     pub(super) fn refuses(&self, partition: PartitionId, epoch: u64) -> Option<StaleEpoch> {
         let known = self.topology.as_ref().map_or(0, |topology| topology.fence(partition));
         let known = known.max(self.promised.get(&partition).copied().unwrap_or(0));
@@ -96,7 +94,7 @@ impl KnownRing {
         (epoch < needed).then_some(StaleEpoch { epoch: needed })
     }
 
-    /// From now on requests for the partition that assume less than this epoch are refused.
+    /// Promises to refuse requests to the partition with an older epoch from now on.
     fn promise(&mut self, partition: PartitionId, epoch: u64) {
         if epoch > self.epoch() {
             let promised = self.promised.entry(partition).or_default();
@@ -104,12 +102,12 @@ impl KnownRing {
         }
     }
 
-    /// `None`: it is older than what an earlier life went by, or has not been told.
+    /// Returns the topology, unless it is unknown or older than the inherited epoch.
     fn up_to_date(&self) -> Option<&Arc<Topology>> {
         self.topology.as_ref().filter(|known| known.epoch() >= self.inherited)
     }
 
-    /// The epoch for which [`has_left`](Self::has_left) speaks.
+    /// Returns the epoch on which [`has_left`](Self::has_left) bases its answers.
     pub(super) fn certain_epoch(&self) -> Option<u64> {
         self.up_to_date().map(|topology| topology.epoch())
     }
@@ -122,7 +120,7 @@ impl KnownRing {
 }
 
 impl Node {
-    /// Answers a read that binds once the promise is on the disk; [`send_off`](Self::send_off) must
+    /// Answers a binding read once its promise is on disk. [`send_off`](Self::send_off) must
     /// follow.
     pub(super) fn answer_bound(
         &mut self,
@@ -136,33 +134,31 @@ impl Node {
         if epoch <= self.ring.on_disk {
             return answers.give(at, Ok(read));
         }
-        self.ring.bound.push(Bound { epoch, answers: answers.clone(), at, read });
+        self.ring.bound.push(BindingRead { epoch, answers: answers.clone(), at, read });
         self.remember_epoch();
     }
 
-    /// Puts the epoch that this shard goes by, or has promised, on its way to the disk, unless it
-    /// is there.
+    /// Adds the newest used or promised epoch to the current batch, unless it is already stored.
     pub(super) fn remember_epoch(&mut self) {
-        let epoch = self.ring.bequest();
+        let epoch = self.ring.epoch_to_persist();
         if epoch <= self.ring.on_disk || self.ring.on_its_way.is_some() {
             return;
         }
         let key = Bytes::from([EPOCH_KEY_PREFIX, self.shard.to_string().as_bytes()].concat());
         self.gathered.put(Space::Meta, key.clone(), Bytes::copy_from_slice(&epoch.to_be_bytes()));
-        // What has been promised must not be forgotten, whatever `storage.durability` says of
-        // records.
+        // A promise must survive a crash, whatever `storage.durability` says for records.
         self.gathered.demand_sync();
         let ticket = self.pending.add(StorageKey { space: Space::Meta, key }, None);
         self.ring.on_its_way = Some((ticket, epoch));
     }
 
-    /// The disk has taken, or refused, all up to this ticket.
+    /// Handles the commit or refusal of all writes up to ticket `last`.
     pub(super) fn epoch_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
         let Some((_, epoch)) = self.ring.on_its_way.take_if(|(ticket, _)| *ticket <= last) else { return };
         if let Some(refused) = refused {
-            for Bound { answers, at, read, .. } in self.ring.bound.drain(..) {
-                // Reads go on where the disk is full: then the promise lives as long as this
-                // process, and is tried again with the next such read.
+            for BindingRead { answers, at, read, .. } in self.ring.bound.drain(..) {
+                // Reads continue on a full disk. The promise is then kept in memory only, and the
+                // next binding read tries to store it again.
                 let is_full = matches!(refused, StorageRefusal::DiskFull { .. });
                 let unkept = || ReadReplicaError::Unreadable { reason: refused.to_string() };
                 answers.give(at, is_full.then_some(read).ok_or_else(unkept));
@@ -170,10 +166,10 @@ impl Node {
             return;
         }
         self.ring.on_disk = self.ring.on_disk.max(epoch);
-        for Bound { answers, at, read, .. } in self.ring.bound.extract_if(.., |bound| bound.epoch <= epoch) {
+        for BindingRead { answers, at, read, .. } in self.ring.bound.extract_if(.., |bound| bound.epoch <= epoch) {
             answers.give(at, Ok(read));
         }
-        // There may be a newer one by now.
+        // A newer epoch may be waiting by now.
         self.remember_epoch();
     }
 }

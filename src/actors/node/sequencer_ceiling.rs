@@ -1,9 +1,9 @@
-//! Holds back the writes that this node has put in order until its ceiling covers their time
-//! stamps. `dynamo::versions::sequencer_ceiling` says why.
+//! Holds back the writes that this node has sequenced until its stored ceiling covers their
+//! timestamps. `dynamo::versions::sequencer_ceiling` explains why.
 //!
-//! A new ceiling rides in the batch of the write that asks for it. If the disk refuses that batch,
-//! the ceiling is written alone, into the reserve. So a sequencer with a full disk goes on, and the
-//! other replicas acknowledge its writes.
+//! A new ceiling goes into the batch of the write that needs it. If the disk refuses that batch,
+//! the ceiling is written alone, into the reserved disk space. So a sequencer with a full disk
+//! keeps working, and the other replicas acknowledge its writes.
 
 use bytes::Bytes;
 
@@ -27,7 +27,7 @@ pub(super) struct SequencedWrites {
     waiting: Vec<Waiting>,
 }
 
-/// A ceiling on its way to the disk.
+/// A pending write of the ceiling.
 struct Attempt {
     ticket: u64,
     ceiling: HlcTime,
@@ -42,7 +42,7 @@ struct Waiting {
 }
 
 impl Node {
-    /// Answers a write that this node has put in order as soon as the ceiling covers it.
+    /// Answers a sequenced write as soon as the stored ceiling covers it.
     /// [`send_off`](Self::send_off) must follow.
     pub(super) fn answer_below_ceiling(&mut self, minted: Siblings, answers: &MintAnswers, at: usize) {
         let time = minted.latest().unwrap_or_default();
@@ -58,14 +58,16 @@ impl Node {
         }
     }
 
-    /// The disk has taken, or refused, all up to this ticket. Nothing may be gathered.
+    /// Handles the commit or refusal of all writes up to ticket `last`. The current batch must be
+    /// empty.
     pub(super) fn sequencer_ceiling_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
         let Some(attempt) = self.sequenced.on_its_way.take_if(|attempt| attempt.ticket <= last) else { return };
         let SequencedWrites { ceiling, waiting, .. } = &mut self.sequenced;
         match refused {
             None => ceiling.stored(attempt.ceiling),
             Some(refused) if attempt.is_alone => {
-                // Not `DiskFull`, which promises that nothing was applied: the records went apart.
+                // Not `DiskFull`, which promises that nothing was applied. The records were in
+                // another batch, which may have committed.
                 let failed = StorageRefusal::Failed { reason: refused.to_string() };
                 waiting.drain(..).for_each(|write| write.answers.give(write.at, Err(failed.clone().into())));
             }

@@ -1,5 +1,5 @@
-//! A shard that deletes no record and no hint while all members keep one instant: else a copy could
-//! be gone from one node before the instant, and not yet have arrived at another one.
+//! Pauses the deletion of records and hints while all members take a snapshot. Otherwise a copy
+//! could leave one node before its snapshot and reach another node only after that node's snapshot.
 
 use actix::{Handler, ResponseFuture};
 

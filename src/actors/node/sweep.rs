@@ -1,8 +1,8 @@
-//! Sweeps through all records of a shard: deletes those that are left over, and enters into the
-//! garbage list what an earlier program did not.
+//! Sweeps through all records of a shard. It deletes leftovers, and adds the garbage list entries
+//! that an older release did not write.
 //!
-//! A sweep reads everything, so it happens only where [`SweepMark`] says that there may be
-//! something to find.
+//! A sweep reads everything, so it runs only if [`SweepMark`] says that there may be something to
+//! find.
 
 use actix::Handler;
 use bytes::Bytes;
@@ -18,14 +18,14 @@ use crate::messages::garbage::{SweepRecords, SweptSlice};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{ScanRange, Space};
 
-/// Where the marks of the shards are kept.
+/// The key prefix of the shards' sweep marks.
 const MARK_KEY_PREFIX: &[u8] = b"swept/";
 
-/// A sweep that is on its way.
+/// A running sweep.
 pub(super) struct Sweep {
-    /// What was the case when it began.
+    /// The state of the tables and the ring when the sweep began.
     began_with: SweepMark,
-    /// Whether it has met a record that is left over, but could not be deleted yet.
+    /// Whether the sweep has met a leftover record that it could not delete yet.
     has_missed: bool,
 }
 
@@ -35,17 +35,16 @@ impl Node {
         TableSchema::stored_id(key.table()).is_some_and(|id| self.tables.is_dropped(id))
     }
 
-    /// Whether this node will not be asked for the record any more: its table was dropped, or its
-    /// partition handed over.
+    /// Whether the record is a leftover: its table was dropped, or its partition was handed over.
     pub(super) fn is_left_over(&self, key: &RecordKey) -> bool {
         self.is_of_dropped_table(key) || self.ring.has_left(key.partition())
     }
 
-    /// Puts a record that is left over on its way out.
+    /// Adds the deletion of a leftover record to the current batch.
     fn delete_left_over(&mut self, at: StorageKey, record: Option<&StoredRecord>) {
         match record {
             Some(record) => self.replace(&at, &record.siblings, &Siblings::default()),
-            // What the tree counted for it is not known.
+            // The record is unreadable, so its digest in the tree is unknown.
             None => self.trees.distrust(&at),
         }
         self.metrics.metadata.dropped_records.inc();
@@ -57,13 +56,13 @@ impl Node {
         [MARK_KEY_PREFIX, self.shard.to_string().as_bytes()].concat().into()
     }
 
-    /// `None`: what is left over is not known.
+    /// Returns `None` while the shard does not know the ring well enough to identify leftovers.
     fn present_mark(&self) -> Option<SweepMark> {
         let (shards, at_ms) = (self.shards as u64, (self.wall)());
         Some(SweepMark { shards, dropped_tables: self.tables.dropped(), ring_epoch: self.ring.certain_epoch()?, at_ms })
     }
 
-    /// `None`: there is nothing to sweep.
+    /// Returns `None` if there is nothing to sweep.
     fn begin_sweep(&self) -> Option<Sweep> {
         let began_with = self.present_mark()?;
         // A mark that cannot be read costs another sweep.
@@ -78,7 +77,7 @@ impl Node {
         self.put_meta(self.mark_key(), sweep.began_with.to_bytes());
     }
 
-    /// Something is left over again: the last sweep does not count any more.
+    /// Invalidates the last sweep, because there is a new leftover.
     pub(super) fn sweep_again(&mut self) {
         self.sweep.iter_mut().for_each(|sweep| sweep.has_missed = true);
         let key = self.mark_key();
@@ -91,7 +90,7 @@ impl Node {
         self.pending.add(StorageKey { space: Space::Meta, key }, None);
     }
 
-    /// Returns whether it is left over.
+    /// Returns whether the record was deleted as a leftover.
     fn sweep_record(&mut self, key: Bytes, value: Option<&Bytes>) -> bool {
         let Ok(record_key) = RecordKey::try_from(key.clone()) else { return false };
         if !self.owns(record_key.partition()) {
@@ -100,7 +99,7 @@ impl Node {
         let at = StorageKey { space: Space::Records, key };
         let is_left_over = self.is_left_over(&record_key);
         if self.pending.contains(&at) || self.keeps_all {
-            // What is on its way brings its entry along.
+            // A pending write adds its own garbage list entry.
             self.sweep.iter_mut().for_each(|sweep| sweep.has_missed |= is_left_over);
             return false;
         }

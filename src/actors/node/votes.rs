@@ -1,7 +1,7 @@
-//! When a shard's copy counts toward the quorum of a read.
+//! Decides whether a shard's copy counts toward a read quorum.
 //!
-//! A replica that has lost its disk, or its copy of a record, gives clients no answer until it has
-//! fetched what it lost. Its "nothing", or an older version, would outvote an acknowledged write.
+//! A replica that has lost its disk, or its copy of a record, answers no client read of that data
+//! until it has refilled it. Its empty or older reply could outvote an acknowledged write.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::storage::Space;
 
 impl Node {
-    /// The same shard on a node whose `AntiEntropy` fetches what is lost.
+    /// Makes the shard track lost data, on a node whose `AntiEntropy` refills it.
     pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
         Self { unfilled: Some(unfilled), ..self }
     }
@@ -26,7 +26,7 @@ impl Node {
         if is_unfilled { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
     }
 
-    /// A copy that counts toward the quorum of a read.
+    /// Reads a copy for a read quorum. Fails if the copy is unfilled.
     pub(super) fn vote(
         &mut self,
         key: &RecordKey,
@@ -39,7 +39,7 @@ impl Node {
         self.read(key, slot, epoch)
     }
 
-    /// A damaged copy is about to be overwritten. The mark goes into the same batch.
+    /// Marks a damaged copy as unfilled, in the same batch as the write that overwrites it.
     pub(super) fn withhold_vote(&mut self, key: &RecordKey, slot: &Slot) {
         if let Some(unfilled) = self.unfilled.as_ref().filter(|_| *slot == Slot::Own) {
             self.gathered.put(Space::Meta, record_mark(key), Bytes::new());

@@ -1,22 +1,23 @@
-//! Writes in turn: all of the DynamoDB API, and others that depend on what an item is.
+//! Serializes the writes of each key: all writes of the DynamoDB API, and any other write that
+//! depends on the current item.
 //!
-//! The sequencer of a partition is the first replica of its walk that the log of metadata does not
-//! call sidelined. Each change of a sequencer begins a *tenure* and raises the partition's fence.
-//! Five rules keep a former sequencer from undoing what the new one decides:
+//! The sequencer of a partition is the first replica on its walk of the ring that the metadata log
+//! has not sidelined. Each change of sequencer begins a *tenure* and raises the partition's fence.
+//! A *turn* is one read-modify-write of a key. Five rules keep a former sequencer from undoing the
+//! decisions of the new one:
 //!
-//! - Reads and writes of a turn count only the key's own replicas, and ask max(R, N - W + 1) of
-//!   them. So a read meets every acknowledged write.
-//! - A replica that answers such a read promises on its disk to refuse requests that assume an
-//!   older epoch.
-//! - A write goes on in a newer ring only if its node has been the sequencer ever since the write
+//! - The reads and writes of a turn count only primaries, and a read asks max(R, N - W + 1) of
+//!   them. So it sees every acknowledged write.
+//! - A replica that answers such a read durably promises to refuse requests with an older epoch.
+//! - A write continues in a newer ring only if its node has been the sequencer ever since the write
 //!   was decided.
-//! - Only the sequencer gives such a write its dot. By another clock, which may be ahead, an
-//!   attempt that failed could win over what the sequencer writes afterwards. Its own clock never
-//!   goes back behind a dot that has left the node, not even over a restart.
-//! - Where one version stays, a later tenure wins over a later time.
+//! - Only the sequencer mints such a write. Another node's clock may be ahead, so a failed attempt
+//!   stamped by it could outrank the sequencer's later writes. The sequencer's own clock never
+//!   falls behind a dot that has left the node, not even after a restart.
+//! - Under last-write-wins, a later tenure beats a later timestamp.
 //!
-//! One gap is left: a read may show a change that its sequencer was writing when it was lost, and
-//! that is undone.
+//! One gap remains. A read may return a change that a sequencer was writing when it failed, and
+//! that change may later be undone.
 
 pub(super) mod modify_in_turn;
 pub(super) mod pass_on_modify;

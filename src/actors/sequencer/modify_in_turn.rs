@@ -1,10 +1,9 @@
-//! One turn of a key: read the item once, take the waiting steps in order, write the last result,
-//! and answer all clients.
+//! Runs one turn of a key. It reads the item once, applies the queued steps in order, writes the
+//! final result, and answers all clients.
 //!
-//! No client is told of a step before W replicas hold the result of the whole turn. Where that
-//! write fails, it fails for all clients whose step is in it, or who was refused because of what is
-//! in it. Where a transaction that is not decided has prepared the item, changes go back to the
-//! queue.
+//! No step is acknowledged before W replicas hold the result of the whole turn. If that write
+//! fails, every step in it fails, and so does every step that was refused because of one of them.
+//! If an undecided transaction has prepared the item, changes go back to the queue.
 
 use std::sync::Arc;
 
@@ -30,14 +29,14 @@ use crate::messages::{LinkError, TraceId};
 pub(crate) struct TurnContext {
     pub(crate) read: Recipient<ReadSurely>,
     pub(crate) write: Recipient<WriteSequenced>,
-    /// Where the record of a transaction is changed.
+    /// Changes the records of transactions.
     pub(crate) modify: Recipient<Modify>,
     /// The cluster as it was when the turn began.
     pub(crate) view: Arc<View>,
     pub(crate) wall: WallClock,
 }
 
-/// Takes the steps of a turn. Returns those that must wait for a transaction.
+/// Runs a turn. Returns the steps that must wait for a transaction.
 pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
     let now = Instant::now();
     for late in queue.extract_if(.., |queued| queued.overdue_at <= now) {
@@ -65,9 +64,9 @@ pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> V
     waiting
 }
 
-/// What a turn is about.
+/// The item that a turn works on, and the turn's time limit.
 struct Subject {
-    /// How it is called in the logs.
+    /// Identifies the turn in the logs.
     trace: TraceId,
     table: String,
     key: Bytes,
@@ -80,29 +79,29 @@ impl Subject {
         Self { trace, table, key, timeout_ms: milliseconds_until(overdue_at) }
     }
 
-    /// Whether others act on what is read here: on the decision of a transaction, or on a token
-    /// that says that a request has been done.
+    /// Whether other nodes act on what this turn reads: a transaction's decision, or an idempotency
+    /// token.
     fn decides(&self) -> bool {
         self.table == TableSchema::transactions().name.as_str()
     }
 }
 
-/// What the read at the beginning of a turn has found.
+/// The result of the read at the start of a turn.
 struct Found {
-    /// `None`: there is no item.
+    /// `None` if there is no item.
     version: Option<Version>,
     context: Context,
 }
 
-/// What the steps of a turn came to.
+/// The outcomes of the steps of a turn.
 struct Taken {
-    /// Of those that wait until W replicas hold the item. The others have their answer already.
-    answers: Vec<(Answer, Result<Modified, ModifyError>)>,
-    /// Those who wait for a transaction.
+    /// Outcomes to send once W replicas hold the item. The other steps are already answered.
+    answers: Vec<(ModifyReply, Result<Modified, ModifyError>)>,
+    /// Steps that wait for a transaction.
     waiting: Vec<Queued>,
 }
 
-/// `decides`: the answer waits until W replicas hold what is stored.
+/// Applies the queued steps. With `decides`, every answer waits until W replicas hold the item.
 fn take_all(queue: Vec<Queued>, turn: &mut Turn, decides: bool) -> Taken {
     let mut taken = Taken { answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
     for queued in queue {
@@ -138,8 +137,8 @@ impl TurnContext {
         self.view.table(&subject.table).ok_or_else(|| ModifyError::NoSuchTable { table: subject.table.clone() })
     }
 
-    /// The item as it is, without an intent of a transaction that is decided, and what was read of
-    /// it.
+    /// Reads the item and starts a turn. Resolves an intent that blocks a step, if its transaction
+    /// is decided.
     async fn begin(&self, subject: &Subject, queue: &[Queued]) -> Result<(Turn, Found), ModifyError> {
         let table = self.table(subject)?;
         let key =
@@ -150,7 +149,7 @@ impl TurnContext {
         let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
         turn.enforce(table.index_key_rules());
-        // A request that brings the decision with it needs not ask for it.
+        // A `Settle` step carries the decision, so no lookup is needed.
         let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
         let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));
         if let Some(intent) = turn.intent().filter(|_| is_in_the_way && !settles)
@@ -161,15 +160,15 @@ impl TurnContext {
         Ok((turn, Found { version, context }))
     }
 
-    /// What became of the transaction that has prepared the item; `None`: it is under way. Past its
-    /// deadline it is aborted.
+    /// Returns the decision of the transaction that prepared the item, or `None` if it is still
+    /// running. Aborts a transaction that is past its deadline.
     async fn decision(&self, subject: &Subject, intent: &Intent) -> Result<Option<Decision>, ModifyError> {
         let key = TransactionRecord::key(intent.transaction).to_bytes();
         let table = TableSchema::transactions().name.as_str();
         let read = self.read(subject, table, &key).await?;
         if let Some(Standing::Decided(_)) = standing_in(read.versions) {
-            // Its sequencer may have written it on its own disk alone: if that is lost, another one
-            // would decide anew.
+            // Write the decision back to W replicas. It may be on its sequencer's disk only, and if
+            // that disk is lost, another sequencer could decide differently.
             return Ok(match standing_in(self.ask(subject, table, &key, true).await?.versions) {
                 Some(Standing::Decided(decision)) => Some(decision),
                 _ => None,
@@ -190,12 +189,12 @@ impl TurnContext {
         }
     }
 
-    /// From so many replicas that one of them holds whatever was acknowledged.
+    /// Reads from enough replicas to see every acknowledged write.
     async fn read(&self, subject: &Subject, table: &str, key: &Bytes) -> Result<GetReply, ModifyError> {
         self.ask(subject, table, key, false).await
     }
 
-    /// There is nothing to write, and W replicas must hold what there is.
+    /// Makes sure that W replicas hold the current item, for a turn that has nothing to write.
     async fn put_back(&self, subject: &Subject) -> Result<(), ModifyError> {
         self.ask(subject, &subject.table, &subject.key, true).await.map(drop)
     }
@@ -237,12 +236,12 @@ pub(crate) fn newest(versions: impl IntoIterator<Item = Version>) -> Option<Byte
     newest.and_then(|version| version.value)
 }
 
-/// How a transaction stands, by what is stored of its record; `None`: there is none.
+/// Returns a transaction's state from the versions of its record, or `None` if it has no record.
 pub(crate) fn standing_in(record: impl IntoIterator<Item = Version>) -> Option<Standing> {
     newest(record).and_then(|bytes| standing(&bytes))
 }
 
-/// How a transaction stands, by the bytes of its record.
+/// Decodes a transaction's state from the bytes of its record.
 pub(crate) fn standing(record: &Bytes) -> Option<Standing> {
     let item = Item::from_bytes(record).ok()?;
     TransactionRecord::of_item(&item).map(|record| record.standing)
@@ -256,18 +255,18 @@ fn milliseconds_until(instant: Instant) -> u32 {
 pub(crate) struct Queued {
     pub(crate) modify: Modify,
     pub(crate) overdue_at: Instant,
-    /// Whether it has had its turn, and a transaction was in the way.
+    /// Whether a transaction blocked the change in an earlier turn.
     pub(crate) has_waited: bool,
-    pub(crate) answer: Answer,
+    pub(crate) answer: ModifyReply,
 }
 
 /// Where one answer goes.
-pub(crate) struct Answer {
+pub(crate) struct ModifyReply {
     pub(crate) answers: Answers<Result<Modified, ModifyError>>,
     pub(crate) at: usize,
 }
 
-impl Answer {
+impl ModifyReply {
     pub(crate) fn give(self, outcome: Result<Modified, ModifyError>) {
         self.answers.give(self.at, outcome);
     }

@@ -1,5 +1,4 @@
-//! Forwards a change to where its key's writes are put in order: the sequencer of its partition, as
-//! the nodes know it.
+//! Forwards a change to the sequencer of its key's partition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,23 +19,23 @@ use crate::messages::modify::{Modified, Modify, ModifyError, SequenceModify};
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::Together;
 
-/// The pause before a node is asked again that was not reached, or that sees another one in front:
-/// views differ for a moment only.
+/// The pause before retrying a node that was unreachable or that sees another node as the
+/// sequencer. Views differ only briefly.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How the sequencers of the cluster are reached.
 pub(crate) struct SequencerPaths {
     pub(crate) views: Views,
-    /// Of this node's shards.
+    /// This node's sequencers, one per shard.
     pub(crate) here: Vec<Recipient<Together<SequenceModify>>>,
     pub(crate) peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
-    /// Told of newer rings than this node's; `None` until this node's worker runs.
+    /// Notified of rings newer than this node's. `None` until this node's worker runs.
     pub(crate) rings: Option<Recipient<HeardOfRing>>,
     pub(crate) overdue_at: Instant,
 }
 
-/// Asks until there is an answer that counts. Asked again is only where it is certain that nothing
-/// was done. `NoSuchTable` always means that this node does not know the table.
+/// Sends a change to its sequencer until there is a final answer. It retries only if the change was
+/// certainly not applied. `NoSuchTable` always means that this node does not know the table.
 pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
     loop {
         let view = paths.views.now();
@@ -75,8 +74,8 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
     }
 }
 
-/// The sender sees this node in front of the others, and this node sees another one: only that one
-/// is asked.
+/// Forwards a change to `first`, without retries. Used when the sender takes this node for the
+/// sequencer, but this node sees `first` in that role.
 pub(crate) async fn pass_on_once(
     paths: &SequencerPaths,
     first: NodeId,
@@ -104,12 +103,12 @@ impl SequencerPaths {
         if let Some(rings) = &self.rings {
             rings.do_send(HeardOfRing { epoch });
         }
-        // Too late is as good as never: the deadline is looked at next.
+        // A timeout needs no handling, because the caller checks the deadline next.
         let _ = timeout_at(self.overdue_at, self.views.of_epoch(epoch)).await;
     }
 }
 
-/// The record that a change is about.
+/// Validates a change's table and key, and returns the key of its record.
 pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, ModifyError> {
     let table = table(view, modify)?;
     if table.conflict != Conflict::Lww {
@@ -122,7 +121,7 @@ pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, Modi
     Ok(RecordKey::new(partition, &table.storage_name(), &modify.key))
 }
 
-/// Who puts the writes of a key in order.
+/// Returns the sequencer of a key.
 pub(crate) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result<NodeId, ModifyError> {
     let quorum = view.quorum_for(Some(table(view, modify)?));
     let node = view.topology.sequencer(key.partition(), quorum.n());

@@ -1,8 +1,8 @@
-//! Proposes that nodes which cannot be reached put no writes in order, where this node leads the
-//! log of metadata.
+//! Proposes to sideline unreachable nodes, so that other nodes take over as sequencers. It acts
+//! only while this node leads the metadata log.
 //!
-//! `Sidelining` says which replica; the log makes it so for all nodes, and with it another node
-//! becomes the sequencer. If it dies, so does the process, and the next leader goes on.
+//! `Sidelining` picks the node, and the log makes the change known to all members. If this actor
+//! dies, so does the process, and the next leader takes over.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::messages::ring::ChangeRing;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
 
-/// How often is looked.
+/// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// This node's sideliner.
@@ -28,17 +28,17 @@ pub struct Sideliner {
     view: Arc<View>,
     seen: Sidelining,
     started: Instant,
-    /// Whether a proposal is on its way.
+    /// Whether a proposal is in flight.
     busy: bool,
-    /// Who leads.
+    /// Reports which node leads the log.
     metadata: Recipient<DescribeMetadata>,
-    /// Has it agreed on.
+    /// Takes the proposals.
     log: Recipient<ChangeRing>,
     metrics: Metrics,
 }
 
 impl Sideliner {
-    /// Begins to look when it is started.
+    /// The checks begin when the actor starts.
     pub fn new(
         view: Arc<View>,
         metadata: Recipient<DescribeMetadata>,

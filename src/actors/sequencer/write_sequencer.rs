@@ -1,10 +1,10 @@
-//! Puts changes that depend on what an item is in order: one after the other for each key, at the
-//! sequencer of its partition.
+//! Serializes the changes that depend on the current item. The changes of each key run one after
+//! another, on the sequencer of its partition.
 //!
-//! Sessions and the HTTP API of its worker give it `Modify`, which it takes to the node that
-//! counts; that node's sequencer of the key's shard takes `SequenceModify`. It decides nothing
-//! about items (`Turn` does) nor who the sequencer is (the log of metadata does). What waits dies
-//! with it and is not applied; what was being written may be.
+//! The sessions and the HTTP API of its worker send it `Modify`. It forwards that as
+//! `SequenceModify` to the responsible node and shard. It decides nothing about items (`Turn` does)
+//! or about which node is the sequencer (the metadata log does). If it dies, queued changes are not
+//! applied, and a change that was being written may be.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
 use tokio::time::Instant;
 
-use super::modify_in_turn::{Answer, Queued, TurnContext, modify_in_turn};
+use super::modify_in_turn::{ModifyReply, Queued, TurnContext, modify_in_turn};
 use super::pass_on_modify::{SequencerPaths, pass_on, pass_on_once, record_key, sequencer};
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::node::WallClock;
@@ -29,24 +29,22 @@ use crate::messages::replica::StaleEpoch;
 use crate::messages::together::Together;
 use crate::metrics::{Metrics, Outcome};
 
-/// So many changes of one key share a read and a write.
+/// The most changes of one key that share a read and a write.
 const TURN_MAX: usize = 128;
 
-/// A queue that waits for a transaction looks again after this long, if it has not been told sooner
-/// what became of that.
+/// How long a queue that is blocked by a transaction waits before it retries, unless the decision
+/// arrives sooner.
 const TRANSACTION_PAUSE: Duration = Duration::from_millis(20);
 
-/// What a [`WriteSequencer`] is told.
+/// The dependencies and settings of a [`WriteSequencer`].
 pub struct SequencerParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
     /// The longest a request may take.
     pub request_timeout: Duration,
-    /// Bound of the changes that wait for their turn.
+    /// The most changes that may be queued.
     pub waiting_max: usize,
-    /// The wall clock.
     pub wall: WallClock,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
@@ -60,23 +58,23 @@ pub struct WriteSequencer {
     metrics: Metrics,
     peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
     attached: Option<Attach>,
-    /// Requests that wait for a key that is being changed.
+    /// One queue for each key that is being changed.
     queues: BTreeMap<RecordKey, KeyQueue>,
-    /// How many wait, in all queues.
+    /// The number of requests in all queues.
     waiting: usize,
 }
 
-/// Whom a sequencer works with. Before it knows, it is not reached.
+/// Connects a sequencer to its worker's coordinator. Until then, it refuses sequenced changes.
 #[derive(Clone, Message)]
 #[rtype(result = "()")]
 pub struct Attach {
-    /// Reads.
+    /// Reads the item at the start of a turn.
     pub read: Recipient<ReadSurely>,
-    /// Writes.
+    /// Writes the result of a turn.
     pub write: Recipient<WriteSequenced>,
     /// The sequencers of this node's shards, in order.
     pub sequencers: Vec<Recipient<Together<SequenceModify>>>,
-    /// Told of newer rings than this node's.
+    /// Notified of rings newer than this node's.
     pub rings: Recipient<HeardOfRing>,
 }
 
@@ -84,11 +82,11 @@ pub struct Attach {
 #[derive(Default)]
 struct KeyQueue {
     requests: VecDeque<Queued>,
-    /// The key is not being changed, but a transaction that is not decided has prepared it.
+    /// Whether the queue waits for an undecided transaction. No turn runs meanwhile.
     is_paused: bool,
 }
 
-/// The changes of a key whose turn it was are done, but for those that wait for a transaction.
+/// A key's turn has ended. `waiting` holds the changes that a transaction blocked.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct TurnOver {
@@ -96,13 +94,13 @@ struct TurnOver {
     waiting: Vec<Queued>,
 }
 
-/// A queue that waits for a transaction looks again.
+/// Retries a queue that waits for a transaction.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct PauseOver(RecordKey);
 
 impl WriteSequencer {
-    /// A sequencer that knows no other one yet.
+    /// Creates a sequencer that has no peers yet.
     pub fn new(parts: SequencerParts) -> Self {
         Self {
             views: Views::new(Arc::clone(&parts.view)),
@@ -133,17 +131,17 @@ impl WriteSequencer {
         }
     }
 
-    /// Lets the change wait for its turn; the first of a key need not.
-    fn enqueue(&mut self, sequence: SequenceModify, answer: Answer, ctx: &mut Context<Self>) {
+    /// Queues a change, and starts a turn at once if its key is idle.
+    fn enqueue(&mut self, sequence: SequenceModify, answer: ModifyReply, ctx: &mut Context<Self>) {
         let SequenceModify { epoch, forwarded, modify, .. } = sequence;
         if self.attached.is_none() {
             // This worker's coordinator does not run yet.
             return answer.give(Err(ModifyError::NotFirst));
         }
         let key = match self.place(epoch, &modify) {
-            Ok(Place::Here(key)) => key,
-            Ok(Place::At(_)) if forwarded => return answer.give(Err(ModifyError::NotFirst)),
-            Ok(Place::At(first)) => {
+            Ok(SequencerLocation::Here(key)) => key,
+            Ok(SequencerLocation::At(_)) if forwarded => return answer.give(Err(ModifyError::NotFirst)),
+            Ok(SequencerLocation::At(first)) => {
                 let paths = self.paths(self.overdue_at(&modify));
                 actix::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
                 return;
@@ -159,8 +157,7 @@ impl WriteSequencer {
         self.waiting += 1;
         let is_first = !self.queues.contains_key(&key);
         let queue = self.queues.entry(key.clone()).or_default();
-        // A request that brings the end of a transaction is let through: the others may be waiting
-        // for it.
+        // A `Settle` step jumps the queue, because the other requests may be waiting for it.
         let settles = matches!(queued.modify.step, Step::Settle { .. });
         if settles {
             queue.requests.push_front(queued)
@@ -172,8 +169,8 @@ impl WriteSequencer {
         }
     }
 
-    /// Where this change is put in order, if the sender knows the ring that this node knows.
-    fn place(&self, epoch: u64, modify: &Modify) -> Result<Place, ModifyError> {
+    /// Finds the sequencer of a change. Fails if the sender's ring epoch differs from this node's.
+    fn place(&self, epoch: u64, modify: &Modify) -> Result<SequencerLocation, ModifyError> {
         let known = self.view.topology.epoch();
         if epoch < known {
             return Err(StaleEpoch { epoch: known }.into());
@@ -186,8 +183,8 @@ impl WriteSequencer {
         }
         let key = record_key(&self.view, modify)?;
         match sequencer(&self.view, modify, &key)? {
-            first if first == self.view.local => Ok(Place::Here(key)),
-            first => Ok(Place::At(first)),
+            first if first == self.view.local => Ok(SequencerLocation::Here(key)),
+            first => Ok(SequencerLocation::At(first)),
         }
     }
 
@@ -200,7 +197,7 @@ impl WriteSequencer {
             return;
         }
         self.waiting -= turn.len();
-        // The view may have changed while they waited: then another node decides by now.
+        // The view may have changed while the requests waited, and made another node the sequencer.
         let is_first = turn.first().is_some_and(|queued| {
             sequencer(&self.view, &queued.modify, &key).is_ok_and(|first| first == self.view.local)
         });
@@ -223,8 +220,8 @@ impl WriteSequencer {
     }
 }
 
-/// Where a change is put in order.
-enum Place {
+/// The node that sequences a change.
+enum SequencerLocation {
     Here(RecordKey),
     At(NodeId),
 }
@@ -264,7 +261,7 @@ impl Handler<Together<SequenceModify>> for WriteSequencer {
 
     fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, ctx: &mut Self::Context) {
         for (at, sequence) in requests.into_iter().enumerate() {
-            let answer = Answer { answers: answers.clone(), at };
+            let answer = ModifyReply { answers: answers.clone(), at };
             self.enqueue(sequence, answer, ctx);
         }
     }
@@ -315,7 +312,7 @@ impl Handler<LinksChanged<Recipient<Together<SequenceModify>>>> for WriteSequenc
     }
 }
 
-/// The sequencer by itself: reads that are answered when the test says so, and writes that succeed.
+/// Tests the sequencer alone. The test decides when reads are answered, and all writes succeed.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -348,7 +345,7 @@ mod tests {
 
     type Reads = Arc<Mutex<Vec<Answers<<ReadSurely as actix::Message>::Result>>>>;
 
-    /// Stands for the coordinator.
+    /// A fake coordinator.
     struct Coordinator {
         reads: Reads,
         writes: Arc<Mutex<usize>>,
@@ -377,7 +374,7 @@ mod tests {
         }
     }
 
-    /// Stands for the log of metadata.
+    /// A fake metadata log.
     struct Rings(Arc<Mutex<Vec<u64>>>);
 
     impl Actor for Rings {
@@ -392,7 +389,7 @@ mod tests {
         }
     }
 
-    /// After these changes: who is sidelined, and who no more.
+    /// Returns the view after these changes. Each sidelines a node (`true`) or restores it.
     fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         let member = |name| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 };
         let members = ["a", "b"].map(member);
@@ -424,14 +421,14 @@ mod tests {
             .start()
     }
 
-    /// A sequencer of the key's second replica, whose first one is sidelined.
+    /// A sequencer on the key's second replica, with the first replica sidelined.
     struct Stage {
         first: NodeId,
         local: NodeId,
         sequencer: Addr<WriteSequencer>,
         reads: Reads,
         writes: Arc<Mutex<usize>>,
-        /// Epochs of newer rings that the log was told of.
+        /// The epochs of newer rings that were reported to the log.
         heard: Arc<Mutex<Vec<u64>>>,
     }
 
@@ -458,7 +455,7 @@ mod tests {
             self.ask_as_of(view(&self.local, &[(&self.first, true)]).topology.epoch())
         }
 
-        /// From a sender that goes by this epoch.
+        /// Sends a put from a sender that uses this ring epoch.
         fn ask_as_of(&self, epoch: u64) -> Receiver<Result<Modified, ModifyError>> {
             let view = view(&self.local, &[(&self.first, true)]);
             let partition = record_key(&view, &put()).unwrap().partition();
@@ -468,7 +465,7 @@ mod tests {
             answer
         }
 
-        /// Answers the read that has waited longest with nothing.
+        /// Answers the oldest waiting read with "no item".
         fn answer_read(&self) {
             let view = view(&self.local, &[(&self.first, true)]);
             let key = record_key(&view, &put()).unwrap();
@@ -481,7 +478,7 @@ mod tests {
         }
     }
 
-    /// The answer, which has to come without anything else that the test does.
+    /// Waits for an answer that must arrive without further action by the test.
     async fn answered(answer: Receiver<Result<Modified, ModifyError>>) -> Result<Modified, ModifyError> {
         tokio::time::timeout(Duration::from_secs(1), answer).await.expect("an answer in time").expect("an answer")
     }
@@ -496,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_wait_share_one_read_and_one_write() {
+    fn queued_changes_share_one_read_and_one_write() {
         play(async {
             let stage = Stage::set();
             let first = stage.ask();
@@ -518,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_is_sent_on_once_another_node_comes_first() {
+    fn queued_changes_are_refused_once_another_node_is_the_sequencer() {
         play(async {
             let stage = Stage::set();
             let first = stage.ask();
@@ -538,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_knows_a_newer_ring_has_it_fetched() {
+    fn a_request_with_a_newer_ring_makes_the_node_fetch_it() {
         play(async {
             let stage = Stage::set();
             let newer = view(&stage.local, &[(&stage.first, true)]).topology.epoch() + 1;

@@ -1,5 +1,5 @@
-//! Collects tombstones: all members are asked what they hold, asked again after a while, and told
-//! to delete what has stayed the same.
+//! Collects tombstones. It asks all members what they hold, asks again after a settling time, and
+//! has them delete the tombstones that have not changed.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,25 +21,26 @@ use crate::messages::garbage::{CollectTombstones, DeadRecord, ProbeTombstones, T
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
-/// Tombstones of one partition that are asked about in one message: a replica looks at each on its
-/// disk, and must not hold up its thread.
-const TOGETHER: usize = 64;
+/// The most tombstones of one partition in one message. A replica reads each from disk, and must
+/// not block its thread for long.
+const BUNDLE_MAX: usize = 64;
 
-/// The settling time is lived through in such steps. A step that takes much longer shows that this
-/// process stood still.
+/// The settling time is slept in steps of this length. A step that takes much longer shows that
+/// this process was suspended.
 const STEP: Duration = Duration::from_secs(1);
 
-/// A step that takes so long says nothing of what the others did meanwhile.
+/// A step longer than this aborts the settling time, because the process may have missed events.
 const STEP_MAX: Duration = Duration::from_secs(3);
 
-/// Whom to ask, and what may have changed meanwhile.
+/// The members to ask, and a record of changes among them.
 pub(crate) struct Members {
     pub(crate) view: RefCell<Arc<View>>,
     pub(crate) shards: Vec<GarbageRecipients>,
     pub(crate) peers: RefCell<BTreeMap<NodeId, GarbageRecipients>>,
     pub(crate) settling_time: Duration,
     pub(crate) metrics: Metrics,
-    /// Counts how often members have changed, or one of them was no longer reachable.
+    /// Counts the changes of the ring or the members, and the times that a member became
+    /// unreachable.
     pub(crate) disturbances: Cell<u64>,
 }
 
@@ -55,7 +56,7 @@ impl Bundle {
     }
 }
 
-/// Returns how many are gone from this node; what is kept is counted with its reason.
+/// Returns how many tombstones this node deleted. The others are counted in `kept`, by reason.
 pub(crate) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept: &mut KeptCounts) -> u64 {
     let disturbances = members.disturbances.get();
     let mut agreed = Vec::new();
@@ -85,8 +86,8 @@ pub(crate) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept
     collected
 }
 
-/// As few as there can be: each waits for the disks of all members. The walk finds candidates in
-/// the order of their ages, and partitions mixed.
+/// Groups candidates into as few bundles as possible, because each waits for the disks of all
+/// members. The walk yields candidates by age, with the partitions mixed.
 fn bundles(candidates: Vec<DeadRecord>) -> Vec<Bundle> {
     let mut full = Vec::new();
     let mut open: BTreeMap<PartitionId, Vec<DeadRecord>> = BTreeMap::new();
@@ -94,7 +95,7 @@ fn bundles(candidates: Vec<DeadRecord>) -> Vec<Bundle> {
         let partition = candidate.tombstone.key.partition();
         let bundle = open.entry(partition).or_default();
         bundle.push(candidate);
-        if bundle.len() == TOGETHER {
+        if bundle.len() == BUNDLE_MAX {
             full.push(Bundle { partition, candidates: std::mem::take(bundle) });
         }
     }
@@ -103,7 +104,8 @@ fn bundles(candidates: Vec<DeadRecord>) -> Vec<Bundle> {
     full
 }
 
-/// Asks all members. What they agree on; the rest is counted with its reason.
+/// Probes all members, and returns the candidates that they agree on. The rest are counted in
+/// `kept`, by reason.
 async fn agreed_on(members: &Members, bundle: Bundle, kept: &mut KeptCounts) -> Option<Bundle> {
     let Bundle { partition, .. } = bundle;
     let view = std::sync::Arc::clone(&members.view.borrow());
@@ -140,7 +142,7 @@ async fn agreed_on(members: &Members, bundle: Bundle, kept: &mut KeptCounts) -> 
     (!agreed.is_empty()).then_some(Bundle { partition, candidates: agreed })
 }
 
-/// Returns how many are gone from this node.
+/// Returns how many tombstones this node deleted.
 async fn delete_everywhere(members: &Members, bundle: Bundle) -> u64 {
     let Bundle { partition, .. } = bundle;
     let order = CollectTombstones { partition, tombstones: bundle.tombstones() };
@@ -154,7 +156,7 @@ async fn delete_everywhere(members: &Members, bundle: Bundle) -> u64 {
         match answer {
             Ok(gone) if member == local => collected = gone,
             Ok(_) => {}
-            // Who keeps one gives it back to the others, and all begin again.
+            // Anti-entropy spreads a remaining tombstone again, and its collection starts over.
             Err(error) => {
                 debug!(%member, %partition, %error, "a member has not deleted its tombstones, or did not say so")
             }
@@ -164,7 +166,7 @@ async fn delete_everywhere(members: &Members, bundle: Bundle) -> u64 {
     collected
 }
 
-/// Every member, and where messages about this partition go.
+/// Returns every member with its recipients for this partition.
 fn everybody(members: &Members, partition: PartitionId) -> impl Iterator<Item = (NodeId, GarbageRecipients)> {
     let local = members.view.borrow().local.clone();
     let shard = members.shards[partition.shard_of(members.shards.len())].clone();
@@ -179,8 +181,8 @@ fn keep(candidates: Vec<DeadRecord>, why: &Kept, kept: &mut KeptCounts) {
     }
 }
 
-/// Lives through the settling time, or as much of it as nothing disturbs. Whether that was all of
-/// it, and this process awake.
+/// Waits for the settling time. Returns `false` early if the cluster changes or this process is
+/// suspended.
 async fn settle(members: &Members, disturbances: u64) -> bool {
     let mut left = members.settling_time;
     while !left.is_zero() {
@@ -198,9 +200,9 @@ async fn settle(members: &Members, disturbances: u64) -> bool {
 /// `Peer`.
 #[derive(Clone)]
 pub struct GarbageRecipients {
-    /// Says what it holds.
+    /// Reports the replica's copies of the given tombstones.
     pub probe: Recipient<Together<ProbeTombstones>>,
-    /// Deletes.
+    /// Deletes tombstones.
     pub collect: Recipient<Together<CollectTombstones>>,
 }
 
@@ -224,7 +226,8 @@ mod tests {
     use crate::dynamo::record_key::RecordKey;
 
     proptest! {
-        /// Each candidate is asked about once, with all others of its partition as far as they fit.
+        /// Each candidate is in exactly one bundle, and the bundles of a partition are as full as
+        /// possible.
         #[test]
         fn bundles_are_full(partitions in prop::collection::vec(0..5_u32, 0..600)) {
             let candidates = partitions.iter().enumerate().map(|(number, partition)| {
@@ -237,7 +240,7 @@ mod tests {
             for partition in 0..5 {
                 let wanted = partitions.iter().filter(|wanted| **wanted == partition).count();
                 let of_partition = || bundles.iter().filter(|bundle| bundle.partition == PartitionId(partition));
-                prop_assert_eq!(of_partition().count(), wanted.div_ceil(TOGETHER));
+                prop_assert_eq!(of_partition().count(), wanted.div_ceil(BUNDLE_MAX));
                 let keys = of_partition().flat_map(|bundle| &bundle.candidates).map(|dead| &dead.tombstone.key);
                 prop_assert!(keys.clone().all(|key| key.partition() == PartitionId(partition)));
                 prop_assert_eq!(keys.collect::<std::collections::BTreeSet<_>>().len(), wanted);

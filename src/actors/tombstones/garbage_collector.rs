@@ -1,10 +1,10 @@
-//! Walks through the garbage list, slice by slice, and has dropped what is not needed any more:
-//! payloads of expired values, and tombstones. `sweeper.rs` deletes what is left over.
+//! Walks through the garbage list, slice by slice, and drops tombstones and the payloads of expired
+//! values. `sweeper.rs` deletes the records of dropped tables and moved partitions.
 //!
-//! It asks this node's `Node` shards, one slice at a time with a pause between, so that it never
-//! holds a request up; about tombstones it asks all members (`collect_tombstones.rs` does that).
-//! Readers do not depend on it: an expired value is hidden the moment its time has come. It decides
-//! nothing; if it dies, space is freed later.
+//! It asks this node's `Node` shards for one slice at a time, with pauses so that requests are not
+//! delayed. `collect_tombstones.rs` asks all members about tombstones. Readers do not depend on it,
+//! because a value is hidden as soon as it expires. It decides nothing. If it dies, disk space is
+//! freed later.
 
 pub use super::collect_tombstones::GarbageRecipients;
 use std::cell::{Cell, RefCell};
@@ -31,34 +31,34 @@ use crate::messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpi
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 
-/// The pause between two slices of a walk ...
+/// The pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);
 
-/// ... and behind one of which most records can go: they are small, and together they take up room.
+/// The shorter pause after a slice of mostly dead records. They are small, but add up on disk.
 const DEAD_SLICE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Records read per slice.
 const SLICE: usize = 256;
 
-/// Tombstones that are collected together: they are kept in memory meanwhile, and it takes half a
-/// minute. The shards share this number.
-const TOGETHER: usize = 262_144;
+/// How many tombstones are collected at once, over all shards. They stay in memory for the half
+/// minute that a collection takes.
+const COLLECTION_SIZE: usize = 262_144;
 
-/// A walk goes on while so many collections are under way.
+/// The most collections that a walk runs concurrently.
 const COLLECTIONS: usize = 3;
 
-/// The least share of a shard.
-const TOGETHER_MIN: usize = 65_536;
+/// The smallest number of tombstones that one shard collects at once.
+const COLLECTION_SIZE_MIN: usize = 65_536;
 
-/// What a [`GarbageCollector`] is told.
+/// The dependencies and settings of a [`GarbageCollector`].
 pub struct GarbageParts {
-    /// The cluster as it is at the start.
+    /// The initial view of the cluster.
     pub view: Arc<View>,
-    /// This node's shards, in order: they walk.
+    /// This node's shards, in order, for walking the garbage list.
     pub walkers: Vec<Recipient<ReapExpired>>,
-    /// The same shards.
+    /// The same shards, for sweeping leftover records.
     pub sweepers: Vec<Recipient<SweepRecords>>,
-    /// The same shards.
+    /// The same shards, for probing and deleting tombstones.
     pub shards: Vec<GarbageRecipients>,
     /// The other members.
     pub peers: BTreeMap<NodeId, GarbageRecipients>,
@@ -66,17 +66,15 @@ pub struct GarbageParts {
     pub walk_interval: Duration,
     /// `garbage.tombstones_min_age_s`.
     pub tombstones_min_age: Duration,
-    /// How far apart the two questions about a tombstone are.
+    /// The time between the two probes of a tombstone.
     pub settling_time: Duration,
-    /// Gives room back to the device.
+    /// For reclaiming disk space.
     pub storage: Arc<dyn Storage>,
-    /// The wall clock.
     pub wall: WallClock,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// The collector.
+/// The garbage collector actor.
 pub struct GarbageCollector(Rc<CollectorState>);
 
 /// What the actor and its walks share.
@@ -98,18 +96,19 @@ struct Found {
     ended: Option<Instant>,
 }
 
-/// What a walk through one shard has met so far.
+/// The state of a running walk through one shard.
 #[derive(Default)]
 struct Walk {
     kept: KeptCounts,
     /// Tombstones that the other members have to be asked about.
     candidates: Vec<DeadRecord>,
-    /// Those before them, the first one in front: why some are kept, and how many are gone.
+    /// The running collections, the oldest first. Each yields the kept counts and the number
+    /// deleted.
     collections: VecDeque<JoinHandle<(KeptCounts, u64)>>,
 }
 
 impl GarbageCollector {
-    /// Begins to walk when it is started.
+    /// The walks begin when the actor starts.
     pub fn new(parts: GarbageParts) -> Self {
         let found = parts.walkers.iter().map(|_| Found::default()).collect();
         Self(Rc::new(CollectorState {
@@ -133,7 +132,7 @@ impl GarbageCollector {
 }
 
 impl CollectorState {
-    /// Ends when the shard does.
+    /// Walks a shard's garbage list repeatedly, until the shard stops.
     async fn walk_for_ever(self: Rc<Self>, shard: usize) {
         loop {
             sleep(self.walk_interval).await;
@@ -148,7 +147,7 @@ impl CollectorState {
         }
     }
 
-    /// Has the candidates of a walk collected while it goes on.
+    /// Starts collecting the walk's candidates in the background.
     async fn collect_those_of(self: &Rc<Self>, walk: &mut Walk) {
         self.wait_for_all_but(COLLECTIONS - 1, walk).await;
         if !walk.candidates.is_empty() {
@@ -173,7 +172,7 @@ impl CollectorState {
 
     async fn walk(self: &Rc<Self>, shard: usize, walk: &mut Walk) -> Result<(), actix::MailboxError> {
         let mut after = None;
-        let together = (TOGETHER / self.walkers.len()).max(TOGETHER_MIN);
+        let together = (COLLECTION_SIZE / self.walkers.len()).max(COLLECTION_SIZE_MIN);
         loop {
             let view = Arc::clone(&self.members.view.borrow());
             let reap = ReapExpired { after, limit: SLICE, tombstones_min_age: self.min_age, view };
@@ -214,7 +213,7 @@ impl CollectorState {
         };
         let ends: BTreeSet<Option<Instant>> = self.found.borrow().iter().map(|found| found.ended).collect();
         TombstoneReport {
-            // A shard that has not been walked through comes first, and says so for all.
+            // `None` sorts first, so the result is `None` until every shard has been walked.
             walked_s_ago: ends.into_iter().next().flatten().map(|ended| ended.elapsed().as_secs()),
             min_age_s: self.min_age.as_secs(),
             kept: self.kept().iter().map(row).collect(),

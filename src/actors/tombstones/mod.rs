@@ -1,4 +1,4 @@
-//! Drops what is left of deleted items and expired values.
+//! Garbage collection of deleted items and expired values.
 
 pub(super) mod collect_tombstones;
 pub mod garbage_collector;

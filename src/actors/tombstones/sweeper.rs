@@ -1,8 +1,7 @@
-//! Has the records deleted that are left over: those of dropped tables, and of partitions that were
-//! handed over.
+//! Deletes leftover records: those of dropped tables, and of partitions that were handed over.
 //!
-//! It asks this node's `Node` shards, which know whether there is anything to sweep, for a few
-//! records at a time. Then the engine gives the room back.
+//! It has this node's `Node` shards sweep a few records at a time. They know whether there is
+//! anything to sweep. Afterwards the engine reclaims the disk space.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -17,57 +16,56 @@ use tracing::debug;
 use crate::messages::garbage::SweepRecords;
 use crate::storage::Storage;
 
-/// Records looked at together: reading them keeps a shard from everything else for about a
-/// millisecond.
+/// How many records are read at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
 
-/// The pause behind them.
+/// The pause between two slices.
 const SLICE_PAUSE: Duration = Duration::from_millis(12);
 
-/// For fewer records that were deleted the engine is not asked to give room back.
+/// The fewest deleted records for which the engine is asked to reclaim disk space.
 const LEFT_OVER_MIN: u64 = 1_000;
 
-/// The pause before it is asked again.
-const ROOM_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause before the engine is asked again.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often it is asked: where it never comes to rest, it collects by itself.
-const ROOM_ATTEMPTS: u32 = 60;
+/// How many times the engine is asked. If it is never idle, it reclaims the space by itself.
+const RECLAIM_ATTEMPTS: u32 = 60;
 
 /// What the sweeps of all shards share.
 pub(super) struct Sweeper {
     shards: Vec<Recipient<SweepRecords>>,
     storage: Arc<dyn Storage>,
     interval: Duration,
-    /// For each shard: there is something to sweep.
+    /// Wakes each shard's task when there is something to sweep.
     news: Vec<Notify>,
-    /// Whether a task is running that gives room back.
-    makes_room: Cell<bool>,
+    /// Whether a task that reclaims disk space is running.
+    is_reclaiming: Cell<bool>,
 }
 
 impl Sweeper {
     pub(super) fn new(shards: Vec<Recipient<SweepRecords>>, storage: Arc<dyn Storage>, interval: Duration) -> Self {
         let news = shards.iter().map(|_| Notify::new()).collect();
-        Self { shards, storage, interval, news, makes_room: Cell::new(false) }
+        Self { shards, storage, interval, news, is_reclaiming: Cell::new(false) }
     }
 
-    /// What is left over need not take up room until the next turn.
+    /// Starts a sweep of every shard without waiting for the interval.
     pub(super) fn sweep_now(&self) {
         self.news.iter().for_each(Notify::notify_one);
     }
 
-    /// Ends when the shard does.
+    /// Sweeps a shard repeatedly, until the shard stops.
     pub(super) async fn sweep_for_ever(self: Rc<Self>, shard: usize) {
         loop {
             let _ = timeout(self.interval, self.news[shard].notified()).await;
             match self.sweep(shard).await {
-                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(actix::spawn(Rc::clone(&self).make_room())),
+                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(actix::spawn(Rc::clone(&self).reclaim_space())),
                 Ok(_) => {}
                 Err(_) => return,
             }
         }
     }
 
-    /// How many records were left over.
+    /// Returns how many leftover records were deleted.
     async fn sweep(&self, shard: usize) -> Result<u64, actix::MailboxError> {
         let (mut after, mut left_over) = (None, 0);
         loop {
@@ -88,18 +86,18 @@ impl Sweeper {
         }
     }
 
-    /// The engine gives room back only once what was deleted has been written into its tables,
-    /// which takes it a moment.
-    async fn make_room(self: Rc<Self>) {
-        if self.makes_room.replace(true) {
+    /// Asks the engine to reclaim disk space, with retries, because it can do so only after it has
+    /// flushed the deletions.
+    async fn reclaim_space(self: Rc<Self>) {
+        if self.is_reclaiming.replace(true) {
             return;
         }
-        for _ in 0..ROOM_ATTEMPTS {
+        for _ in 0..RECLAIM_ATTEMPTS {
             if self.storage.collect_garbage() {
                 break;
             }
-            sleep(ROOM_INTERVAL).await;
+            sleep(RECLAIM_INTERVAL).await;
         }
-        self.makes_room.set(false);
+        self.is_reclaiming.set(false);
     }
 }

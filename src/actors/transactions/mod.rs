@@ -6,19 +6,18 @@
 //!     └─ else ───────▶ abort the record ───▶ settle ──▶ answer ─────────────▶ forget
 //! ```
 //!
-//! The record is one item, changed at its sequencer. So a transaction is as atomic as one change of
-//! one item.
+//! The transaction's record is a single item, changed on its sequencer. So a transaction is as
+//! atomic as a change of one item.
 //!
-//! - A decision counts once W replicas hold the record, because the sequencer may have written it
-//!   on its own disk alone. Before acting on a decision, put the record back.
-//! - The record goes only after W replicas of each item hold the item settled. A reader that finds
-//!   an intent and no record reads the item again.
-//! - An older transaction waits for a younger one, and a younger one is refused. So no circle of
-//!   waiting can form.
-//! - A client's token is one more item of the transaction. So it is remembered exactly if the rest
-//!   is written.
-//! - `transact_get` reads all items and the records of their intents, until two readings are the
-//!   same.
+//! - A decision counts only once W replicas hold the record, because the sequencer may have written
+//!   it to its own disk only. Write the record back before acting on a decision.
+//! - The record is deleted only after W replicas hold each settled item. A reader that finds an
+//!   intent but no record reads the item again.
+//! - An older transaction waits for a younger one, and a younger one is refused (wait-die). So
+//!   transactions cannot deadlock.
+//! - A client's idempotency token is one more item of the transaction. So it is stored if and only
+//!   if the other items are.
+//! - `transact_get` reads all items and the records of their intents until two reads match.
 
 pub(super) mod transact_get;
 pub(super) mod transact_write;

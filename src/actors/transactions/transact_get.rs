@@ -1,10 +1,10 @@
-//! A read of several items as they all were at one time: read all of them, look what became of the
-//! transactions that have prepared any of them, and read all of them again, until two readings are
-//! the same.
+//! Reads several items as of one instant. It reads all items, looks up the transactions that have
+//! prepared any of them, and reads the items again, until two reads match.
 //!
-//! What did not change between two readings was so at every instant between the end of the first
-//! and the begin of the second. Each transaction is looked up once, and its items are shown as that
-//! says: while its record is being written, one look may find it decided and the next one not.
+//! Items that are equal in two reads had those values from the end of the first read to the start
+//! of the second. Each transaction is looked up once per attempt, and that result applies to all
+//! its items. While its record is being written, one lookup may find it decided and the next may
+//! not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use crate::messages::{LinkError, TraceId};
 /// The pause before items that changed are read again.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// So often items that go on changing are read.
+/// The most reads of items that keep changing.
 const READINGS_MAX: u32 = 10;
 
 pub(crate) async fn transact_get(
@@ -67,9 +67,9 @@ struct Reader {
 }
 
 impl Reader {
-    /// What became of the transactions that have prepared any of these. One that is under way
-    /// counts as one that is aborted. `None`: there is no record of one for the first time; it is
-    /// over, and its items say so by now, or it never began.
+    /// Looks up the transactions that have prepared any of these items. A pending one counts as
+    /// aborted. Returns `None` the first time that a record is missing, so that the items are read
+    /// again: the transaction has either ended and settled them, or never began.
     async fn decisions(
         &self,
         items: &[Versions],
@@ -88,7 +88,7 @@ impl Reader {
         Ok(Some(decisions))
     }
 
-    /// What the record of a transaction says. What is decided is believed once W replicas hold it.
+    /// Reads a transaction's state. A decision is trusted only once W replicas hold it.
     async fn standing(&self, transaction: TransactionId) -> Result<Option<Standing>, GetError> {
         let (table, key) = (TableSchema::transactions().name.as_str(), TransactionRecord::key(transaction).to_bytes());
         match standing_in(self.read(table, &key, false).await?) {
@@ -97,7 +97,7 @@ impl Reader {
         }
     }
 
-    /// The items as they are stored.
+    /// Reads the items as they are stored, including intents.
     async fn read_all(&self, keys: &[(String, Bytes)]) -> Result<Vec<Versions>, GetError> {
         let replies = join_all(keys.iter().map(|(table, key)| self.read(table, key, false))).await;
         replies.into_iter().collect()
@@ -113,15 +113,15 @@ impl Reader {
     }
 }
 
-/// The transactions that have prepared any of these.
+/// Returns the transactions that have prepared any of these items.
 fn prepared_by(items: &[Versions]) -> Result<BTreeSet<TransactionId>, GetError> {
     let values = items.iter().flatten().filter_map(|version| version.value.as_ref());
     let intents = values.filter(|bytes| Intent::is_one(bytes)).map(Intent::from_bytes);
     intents.map(|intent| intent.map(|intent| intent.transaction).map_err(|_| GetError::Damaged)).collect()
 }
 
-/// Two items that one transaction has prepared, and a record that is just being written: one look
-/// finds it decided, and the next one does not.
+/// Tests two items that one transaction has prepared, while its record is being written. One lookup
+/// may find it decided and the next may not.
 #[cfg(test)]
 mod tests {
     use std::rc::Rc;
@@ -146,10 +146,10 @@ mod tests {
 
     const TRANSACTION: TransactionId = TransactionId(7);
 
-    /// Stands for the coordinator. Counts how often it is asked for the record.
+    /// A fake coordinator that counts the lookups of the record.
     struct Stage {
         looks: Arc<AtomicUsize>,
-        /// What the record says, look by look; `None`: there is none. The last one goes on.
+        /// The record's state at each lookup, or `None` for no record. The last one repeats.
         record: Vec<Option<&'static str>>,
     }
 
@@ -216,11 +216,11 @@ mod tests {
     fn both_items_are_shown_as_one_look_at_the_record_says() {
         let both = |value: &'static [u8]| vec![Some(Bytes::from_static(value)); 2];
         assert_eq!(read(vec![Some("pending"), Some("committed")]), (both(b"before"), 1));
-        // What is decided is read again and put back, so that W replicas hold it: that look counts,
-        // for both.
+        // A decision is read again and written back to W replicas. That second lookup counts for
+        // both items.
         assert_eq!(read(vec![Some("committed"), Some("committed"), Some("pending")]), (both(b"after"), 2));
         assert_eq!(read(vec![Some("committed"), Some("pending"), Some("committed")]), (both(b"before"), 2));
-        // Where no record is found, the reader looks again before it believes that nothing was
+        // If there is no record, the reader looks again before it concludes that nothing was
         // decided.
         assert_eq!(read(vec![None, Some("committed")]), (both(b"after"), 3));
         assert_eq!(read(vec![None]), (both(b"before"), 2));

@@ -1,14 +1,14 @@
-//! The steps of a transaction that writes: prepare every item, decide at the record, answer, and
-//! have every item say what was decided.
+//! Runs a write transaction. It prepares every item, records the decision, answers the client, and
+//! settles every item.
 //!
 //! ```text
 //!   begin ∥ prepare … ──┬─ all are ready ──▶ commit ──▶ answer ──▶ settle … ──▶ forget
 //!                       └─ one is not ─────▶ abort ───▶ settle … ──▶ answer ──▶ forget
 //! ```
 //!
-//! The record decides, by one write that its sequencer puts in order. A coordinator that dies on
-//! the way leaves intents and a record. A request that meets an intent asks the record, and
-//! `TransactionRecovery` brings to an end what no request meets.
+//! One sequenced write of the record decides the transaction. A coordinator that dies midway leaves
+//! intents and a record behind. A request that meets an intent looks up the record, and
+//! `TransactionRecovery` finishes the transactions that no request meets.
 
 use std::rc::Rc;
 
@@ -30,7 +30,7 @@ use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, T
 use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
-/// For so long a token is remembered, as the DynamoDB API promises, in ms.
+/// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
 const TOKEN_LIFE_MS: u64 = 600_000;
 
 /// How a transaction reaches its items.
@@ -46,8 +46,8 @@ pub(crate) struct TransactionContext {
 /// Where the client's answer goes.
 pub(crate) type TransactAnswer = oneshot::Sender<Result<Transacted, TransactError>>;
 
-/// One transaction under way.
-struct Story {
+/// One running transaction.
+struct RunningTransaction {
     cx: Rc<TransactionContext>,
     trace: TraceId,
     id: TransactionId,
@@ -67,19 +67,19 @@ pub(crate) async fn transact_write(
     let TransactWrite { trace, writes, token, .. } = request;
     let modifications = steps(&writes, token.as_ref(), now_ms);
     let parts = modifications.iter().map(|(part, _)| part.clone()).collect();
-    let story = Story { cx, trace, id, parts, overdue_at };
+    let running = RunningTransaction { cx, trace, id, parts, overdue_at };
     let prepare = |(part, modification): (Part, Modification)| {
-        story.modify(part.table, part.key, Step::Prepare { transaction: id, deadline_ms, modification })
+        running.modify(part.table, part.key, Step::Prepare { transaction: id, deadline_ms, modification })
     };
-    let begin = story.change_record(TransactionRecord::begin(id, deadline_ms, &story.parts));
+    let begin = running.change_record(TransactionRecord::begin(id, deadline_ms, &running.parts));
     let (begun, prepared) = join(begin, join_all(modifications.into_iter().map(prepare))).await;
     match outcome(begun, prepared, token.as_ref()) {
-        Ok(transacted) => story.commit(transacted, answer).await,
-        Err(refused) => story.abort(refused, answer).await,
+        Ok(transacted) => running.commit(transacted, answer).await,
+        Err(refused) => running.abort(refused, answer).await,
     }
 }
 
-/// What is prepared where. A token is one item more.
+/// Returns the items to prepare, with their modifications. A token is one more item.
 fn steps(writes: &[TransactedWrite], token: Option<&Token>, now_ms: u64) -> Vec<(Part, Modification)> {
     let write = |write: &TransactedWrite| {
         (Part { table: write.table.clone(), key: write.key.clone() }, write.modification.clone())
@@ -93,7 +93,7 @@ fn steps(writes: &[TransactedWrite], token: Option<&Token>, now_ms: u64) -> Vec<
 
 type Prepared = Result<Modified, ModifyError>;
 
-/// Whether everything is ready. The last one prepared is the token's, if there is one.
+/// Returns the result if every item is prepared. The last of `prepared` is the token's, if any.
 fn outcome(begun: Prepared, mut prepared: Vec<Prepared>, token: Option<&Token>) -> Result<Transacted, Refusal> {
     if let Some(token) = token {
         token_is_new(token, prepared.pop()).map_err(|error| Refusal { error })?;
@@ -110,12 +110,12 @@ fn outcome(begun: Prepared, mut prepared: Vec<Prepared>, token: Option<&Token>) 
     Ok(Transacted { items })
 }
 
-/// What the client is told when nothing is written now.
+/// The client's answer when nothing is written. It is `Ok` for a repeated request with a token.
 struct Refusal {
     error: Result<Transacted, TransactError>,
 }
 
-/// The error carries what the client is told.
+/// Checks that the token is unused. The error holds the client's answer.
 fn token_is_new(token: &Token, prepared: Option<Prepared>) -> Result<(), Result<Transacted, TransactError>> {
     match prepared {
         Some(Ok(_)) | None => Ok(()),
@@ -129,7 +129,7 @@ fn token_is_new(token: &Token, prepared: Option<Prepared>) -> Result<(), Result<
     }
 }
 
-/// What concerns the whole transaction, whichever item it came from.
+/// Returns the client's answer if this item's error fails the transaction as a whole.
 fn as_a_whole(error: &ModifyError) -> Option<Result<Transacted, TransactError>> {
     let error = match error {
         ModifyError::NoSuchTable { table } => TransactError::NoSuchTable { table: table.clone() },
@@ -160,13 +160,13 @@ fn reason(error: &ModifyError) -> CancelReason {
     }
 }
 
-impl Story {
+impl RunningTransaction {
     async fn commit(self, transacted: Transacted, answer: TransactAnswer) {
         let committed = self.change_record(TransactionRecord::commit()).await;
         let (decision, told) = match committed {
             Ok(_) => (Some(Decision::Committed), Ok(transacted)),
-            // It may have been written nevertheless: who asks for the opposite learns which of the
-            // two it is.
+            // The commit may have been written despite the error. Trying to abort reveals the
+            // decision.
             Err(error) => match decide(self.change_record(TransactionRecord::abort()).await) {
                 Some(Decision::Committed) => (Some(Decision::Committed), Ok(transacted)),
                 Some(Decision::Aborted) => {
@@ -176,7 +176,7 @@ impl Story {
             },
         };
         self.cx.metrics.transactions.count(&told);
-        // The client may be gone; what is decided stays.
+        // The client may be gone. The decision stands regardless.
         let _ = answer.send(told);
         if let Some(decision) = decision {
             settle_and_forget(&self.cx, self.trace, self.id, &self.parts, decision).await;
@@ -186,7 +186,8 @@ impl Story {
     async fn abort(self, Refusal { error: told }: Refusal, answer: TransactAnswer) {
         let aborted = decide(self.change_record(TransactionRecord::abort()).await);
         self.cx.metrics.transactions.count(&told);
-        // The items are free again before the client may ask again.
+        // Release the items before answering, so that the client's retry does not conflict with
+        // them.
         let is_settled = settle(&self.cx, self.trace, self.id, &self.parts, Decision::Aborted).await;
         let _ = answer.send(told);
         if is_settled && aborted == Some(Decision::Aborted) {
@@ -204,7 +205,7 @@ impl Story {
     }
 }
 
-/// What has been decided, by the answer to an abort.
+/// Infers the transaction's decision from the reply to an abort.
 pub(crate) fn decide(aborted: Prepared) -> Option<Decision> {
     match aborted {
         Ok(_) => Some(Decision::Aborted),
@@ -216,8 +217,8 @@ pub(crate) fn decide(aborted: Prepared) -> Option<Decision> {
     }
 }
 
-/// Has every item say what was decided, and then forgets the transaction. Where that does not
-/// succeed, `TransactionRecovery` does it later.
+/// Settles every item, and then deletes the transaction's record. If that fails,
+/// `TransactionRecovery` does it later.
 pub(crate) async fn settle_and_forget(
     cx: &TransactionContext,
     trace: TraceId,
@@ -230,7 +231,7 @@ pub(crate) async fn settle_and_forget(
     }
 }
 
-/// Whether every item says by now what was decided. Where a table is gone, nothing is left to say.
+/// Returns whether every item is settled. Items of a dropped table count as settled.
 async fn settle(
     cx: &TransactionContext,
     trace: TraceId,
@@ -261,7 +262,7 @@ async fn forget(cx: &TransactionContext, trace: TraceId, id: TransactionId) {
     }
 }
 
-/// Takes a step at an item, wherever its steps are put in order.
+/// Sends a step for an item to its sequencer.
 pub(crate) fn ask(
     cx: &TransactionContext,
     trace: TraceId,

@@ -1,8 +1,8 @@
-//! Runs transactions of the clients of its worker: changes and reads of several items that are one.
+//! Runs the transactions of its worker's clients: atomic writes and reads of several items.
 //!
-//! It gives each transaction what it needs and bounds how many there are. It decides nothing about
-//! items (`Turn` does) nor what becomes of a transaction: its record does. What is under way when
-//! it dies is brought to an end by the next request that meets it, or by `TransactionRecovery`.
+//! It sets up each transaction and limits how many run at once. It decides nothing about items
+//! (`Turn` does) or about a transaction's outcome (its record does). If it dies, its transactions
+//! are finished by the next request that meets them, or by `TransactionRecovery`.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -26,21 +26,18 @@ use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use crate::metrics::Metrics;
 
-/// What a [`TransactionCoordinator`] is told.
+/// The dependencies and settings of a [`TransactionCoordinator`].
 pub struct TransactionParts {
-    /// Where steps of items are put in order.
+    /// Sends steps to their items' sequencers.
     pub modify: Recipient<Modify>,
-    /// Reads.
     pub read: Recipient<ReadSurely>,
-    /// The wall clock.
     pub wall: WallClock,
     /// The longest a request may take.
     pub request_timeout: Duration,
-    /// Bound of the items in transactions under way.
+    /// The most items in all running transactions.
     pub inflight_max: usize,
-    /// Seeds the names of transactions.
+    /// Seeds the ids of transactions.
     pub seed: u64,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
@@ -56,7 +53,6 @@ pub struct TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// A coordinator that is ready at once.
     pub fn new(parts: TransactionParts) -> Self {
         let timeout_ms = millis_u32(parts.request_timeout);
         let cx =
@@ -85,7 +81,7 @@ impl TransactionCoordinator {
     }
 }
 
-/// Why such a transaction cannot be.
+/// Rejects a transaction that is empty or names an item twice.
 fn check(request: &TransactWrite) -> Result<(), TransactError> {
     let items: BTreeSet<_> = request.writes.iter().map(|write| (&write.table, &write.key)).collect();
     let reason = match request.writes.len() {

@@ -1,9 +1,9 @@
-//! Brings transactions to an end whose coordinator is gone: has their items say what was decided,
-//! aborts what was never decided, and forgets what is over.
+//! Finishes transactions whose coordinator is gone. It aborts the undecided ones, settles their
+//! items, and deletes their records. It also deletes expired tokens.
 //!
-//! It goes round the partitions of the table of transactions whose writes are put in order at this
-//! node, one at a time. It decides nothing: the records do. Nothing is lost if it dies; a
-//! transaction that is decided is shown as decided whether it has been here or not.
+//! It cycles through the partitions of the transactions table that this node sequences. It decides
+//! nothing: the records do. Nothing is lost if it dies, because readers see a decided transaction's
+//! outcome whether or not it has been recovered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,54 +25,52 @@ use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
 
-/// Once round all partitions in this time, if there are not too many.
+/// The duration of one round through all partitions, unless `PAUSE_MIN` makes it longer.
 const ROUND: Duration = Duration::from_secs(10);
 
-/// The least pause between two partitions.
+/// The shortest pause between two partitions.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// So long after a transaction's deadline its own coordinator may still be at it, in ms.
+/// How long after its deadline a transaction's own coordinator may still be working on it, in ms.
 const GRACE_MS: u64 = 2_000;
 
-/// So many records are looked at together.
+/// How many records are read at once.
 const SLICE: u32 = 100;
 
-/// What a [`TransactionRecovery`] is told.
+/// The dependencies and settings of a [`TransactionRecovery`].
 pub struct RecoveryParts {
-    /// Where steps of items are put in order.
+    /// Sends steps to their items' sequencers.
     pub modify: Recipient<Modify>,
-    /// Reads records.
+    /// Scans the transactions table.
     pub records: Recipient<ReadRecords>,
-    /// The cluster as it is.
+    /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
-    /// The wall clock.
     pub wall: WallClock,
     /// The longest a request may take.
     pub request_timeout: Duration,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
-/// The node's recovery of transactions.
+/// The actor that recovers abandoned transactions.
 pub struct TransactionRecovery {
     cx: TransactionContext,
     records: Recipient<ReadRecords>,
     views: watch::Receiver<Arc<View>>,
-    /// The partitions that are this node's, and the epoch in which they are.
+    /// A ring epoch, and the partitions that this node sequences in it.
     mine: (u64, Vec<PartitionId>),
-    /// The next of them, by place.
+    /// The index of the next partition in `mine`.
     next: usize,
-    /// Where to go on within the present one.
+    /// Where to continue within the current partition.
     cursor: Option<ScanCursor>,
 }
 
-/// The next partition.
+/// Triggers the scan of the next slice.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct LookTick;
 
 impl TransactionRecovery {
-    /// One that begins when it is started.
+    /// The scan begins when the actor starts.
     pub fn new(parts: RecoveryParts) -> Self {
         let timeout_ms = millis_u32(parts.request_timeout);
         Self {
@@ -85,7 +83,7 @@ impl TransactionRecovery {
         }
     }
 
-    /// The next slice of records, if there is one that is this node's.
+    /// Returns the scan for the next slice, or `None` if this node sequences no partition.
     fn next_slice(&mut self) -> Option<Scan> {
         let view = Arc::clone(&*self.views.borrow());
         if self.mine.0 != view.topology.epoch() {
@@ -123,8 +121,8 @@ fn is_sequenced_here(view: &View, partition: PartitionId) -> bool {
     view.topology.sequencer(partition, quorum.n()) == Some(&view.local)
 }
 
-/// What has come to an end without a message that says so.
-async fn bring_to_an_end(cx: TransactionContext, reply: ScanReply) {
+/// Finishes the overdue transactions and deletes the expired tokens of one slice.
+async fn finish_overdue(cx: TransactionContext, reply: ScanReply) {
     let now_ms = (cx.wall)();
     for item in reply.items.into_iter().filter_map(newest).filter_map(|bytes| Item::from_bytes(&bytes).ok()) {
         if let Some(record) = TransactionRecord::of_item(&item) {
@@ -141,8 +139,8 @@ async fn end(cx: &TransactionContext, record: TransactionRecord) {
     let TransactionRecord { id, parts, .. } = record;
     let trace = TraceId(u64::try_from(id.0 >> 64).unwrap_or_default());
     let (table, key) = (TableSchema::transactions().name.to_string(), TransactionRecord::key(id).to_bytes());
-    // Also where the record was read as decided: the answer comes once W replicas hold what it
-    // says.
+    // Try to abort even if the record was read as decided, because the reply comes only once W
+    // replicas hold the decision.
     let abort = Step::Change(TransactionRecord::abort());
     let decision = decide(ask(cx, trace, table, key, abort, cx.timeout_ms).await);
     let Some(decision) = decision else {
@@ -159,7 +157,7 @@ async fn forget_token(cx: &TransactionContext, item: &Item, now_ms: u64) {
     let Ok(Key { partition: partition @ KeyValue::S(_), .. }) = table.key_of(item) else { return };
     let key = Key { partition, sort: None }.to_bytes();
     let step = Step::Change(Token::forget(now_ms));
-    // Next time round there is another chance.
+    // The next round retries a failure.
     let _ = ask(cx, TraceId::default(), table.name.to_string(), key, step, cx.timeout_ms).await;
 }
 
@@ -184,7 +182,7 @@ impl Handler<LookTick> for TransactionRecovery {
         let look = async move {
             let Ok(Ok(reply)) = asked.await else { return None };
             let next = reply.next.clone();
-            bring_to_an_end(cx, reply).await;
+            finish_overdue(cx, reply).await;
             next
         };
         let go_on = look.into_actor(self).map(|next, recovery, ctx| {
