@@ -1,4 +1,4 @@
-//! What a command says: the same value as text for people or as JSON for programs.
+//! The output of a command: the same value as text for people or as JSON for programs.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -7,27 +7,26 @@ use serde::Serialize;
 use super::exit::Exit;
 use super::failure::Failure;
 
-/// Something that can be shown. Its JSON is its serialisation.
+/// A value that a command prints. Its serialized form is its JSON output.
 pub trait View: Serialize {
-    /// As text, with a line ending at its end.
+    /// Returns the value as text, ending with a newline.
     fn text(&self, paint: Paint) -> String;
 }
 
 /// Whether text may be coloured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Paint {
-    /// Whether colours are wanted.
     pub colours: bool,
 }
 
 impl Paint {
-    /// Colours on a terminal, unless `NO_COLOR` is set (no-color.org).
+    /// Enables colours on a terminal, unless `NO_COLOR` is set (no-color.org).
     pub fn for_stream(stream: &impl IsTerminal) -> Self {
         let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         Self { colours: stream.is_terminal() && !refused }
     }
 
-    /// The text in red where colours are wanted.
+    /// Returns the text in red, if colours are enabled.
     pub fn red(self, text: &str) -> String {
         if self.colours { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
     }
@@ -38,18 +37,16 @@ impl Paint {
 pub struct Format {
     /// JSON instead of text.
     pub json: bool,
-    /// Colours of the text.
     pub paint: Paint,
 }
 
-/// What a command has to say.
+/// The result of a command that ran to its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// For the standard output.
+    /// The text for standard output.
     pub output: String,
-    /// For the standard error, a line each.
+    /// The lines for standard error.
     pub notes: Vec<String>,
-    /// How it went.
     pub exit: Exit,
 }
 
@@ -60,7 +57,7 @@ impl Answer {
         Self { output, notes: Vec::new(), exit: Exit::Ok }
     }
 
-    /// An answer that is text whatever the format.
+    /// An answer that is plain text in every format.
     pub fn shows(output: String) -> Self {
         Self { output, notes: Vec::new(), exit: Exit::Ok }
     }
@@ -70,25 +67,21 @@ impl Answer {
         Self { output: String::new(), notes: Vec::new(), exit }
     }
 
-    /// Adds a line for people.
+    /// Adds a line for standard error.
     #[must_use]
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.notes.push(note.into());
         self
     }
 
-    /// Sets how it went.
     #[must_use]
     pub fn exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
     }
 
-    /// Prints it.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::OutputClosed`] when the output is not read any more.
+    /// Prints the output and the notes. Fails with [`Failure::OutputClosed`] if the reader has
+    /// gone.
     pub fn print(&self) -> Result<(), Failure> {
         print(&self.output)?;
         for note in &self.notes {
@@ -98,24 +91,20 @@ impl Answer {
     }
 }
 
-/// The JSON of a value, in one line.
+/// Returns a value as one line of JSON.
 pub fn json_line<T: Serialize>(value: &T) -> String {
-    // Views have only text keys, so that their JSON always can be written.
+    // Serialization cannot fail, because views have only string keys.
     serde_json::to_string(value).map(|json| json + "\n").unwrap_or_default()
 }
 
-/// Writes to the standard output.
-///
-/// # Errors
-///
-/// [`Failure::OutputClosed`] when the output is not read any more.
+/// Writes to standard output. Fails with [`Failure::OutputClosed`] if the reader has gone.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
     written.map_err(output_failure)
 }
 
-/// What a failed write to the standard output means.
+/// Converts a failed write to standard output into a [`Failure`].
 pub fn output_failure(error: io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
@@ -123,7 +112,7 @@ pub fn output_failure(error: io::Error) -> Failure {
     }
 }
 
-/// Writes a line to the standard error. Where that is closed, there is no way to tell.
+/// Writes a line to standard error. A failure is ignored, because there is nowhere to report it.
 pub fn say(line: &str) {
     let _ = writeln!(io::stderr().lock(), "{line}");
 }

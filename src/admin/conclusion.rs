@@ -1,10 +1,9 @@
-//! The end of a command: what it says is printed, and becomes an exit code.
+//! Prints the outcome of a command and turns it into an exit code.
 
 use super::answer::{Answer, report};
 use super::exit::Exit;
 use super::failure::Failure;
 
-/// Prints what a command has to say.
 pub(super) fn conclude(outcome: Result<Answer, Failure>) -> Exit {
     let printed = outcome.and_then(|answer| answer.print().map(|()| answer.exit));
     printed.unwrap_or_else(|failure| failed(&failure))

@@ -1,11 +1,11 @@
-//! How the program ends: a number for scripts, one meaning each.
+//! Exit codes, each with one meaning.
 
 use std::process::ExitCode;
 
 /// The exit codes of `slipring-admin`. Scripts rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// It is done.
+    /// The command succeeded.
     Ok = 0,
     /// It failed for a reason that no other code names.
     Failed = 1,
@@ -13,7 +13,8 @@ pub enum Exit {
     Usage = 2,
     /// There is no such item, or no such table.
     NotFound = 3,
-    /// What is stored stands against it: too many siblings, or a context of another key.
+    /// The request conflicts with the stored state, for example too many siblings or a context of
+    /// another key.
     Conflict = 4,
     /// No connection, or too few replicas answered.
     Unavailable = 5,
@@ -23,9 +24,9 @@ pub enum Exit {
     Auth = 7,
     /// A limit was reached before any work was done: try again later.
     Throttled = 8,
-    /// What is stored failed its check.
+    /// Stored data failed verification.
     VerificationFailed = 9,
-    /// A part of it is done; the rest is reported.
+    /// The command succeeded in part, and reported the rest.
     Partial = 10,
 }
 

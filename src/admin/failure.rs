@@ -1,4 +1,4 @@
-//! Why a command did not do what it was asked for, and the exit code of each reason.
+//! Why a command failed, and the exit code for each reason.
 
 use std::io;
 
@@ -23,7 +23,7 @@ use crate::messages::ring::StageError;
 use crate::metadata::CommandError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
-/// Why a command failed. What became of the data is in the text of each.
+/// Why a command failed. Each message says what happened to the data.
 #[derive(Debug, Error)]
 pub enum Failure {
     /// The command itself is wrong; nothing was sent.
@@ -32,82 +32,75 @@ pub enum Failure {
     /// No node could be reached; nothing was sent.
     #[error("{}", list(errors))]
     Connect {
-        /// What each address answered.
+        /// The error of each address.
         errors: Vec<ConnectError>,
     },
     /// The secret file cannot be used; nothing was sent.
     #[error("the secret file {path} {source}")]
     Secret {
-        /// The file.
         path: String,
-        /// What is wrong with it.
         source: SecretError,
     },
-    /// A put or delete was refused or is unknown.
+    /// A put or delete was refused, or its outcome is unknown.
     #[error(transparent)]
     Write(#[from] CallError<PutError>),
     /// A read was refused or not answered; nothing was changed.
     #[error(transparent)]
     Read(#[from] CallError<GetError>),
-    /// A question about the node was not answered; nothing was changed.
+    /// A request for the node's state failed; nothing was changed.
     #[error(transparent)]
     Describe(#[from] CallError<AdminError>),
-    /// Anti-entropy was told something, and may forget it.
+    /// A command to anti-entropy failed, or may not have been stored durably.
     #[error(transparent)]
     Control(#[from] CallError<ControlRepairError>),
-    /// Tables or members were not changed, or are not known to be.
+    /// A change of tables or members was refused, or its outcome is unknown.
     #[error(transparent)]
     Change(#[from] CallError<ChangeError>),
-    /// A node was not staged, or is not known to be.
+    /// A node was not staged, or the outcome is unknown.
     #[error(transparent)]
     Stage(#[from] CallError<StageError>),
-    /// What would balance the load is not known, or was not staged.
+    /// A rebalancing could not be computed or staged.
     #[error(transparent)]
     Rebalance(#[from] CallError<RebalanceError>),
-    /// The log of metadata did not begin anew, or is not known to have.
+    /// The metadata log was not recovered, or the outcome is unknown.
     #[error(transparent)]
     Recover(#[from] CallError<RecoverError>),
-    /// An index did not answer; nothing was changed.
+    /// An index query failed; nothing was changed.
     #[error(transparent)]
     Index(#[from] CallError<QueryIndexError>),
-    /// An index is not checked, or what became of it is not known.
+    /// An index check was refused, or its outcome is unknown.
     #[error(transparent)]
     CheckIndex(#[from] CallError<CheckIndexError>),
     /// The table has no index of that name; nothing was sent.
     #[error("the table `{table}` has no index `{index}`; `index list {table}` shows those that it has")]
     NoSuchIndex {
-        /// The table.
         table: String,
-        /// The name asked for.
         index: String,
     },
     /// No table has that name; nothing was sent.
     #[error("there is no table `{table}`; {hint}")]
     NoSuchTable {
-        /// The name asked for.
         table: String,
-        /// A similar name, or the names there are.
+        /// A similar name, or all table names.
         hint: String,
     },
     /// No task has that name; nothing was sent.
     #[error("there is no task `{task}`: it is over, or there never was one; `tasks` lists them")]
     NoSuchTask {
-        /// The name asked for.
         task: String,
     },
-    /// Nothing was sent.
+    /// The task has nothing to retry; nothing was sent.
     #[error("nothing of `{task}` waits for its next try: what can be fetched is being fetched")]
     NothingWaits {
-        /// The task.
         task: String,
     },
-    /// A task of a backup has failed on the node.
+    /// A backup task failed on the node.
     #[error("{reason}")]
     Backup {
-        /// What it says.
+        /// The node's explanation.
         reason: String,
     },
-    /// A task of a backup has failed on the node, which has said what kind of failure that is.
+    /// A backup task failed on the node, which reported the kind of failure.
     #[error("{reason}")]
     BackupTask {
         /// Decides the exit code.
@@ -118,12 +111,10 @@ pub enum Failure {
     /// The bytes of a stored item are not an item.
     #[error("the stored item cannot be read: {0}; `where` shows what each replica holds")]
     BadItem(#[from] CodecError),
-    /// A file or stream of this machine failed.
+    /// A local file or stream failed.
     #[error("{path}: {source}")]
     File {
-        /// The file.
         path: String,
-        /// What the system said.
         source: io::Error,
     },
     /// The program that read the output has gone.
@@ -142,7 +133,7 @@ fn list(errors: &[ConnectError]) -> String {
 }
 
 impl Failure {
-    /// The exit code that tells a script why.
+    /// Returns the exit code for this failure.
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(error) => error.exit(),
@@ -170,7 +161,7 @@ impl Failure {
         }
     }
 
-    /// Whether the same request may well succeed a little later: a node is down, starting or busy.
+    /// Whether a retry may succeed, because a node is only down, starting or busy.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::Write(CallError::Refused(_)) | Self::Read(CallError::Refused(_)) => {
@@ -183,7 +174,7 @@ impl Failure {
         }
     }
 
-    /// Whether a write may have been done all the same.
+    /// Whether a write may have been applied despite the failure.
     pub fn may_be_applied(&self) -> bool {
         match self {
             Self::Write(CallError::Refused(PutError::QuorumNotReached { outcome, .. })) => {
@@ -194,7 +185,7 @@ impl Failure {
         }
     }
 
-    /// Whether asking through another node may help.
+    /// Whether a retry through another node may succeed.
     pub fn blames_the_node(&self) -> bool {
         matches!(
             self,

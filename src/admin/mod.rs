@@ -1,4 +1,4 @@
-//! LAYER 4. The admin program: commands, their answers, and the session they are typed in.
+//! `slipring-admin`: its commands, their output, and the session in which they run.
 //!
 //! ```text
 //!   arguments, or a line ── parse ──▶ Command ── run ──▶ Answer { output, notes, exit } or Failure
@@ -6,24 +6,15 @@
 //!                                     Session ── Link ──▶ a node
 //! ```
 //!
-//! | file | idea |
+//! | module | contents |
 //! |---|---|
-//! | `command`, `help_texts` | the commands, their arguments and examples |
-//! | `words`, `json_text`, `parse` | a typed line, and what is wrong with it |
-//! | `usage`, `failure`, `exit` | why something was not done, and the exit code of each reason |
-//! | `link`, `session` | the connection that renews itself, and what commands share |
-//! | `run` | carries out each command |
-//! | `import`, `export`, `rename`, `retry` | tables in and out, through failures of nodes |
-//! | `column_type`, `formulas` | what the cells of CSV mean |
-//! | `output_file`, `part_files` | a file that appears once it is complete; devices and pipes |
-//! | `members`, `tasks` | nodes that join and leave, and partitions that move |
-//! | `tables` | tables: list, describe, create, alter, drop; who decides about them |
-//! | `query`, `indexes` | items by a condition, and the indexes that help |
-//! | `backups`, `archives`, `archive_command` | backups, and recovery to any second |
-//! | `top` | which keys, partitions and nodes are asked for most |
-//! | `repair` | anti-entropy: how it stands, run, pause, resume |
-//! | `answer`, `view` | what is shown, as text or JSON |
-//! | `program`, `repl` | one command, a script, or a session with history and completion |
+//! | `program`, `repl` | runs one command, a script, or a session with history and completion |
+//! | `cli` | the commands and their help, the parsing of a typed line, and usage errors |
+//! | `commands` | the implementation of each command; `commands::run` dispatches |
+//! | `connection` | the connection with reconnects and retries, and the state that commands share |
+//! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
+//! | `answer`, `view` | the output of commands, as text or JSON |
+//! | `failure`, `exit`, `conclusion` | why a command failed, and the exit code for each reason |
 
 pub mod answer;
 mod cli;

@@ -29,7 +29,7 @@ pub fn program() -> Exit {
         Err(source) => return failed(&Failure::File { path: "runtime".to_owned(), source }),
     };
     let exit = runtime.block_on(start(program));
-    // A thread may still wait for input that never comes.
+    // A thread may still be blocked on input that never comes.
     runtime.shutdown_background();
     exit
 }
@@ -58,8 +58,7 @@ async fn one(session: &Session, command: &Command, format: Format) -> Exit {
     conclude(run(session, command, format).await)
 }
 
-/// Runs every line, whatever became of those before it. The exit code is that of the last one that
-/// failed.
+/// Runs every line, even after a failure. The exit code is that of the last line that failed.
 async fn script(session: &Session, mut format: Format) -> Exit {
     let mut worst = Exit::Ok;
     for (number, line) in (1_u64..).zip(script_lines(io::stdin().lock())) {

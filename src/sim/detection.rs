@@ -1,5 +1,5 @@
-//! What a speed of failure detection costs, and what one gets for it: measured on whole clusters in
-//! virtual time.
+//! Measures the cost and the benefit of a failure detection speed, on whole clusters in virtual
+//! time.
 
 use std::time::Duration;
 
@@ -14,36 +14,30 @@ const SETTLING: Duration = Duration::from_secs(5);
 /// Traffic is counted over this time.
 const IDLE: Duration = Duration::from_secs(120);
 
-/// Given up as never found.
+/// A crash that is not detected within this time counts as taking this long.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// How lossy the network is when false alarms are counted.
+/// The packet loss while false alarms are counted.
 const LOSS_PERCENT: u32 = 30;
 
-/// What was measured.
+/// The results of [`measure_detection`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DetectionCost {
-    /// Messages of the detector that a node sends per second, answers included, while nothing
-    /// happens.
+    /// Detector messages that a node of an idle cluster sends per second, including replies.
     pub messages_per_s: f64,
-    /// Their bytes per second.
+    /// Bytes per second of those messages.
     pub bytes_per_s: f64,
-    /// From the death of a node until the last of the others counts it as down: the median.
+    /// The median time from a node's crash until all other nodes consider it down.
     pub detected_median: Duration,
-    /// The same, the longest of all.
+    /// The longest time from a node's crash until all other nodes consider it down.
     pub detected_max: Duration,
-    /// Members that were suspected, per hour and node, while nearly a third of all that is sent is
-    /// lost.
+    /// Suspicions per hour and node, under 30 % packet loss.
     pub suspicions_per_hour: f64,
-    /// Members that were given up although they ran, per hour and node, under the same loss.
+    /// Running members that were declared down, per hour and node, under 30 % packet loss.
     pub false_downs_per_hour: f64,
 }
 
-/// Measures a speed: `deaths` deaths, and `lossy_hours` of a lossy network.
-///
-/// # Errors
-///
-/// A cluster could not be made.
+/// Measures one detection speed over `deaths` crashes and `lossy_hours` of packet loss.
 pub fn measure_detection(cast: &Cast, deaths: u64, lossy_hours: f64) -> Result<DetectionCost, SimError> {
     let traffic = observe(1, cast, async |cluster| traffic(cluster, cast.nodes).await)?;
     let mut detected = Vec::new();
@@ -87,7 +81,7 @@ async fn traffic(cluster: &mut ObservedCluster, nodes: usize) -> [f64; 2] {
 }
 
 async fn death(cluster: &mut ObservedCluster, nodes: usize, seed: u64) -> Duration {
-    // Deaths at other phases of the probing each time.
+    // Crash at a different phase of the probe cycle each time.
     sleep(SETTLING + Duration::from_millis(seed * 37 % 1_000)).await;
     let victim = usize::try_from(seed).unwrap_or_default() % nodes;
     cluster.crash(victim, seed.is_multiple_of(2)).await;
@@ -109,7 +103,7 @@ async fn false_alarms(cluster: &mut ObservedCluster, nodes: usize, hours: f64) -
     cluster.lose(LOSS_PERCENT);
     let time = Duration::from_secs_f64(hours * 3_600.0);
     sleep(time).await;
-    // The observers, too, would lose what they ask for.
+    // Otherwise the requests for the metrics would suffer the loss too.
     cluster.lose(0);
     sleep(SETTLING).await;
     let sums = sums(cluster, nodes, ["slipring_suspicions_total", "slipring_peers_given_up_total"]).await;

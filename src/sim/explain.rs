@@ -1,4 +1,4 @@
-//! What a person reads who has to find out why a run has failed.
+//! Explains a failed run to the person who debugs it.
 
 use std::fmt::Write as _;
 
@@ -6,14 +6,14 @@ use super::history::operations::Violation;
 use super::run::Report;
 use super::world::trace::Line;
 
-/// The timeline begins so long before the write that is concerned, in ms.
+/// How long before the affected write the timeline starts.
 const BEFORE_MS: u64 = 3_000;
 
-/// No more violations are listed.
+/// The most violations that are listed.
 const VIOLATIONS_MAX: usize = 10;
 
 impl Report {
-    /// The violations, what led to the first of them, and how to see the run again.
+    /// Returns the violations, the timeline of the first one, and the command that replays the run.
     #[must_use]
     pub fn explain(&self) -> String {
         let mut text = String::new();
@@ -35,8 +35,8 @@ impl Report {
         text
     }
 
-    /// A little before the write that is concerned is mentioned for the first time; without one,
-    /// from the beginning.
+    /// Returns the start of the timeline, shortly before the first mention of the affected write.
+    /// Returns 0 if the violation concerns no write.
     fn concerns_from_ms(&self, violation: &Violation) -> u64 {
         let Some(name) = &violation.write else { return 0 };
         let mentions = |line: &&Line| line.key == violation.key && line.what.contains(name);

@@ -1,4 +1,4 @@
-//! LAYER 4. The real actors of a whole cluster on one thread in virtual time, with networks, disks,
+//! Runs the real actors of a whole cluster on one thread in virtual time, with networks, disks,
 //! clocks and processes that fail.
 //!
 //! ```text
@@ -6,12 +6,12 @@
 //!                         ├─▶ Network: every message is encoded, sent late, decoded
 //!                         ├─▶ Sessions: clients that write and read ─▶ History ─▶ violations
 //!                         ├─▶ ApiClients: the DynamoDB API ─▶ linearizability ─▶ violations
-//!                         ├─▶ Operator, Movers: tables, members and weights change
-//!                         └─▶ Nemesis: strikes, and heals in the end
+//!                         ├─▶ other workloads: transactions, backups, table and member changes
+//!                         └─▶ Nemesis: injects faults, and heals them at the end
 //! ```
 //!
-//! One runtime, one thread, no other clock and no other source of chance than the seed: the same
-//! seed gives the same trace.
+//! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
+//! from the seed. So the same seed gives the same trace.
 
 mod checkers;
 mod detection;

@@ -1,4 +1,4 @@
-//! Lets things go wrong, one fault after another, and lets each of them pass.
+//! Injects faults one after another, and ends each of them after a while.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,30 +19,30 @@ use super::world::trace::Trace;
 /// How long a process may be paused, in ms.
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
 
-/// How long a flapping link stays as it is, in ms.
+/// How long a flapping link stays up or down.
 const FLAP_MS: std::ops::RangeInclusive<u64> = 200..=2_000;
 
-/// How far a clock may be set wrong, in ms.
+/// The largest error that a clock is given.
 const WRONG_MAX_MS: i64 = 3_600_000;
 
-/// How long a node is away that comes back late, in ms: so long that members have come and gone,
-/// and the log of metadata has been cut off behind it.
+/// How long a node is down in [`Fault::LateReturn`]. That is long enough for the membership to
+/// change and for the metadata log to be truncated past the node's position.
 const AWAY_MS: std::ops::RangeInclusive<u64> = 20_000..=60_000;
 
-/// So much later the others die, in ms.
+/// How long after that node's return the other nodes crash.
 const UNTIL_OTHERS_DIE_MS: std::ops::RangeInclusive<u64> = 500..=3_000;
 
-/// How long its disk stays full, in ms: longer than an election takes.
+/// How long that node's disk stays full, which is longer than an election takes.
 const FULL_MS: u64 = 10_000;
 
 /// How long a node misses writes before another one loses its disk, in ms: long enough for a new
 /// sequencer to take over and acknowledge some.
 const BEHIND_MS: std::ops::RangeInclusive<u64> = 6_000..=15_000;
 
-/// How often the disks are looked at.
+/// How often the disks are checked.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What happens later on: the end of a fault, mostly.
+/// A scheduled action, usually the end of a fault.
 enum Later {
     Restart(usize),
     Cut(usize, usize),
@@ -55,11 +55,11 @@ enum Later {
     ClockIsRight(usize),
     ReturnFull(usize),
     OthersDie(usize),
-    /// This node is behind, and the forgetful one loses its disk.
+    /// The `forgetful` node loses its disk while this node is behind.
     LoseDiskBeside(usize),
 }
 
-/// Strikes.
+/// The fault injector.
 pub struct Nemesis<'a> {
     plan: &'a Plan,
     cluster: &'a mut Cluster,
@@ -69,14 +69,14 @@ pub struct Nemesis<'a> {
     rng: StdRng,
     addresses: Vec<String>,
     later: Vec<(Instant, Later)>,
-    /// The only node that forgets.
+    /// The only node whose disk may lose acknowledged writes.
     forgetful: usize,
     /// Disks that fail, or have failed.
     failing: BTreeSet<usize>,
 }
 
 impl<'a> Nemesis<'a> {
-    /// It draws its faults from `rng`.
+    /// Creates a nemesis that draws its faults from `rng`.
     pub fn new(
         plan: &'a Plan,
         cluster: &'a mut Cluster,
@@ -91,7 +91,7 @@ impl<'a> Nemesis<'a> {
         Self { plan, cluster, watch, network, trace, rng, addresses, later, forgetful, failing }
     }
 
-    /// Strikes until this instant, then heals everything.
+    /// Injects faults until `end`, then heals everything.
     pub async fn strike_until(mut self, end: Instant) {
         let mut next = Instant::now() + self.within(self.plan.strike_interval_max_ms);
         let mut look = Instant::now() + WATCH_INTERVAL;
@@ -119,7 +119,7 @@ impl<'a> Nemesis<'a> {
         Duration::from_millis(self.rng.random_range(1..=most_ms))
     }
 
-    /// After the time that a fault takes.
+    /// Schedules an action after a random fault duration.
     fn later(&mut self, what: Later) {
         let due = Instant::now() + self.within(self.plan.fault_max_ms);
         self.later.push((due, what));
@@ -163,7 +163,7 @@ impl<'a> Nemesis<'a> {
         self.network.heal(&self.addresses[from], &self.addresses[to]);
     }
 
-    /// A process that has ended by itself is started again.
+    /// Schedules a restart of each process that has exited by itself.
     async fn collect_the_fallen(&mut self) {
         for at in 0..self.cluster.count() {
             if self.cluster.has_failed(at) {
@@ -212,7 +212,7 @@ impl<'a> Nemesis<'a> {
         nodes.iter().for_each(|node| self.later(Later::Restart(*node)));
     }
 
-    /// It must not run yet.
+    /// Starts a node with a full disk. The node must not be running.
     fn return_full(&mut self, node: usize) {
         self.tell(format!("n{node} comes back with a full disk"));
         self.cluster.disk(node).storage.set_full(true);
@@ -231,7 +231,8 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// A copy of the disk is made at first, and used at the second time.
+    /// Wipes a disk, or with `only_lately` rolls it back. A rollback takes two calls: the first
+    /// copies the disk, and the second restores that copy.
     async fn lose_disk(&mut self, only_lately: bool) {
         let node = self.forgetful;
         if only_lately && !self.cluster.has_copy(node) {
@@ -265,7 +266,8 @@ impl<'a> Nemesis<'a> {
         self.later.push((due, Later::LoseDiskBeside(behind)));
     }
 
-    /// The node that is behind hears the empty one at once, and the others only later.
+    /// Wipes the `forgetful` node. The node that is behind reconnects to it at once, and to the
+    /// other nodes only later.
     async fn lose_disk_beside(&mut self, behind: usize) {
         let empty = self.forgetful;
         self.cluster.crash(&[empty], false).await;
@@ -379,14 +381,15 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Ahead or behind, by a little more than is allowed or by up to an hour.
+    /// Draws a clock error in either direction, between just over the limit and an hour.
     fn wrong_by_ms(&mut self) -> i64 {
         let least_ms = self.plan.clock_excess_ms;
         let ms = if self.rng.random_bool(0.5) { least_ms } else { self.rng.random_range(least_ms..=WRONG_MAX_MS) };
         if self.rng.random_bool(0.5) { ms } else { -ms }
     }
 
-    /// Half of the times all of them. They are set right at the same instant.
+    /// Gives several clocks the same error, and in half of the cases all of them. They are
+    /// corrected at the same instant.
     fn strike_clocks(&mut self, count: usize) {
         let (ahead_ms, are_all) = (self.wrong_by_ms(), self.rng.random_bool(0.5));
         let due = Instant::now() + self.within(self.plan.fault_max_ms);
@@ -439,8 +442,7 @@ impl<'a> Nemesis<'a> {
             clock.stop(false);
             clock.jump(0);
             self.cluster.pause(at, false);
-            // A disk that has failed is opened anew, and what lies damaged must not hide behind a
-            // cache.
+            // Restart the node to reopen a failed disk, and so that no cache hides damaged records.
             let is_doubtful = self.failing.contains(&at) || (at == self.forgetful && self.cluster.forgettings(at) > 0);
             if self.cluster.has_failed(at) || is_doubtful {
                 self.cluster.crash(&[at], false).await;

@@ -1,5 +1,5 @@
-//! A cluster without clients and without chance faults, for tests that go step by step: what is
-//! done to it, and what its nodes say of each other.
+//! A cluster without clients or random faults, for step-by-step tests. A test injects faults itself
+//! and asks the nodes what they know of each other.
 
 use std::time::Duration;
 
@@ -26,27 +26,25 @@ use crate::metadata::TableChange;
 use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;
 
-/// The client that asks; nothing that is done to links between nodes concerns it.
+/// The observer's address. Faults on links between nodes do not affect it.
 const OBSERVER: &str = "observer";
 
-/// An observer waits this long for an answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// And for a change of the tables, which may have to wait for an election.
+/// Longer, because a table change may have to wait for an election.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(20);
 
-/// How the cluster is made.
+/// The parameters of an observed cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Cast {
-    /// How many nodes there are.
     pub nodes: usize,
-    /// How long bytes take.
+    /// The network latency.
     pub delay: Delay,
-    /// `[failure_detection]`.
+    /// The settings of `[failure_detection]`.
     pub speed: DetectionSpeed,
 }
 
-/// A cluster, and what can be done to it.
+/// A running cluster that a test controls.
 pub struct ObservedCluster {
     cluster: Cluster,
     network: Network,
@@ -55,11 +53,8 @@ pub struct ObservedCluster {
     observed: Vec<Option<Client>>,
 }
 
-/// Starts a cluster in virtual time and runs the test in it.
-///
-/// # Errors
-///
-/// The cluster could not be made, which says nothing about the product.
+/// Starts a cluster in virtual time and runs the test in it. An error means that the setup failed,
+/// not that the database did.
 pub fn observe<T>(seed: u64, cast: &Cast, story: impl AsyncFnOnce(&mut ObservedCluster) -> T) -> Result<T, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, async {
@@ -90,80 +85,80 @@ impl ObservedCluster {
         Ok(Self { cluster, network, addresses, rng, observed })
     }
 
-    /// Chance for the test.
+    /// Returns a seeded random number generator for the test.
     pub fn rng(&mut self) -> &mut StdRng {
         &mut self.rng
     }
 
-    /// A process dies; `silently`: the others are not told, as when its machine is gone.
+    /// Kills a process. With `silently` its connections stay open, as when its machine is gone.
     pub async fn crash(&mut self, at: usize, silently: bool) {
         self.observed[at] = None;
         self.cluster.crash(&[at], silently).await;
     }
 
-    /// Starts it again on what it has on its disk.
+    /// Restarts a node on its current disk.
     pub fn start(&mut self, at: usize) {
         self.cluster.start(at);
     }
 
-    /// A node that does not run gets an empty disk.
+    /// Gives a stopped node an empty disk.
     pub fn wipe(&mut self, at: usize) {
         self.cluster.wipe(at);
     }
 
-    /// A disk has no room, or has some again.
+    /// Makes a disk full, or frees its space again.
     pub fn fill_disk(&self, at: usize, full: bool) {
         self.cluster.disk(at).storage.set_full(full);
     }
 
-    /// A process stops without having ended, or goes on.
+    /// Suspends or resumes a process.
     pub fn pause(&mut self, at: usize, paused: bool) {
         self.cluster.pause(at, paused);
     }
 
-    /// Nothing arrives from one node at the other.
+    /// Cuts the link from one node to another.
     pub fn cut(&self, from: usize, to: usize) {
         self.network.cut(&self.addresses[from], &self.addresses[to]);
     }
 
-    /// Nothing arrives in either direction.
+    /// Cuts the link between two nodes in both directions.
     pub fn part(&self, one: usize, other: usize) {
         self.cut(one, other);
         self.cut(other, one);
     }
 
-    /// One node cannot dial the other any more.
+    /// Refuses connections from one node to another.
     pub fn refuse(&self, from: usize, to: usize) {
         self.network.refuse(&self.addresses[from], &self.addresses[to]);
     }
 
-    /// The connections between two nodes break; they may dial again.
+    /// Resets the connections between two nodes, which may then reconnect.
     pub fn reset(&self, one: usize, other: usize) {
         self.network.reset(&self.addresses[one], &self.addresses[other]);
     }
 
-    /// This share of what is sent has to be sent again.
+    /// Sets the packet loss. Lost packets are retransmitted.
     pub fn lose(&self, percent: u32) {
         self.network.lose(percent);
     }
 
-    /// All links work.
+    /// Heals all links.
     pub fn heal(&self) {
         self.network.heal_all();
     }
 
-    /// What a node says of all members; none where it does not answer.
+    /// Returns a node's view of all members, or `None` if the node does not reply.
     pub async fn nodes(&mut self, at: usize) -> Option<Vec<NodeRow>> {
         self.ask(at, &DescribeNodes).await
     }
 
-    /// What a node says of one member: `up`, `suspect` or `down`, and whether it reaches it.
+    /// Returns a node's view of one member: `up`, `suspect` or `down`, and whether it is reachable.
     pub async fn sees(&mut self, at: usize, of: usize) -> Option<(String, bool)> {
         let row = self.nodes(at).await?.into_iter().find(|row| row.name.as_str() == format!("n{of}"))?;
         Some((row.state, row.reachable))
     }
 
-    /// Whether each of these nodes says of each of them that it is up and reachable.
+    /// Whether all of these nodes see each other as up and reachable.
     pub async fn are_one(&mut self, nodes: &[usize]) -> bool {
         for at in nodes {
             for of in nodes {
@@ -180,16 +175,13 @@ impl ObservedCluster {
         self.ask(at, &DescribeLinks).await
     }
 
-    /// How the metadata stands on a node.
+    /// Returns the status of a node's metadata.
     pub async fn metadata(&mut self, at: usize) -> Option<MetadataStatus> {
         self.ask(at, &DescribeMetadata).await
     }
 
-    /// Changes the tables through a node; the revision in which that holds, or what the node said.
-    ///
-    /// # Errors
-    ///
-    /// `None`: the node did not answer.
+    /// Changes the tables through a node, and returns the revision that contains the change. The
+    /// error is `None` if the node did not reply.
     pub async fn change_tables(&mut self, at: usize, change: TableChange) -> Result<u64, Option<ChangeError>> {
         let Some(client) = timeout(PATIENCE, self.connect(at, CHANGE_PATIENCE)).await.ok().flatten() else {
             return Err(None);
@@ -201,12 +193,8 @@ impl ObservedCluster {
         }
     }
 
-    /// Has the log of metadata begin anew at a node, without these voters; or only asks what that
-    /// would do.
-    ///
-    /// # Errors
-    ///
-    /// `None`: the node did not answer.
+    /// Restarts the metadata log at a node without the `lost` voters. Unless `confirmed`, this is a
+    /// dry run. The error is `None` if the node did not reply.
     pub async fn recover(
         &mut self,
         at: usize,
@@ -235,15 +223,14 @@ impl ObservedCluster {
         text.lines().filter_map(sample).sum()
     }
 
-    /// How long it takes until `holds`, looked at every 20 ms; none if it does not within
-    /// `patience`.
+    /// Polls `holds` every 20 ms. Returns the time until it is true, or `None` after `max_wait`.
     pub async fn until(
         &mut self,
-        patience: Duration,
+        max_wait: Duration,
         mut holds: impl AsyncFnMut(&mut Self) -> bool,
     ) -> Option<Duration> {
         let begun = Instant::now();
-        while begun.elapsed() <= patience {
+        while begun.elapsed() <= max_wait {
             if holds(self).await {
                 return Some(begun.elapsed());
             }

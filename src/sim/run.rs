@@ -1,5 +1,5 @@
-//! One run from its seed to its report: a phase with faults, then everything is healed and must
-//! work, then everything must be there.
+//! One run, from its seed to its report. It injects faults, heals them, checks that the cluster
+//! serves again, and checks that no data was lost.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -41,11 +41,11 @@ const SETTLING: Duration = Duration::from_secs(2);
 /// After everything is healed, operations succeed through every node within this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(10);
 
-/// A node that comes back under a new id has to wait for as long as its old connections may be
-/// silent before they are given up.
+/// Extra recovery time for a node that returns under a new id. It has to wait until its old
+/// connections time out.
 const RENAMING: Duration = Duration::from_secs(10);
 
-/// After the last write, hints are handed over and stragglers heard within this time.
+/// After the last write, hints are delivered and late messages arrive within this time.
 const QUIET: Duration = Duration::from_secs(20);
 
 /// Read repair has this long after each round of reads from all replicas.
@@ -55,18 +55,17 @@ const REPAIR: Duration = Duration::from_secs(3);
 /// them, or dropped it, within this time.
 const COLLECTING: Duration = Duration::from_secs(15);
 
-/// What a run has shown.
+/// The results of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// What it decided.
+    /// The plan that was run.
     pub plan: Plan,
-    /// Stands for all that happened, in order.
+    /// A hash of all events, in order.
     pub trace_hash: u64,
     /// How much virtual time has passed, in ms.
     pub simulated_ms: u64,
-    /// How much happened: chunks of bytes delivered and lines told.
+    /// The number of events: delivered chunks of bytes, and timeline lines.
     pub events: u64,
     /// How many writes were begun.
     pub writes: usize,
@@ -74,17 +73,14 @@ pub struct Report {
     pub acknowledged: usize,
     /// How many reads were answered.
     pub reads: u64,
-    /// What must not happen, and did.
+    /// The invariants that were broken.
     pub violations: Vec<Violation>,
-    /// What happened, to be read.
+    /// The timeline.
     pub lines: Vec<Line>,
 }
 
-/// Runs the plan of a seed, with a defect built in if one is wanted.
-///
-/// # Errors
-///
-/// The run could not be made, which says nothing about the product.
+/// Runs the plan of a seed, optionally with an injected defect. An error means that the setup
+/// failed, not that the database did.
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
     if let Some(defect) = defect {
@@ -93,18 +89,15 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     run_plan(seed, &plan)
 }
 
-/// Runs a plan; the seed decides all that the plan leaves open.
-///
-/// # Errors
-///
-/// The run could not be made, which says nothing about the product.
+/// Runs a plan. The seed decides everything that the plan leaves open. An error means that the
+/// setup failed, not that the database did.
 pub fn run_plan(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, plan))
 }
 
 async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
-    // Not the numbers that the plan was drawn from.
+    // Invert the seed to get other random numbers than the plan was drawn from.
     let mut rng = StdRng::seed_from_u64(!seed);
     let trace = Trace::begin();
     let network = Network::new(part_of(&mut rng), plan.delay, trace.clone());
@@ -141,7 +134,7 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let (folder, chronicle) = (backups.path().to_owned(), Chronicle::default());
     let historians =
         Historians::new(stage.clone(), plan, folder.clone(), chronicle.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
-    // They would slow down the search for mistakes that do not concern them.
+    // This workload would slow down the search for defects that do not concern it.
     let historians = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(historians.work()));
     let archivists = Archivists::new(stage.clone(), plan, folder, chronicle, part_of(&mut rng));
     let archivists = actix::spawn(archivists.work());
@@ -153,10 +146,10 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut watch, network, trace, part_of(&mut rng)).strike_until(end).await;
     stage.at_rest.set(true);
-    // Raft trusts its members' disks. Where one was set back the others may have agreed on
-    // different entries, and then most of them begin anew: no leader decides any more, and a node
-    // that remembers the epoch of a ring that is not agreed on now refuses all requests that go by
-    // an older one.
+    // Raft trusts its members' disks. After a disk is rolled back, the members may have committed
+    // different entries, and then most of them reset their logs. No leader is elected any more, and
+    // a node that remembers the epoch of a ring that is not committed now refuses all requests with
+    // an older epoch.
     if plan.faults.contains(&Fault::StaleDisk)
         && !Operator::new(stage.clone(), plan, part_of(&mut rng)).finds_a_leader().await
     {
@@ -199,7 +192,7 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     Ok(report(seed, plan, &cluster, &stage))
 }
 
-/// Ends what a client has done until now, and sees to the end of it.
+/// Waits for a workload to stop, then runs its final checks.
 async fn concluded<T, F: Future<Output = ()>>(
     working: tokio::task::JoinHandle<T>,
     stage: &Stage,
@@ -212,7 +205,7 @@ async fn concluded<T, F: Future<Output = ()>>(
     }
 }
 
-/// Looks after the nodes while something is concluded.
+/// Keeps the nodes running and checks their disks until `concluding` is done.
 async fn attend(cluster: &mut Cluster, watch: &mut Watch, concluding: impl Future<Output = ()>) {
     tokio::pin!(concluding);
     while timeout(Duration::from_secs(1), &mut concluding).await.is_err() {
@@ -223,11 +216,10 @@ async fn attend(cluster: &mut Cluster, watch: &mut Watch, concluding: impl Futur
     cluster.obey().await;
 }
 
-/// Every node must serve reads and writes soon, also of the items that were written while things
-/// went wrong.
+/// Checks that every node serves reads and writes soon, including for keys that were written during
+/// the faults.
 async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
-    // A node that will not come back, and is not replaced yet, is missing to requests that need all
-    // replicas.
+    // Requests that need all replicas fail while a dead member has not been replaced.
     if stage.roster.lacks_a_member() && plan.r.max(plan.w) == plan.n {
         return;
     }
@@ -242,7 +234,7 @@ async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
     }
 }
 
-/// A node must serve a key at this instant. Who has left meanwhile need not.
+/// Checks that a node serves a key by `latest`, unless it has left the cluster.
 async fn serves_soon(stage: &Stage, at: usize, key: &str, latest: Instant, mut rng: StdRng) {
     let mut session = Session::new(stage.clone(), format!("probe{at}-{key}"), part_of(&mut rng));
     while stage.roster.serves(at) {
@@ -260,14 +252,14 @@ async fn serves_soon(stage: &Stage, at: usize, key: &str, latest: Instant, mut r
 
 async fn serves(session: &mut Session, key: &str) -> Option<()> {
     let seen = session.get(key, None).await?;
-    // Where the item is a set, all that is in it stays.
+    // If the item is a set, keep all of its elements.
     let value = Value { elements: seen.elements.clone(), ..Value::default() };
     session.put(key, &seen, value).await?;
     session.get(key, None).await.map(drop)
 }
 
-/// Reads everything from all replicas, twice, and compares what they hold then. The first time a
-/// damaged copy may stand in the way.
+/// Reads every key from all replicas twice, then compares the replicas. The first read may fail
+/// because of a damaged copy.
 pub(super) async fn compare(plan: &Plan, cluster: &Cluster, watch: &mut Watch, stage: &Stage, rng: &mut StdRng) {
     let mut session = Session::new(stage.clone(), "reader".to_owned(), part_of(rng));
     let keys = stage.history.borrow().keys();
@@ -283,7 +275,7 @@ pub(super) async fn compare(plan: &Plan, cluster: &Cluster, watch: &mut Watch, s
         sleep(REPAIR).await;
         watch.look(cluster);
     }
-    // Replicas drop a tombstone one after the other, and one that could not gives it back to all.
+    // Replicas drop a tombstone one after another, and one that could not sends it back to all.
     if keys.iter().any(|key| is_being_collected(&final_copies(cluster, key))) {
         sleep(COLLECTING).await;
     }
@@ -298,8 +290,8 @@ pub(super) async fn compare(plan: &Plan, cluster: &Cluster, watch: &mut Watch, s
 
 type Copies = Vec<(usize, Option<Siblings>)>;
 
-/// Each node drops what has expired when it comes by: that is no difference that a client could
-/// see.
+/// Returns the copies without expiring values. Each node reaps those at its own pace, and no client
+/// can see that difference.
 fn final_copies(cluster: &Cluster, key: &str) -> Copies {
     let mut copies = cluster.copies(key);
     for held in copies.iter_mut().filter_map(|(_, held)| held.as_mut()) {

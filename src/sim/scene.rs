@@ -1,5 +1,5 @@
-//! A run whose course is written down instead of drawn: the same cluster, clients and invariants,
-//! and a script that says what happens when.
+//! A scripted run. It has the same cluster, clients and invariants as a random run, but a script
+//! decides what happens when.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -26,17 +26,16 @@ use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
 use crate::wire::operation::BridgeRequest;
 
-/// After a cut, nodes have this long to notice; after a healing, to find each other and to hand
-/// over hints.
+/// The time for nodes to notice a cut, or to reconnect and deliver hints after it is healed.
 const SETTLING: Duration = Duration::from_secs(15);
 
-/// How often the disks are looked at.
+/// How often the disks are checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After a commit nothing moves any more within this time.
+/// After a commit, all partitions have moved within this time.
 const MOVING_MAX: Duration = Duration::from_secs(120);
 
-/// A cluster and what a script may do to it.
+/// A running cluster that a script controls.
 pub struct Scene {
     plan: Plan,
     network: Network,
@@ -47,20 +46,16 @@ pub struct Scene {
     rng: StdRng,
 }
 
-/// What a script has shown.
+/// The results of a script.
 pub struct Ending {
-    /// What must not happen, and did.
+    /// The invariants that were broken.
     pub violations: Vec<Violation>,
-    /// What happened, to be read.
+    /// The timeline.
     pub lines: Vec<Line>,
 }
 
-/// Plays a script on a cluster whose nodes have found each other. Then everything is healed, read
-/// from all replicas, and compared.
-///
-/// # Errors
-///
-/// The run could not be made, which says nothing about the product.
+/// Runs a script on a connected cluster. Then heals all faults, reads from all replicas, and
+/// compares them. An error means that the setup failed, not that the database did.
 pub fn play(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, async {
@@ -93,12 +88,12 @@ impl Scene {
         Ok(Self { plan: plan.clone(), network, cluster, watch, stage, clients: Vec::new(), rng })
     }
 
-    /// Lets time pass until nodes have noticed what has changed and have done what follows from it.
+    /// Waits until the nodes have noticed the last change and reacted to it.
     pub async fn settle(&mut self) {
         self.wait(SETTLING).await;
     }
 
-    /// Lets so much time pass.
+    /// Waits for `time`, and checks the disks meanwhile.
     pub async fn wait(&mut self, time: Duration) {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -107,7 +102,7 @@ impl Scene {
         }
     }
 
-    /// How many primaries have a record of a key on their disk, be it a tombstone.
+    /// Counts the primaries that have a record of the key on disk, including tombstones.
     #[must_use]
     pub fn holders(&self, key: &str) -> usize {
         self.cluster.copies(key).iter().filter(|(_, holds)| holds.is_some()).count()
@@ -121,7 +116,7 @@ impl Scene {
         (0..self.cluster.count()).partition(|at| primaries.contains(at))
     }
 
-    /// Where changes of a key are put in order that depend on what it is.
+    /// Returns the node that is the key's sequencer.
     #[must_use]
     pub fn sequencer(&self, key: &str) -> Option<usize> {
         let partition = self.cluster.record_key(key)?.partition();
@@ -135,7 +130,7 @@ impl Scene {
         Visitor { session, node }
     }
 
-    /// These nodes and those cannot hear each other.
+    /// Partitions the nodes in `some` from those in `others`.
     pub fn part(&self, some: &[usize], others: &[usize]) {
         for (one, other) in some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other))) {
             for (from, to) in [(one, other), (other, one)] {
@@ -144,42 +139,42 @@ impl Scene {
         }
     }
 
-    /// Nothing arrives from one node at the other any more.
+    /// Cuts the link from one node to another.
     pub fn cut(&self, from: usize, to: usize) {
         self.network.cut(&self.stage.addresses[from], &self.stage.addresses[to]);
     }
 
-    /// All nodes hear each other.
+    /// Heals all links.
     pub fn heal(&self) {
         self.network.heal_all();
     }
 
-    /// A process dies.
+    /// Kills a node's process.
     pub async fn crash(&mut self, node: usize) {
         self.cluster.crash(&[node], false).await;
     }
 
-    /// A process starts.
+    /// Starts a node's process.
     pub fn start(&mut self, node: usize) {
         self.cluster.start(node);
     }
 
-    /// The running node's copy of a key is gone from its disk.
+    /// Deletes a running node's copy of a key from its disk.
     pub fn forget(&mut self, node: usize, key: &str) {
         self.cluster.forget(node, key);
     }
 
-    /// A node's disk has no room, or has some again.
+    /// Makes a node's disk full, or frees its space again.
     pub fn fill_disk(&self, node: usize, full: bool) {
         self.cluster.disk(node).storage.set_full(full);
     }
 
-    /// A node that does not run gets an empty disk.
+    /// Gives a stopped node an empty disk.
     pub fn lose_disk(&mut self, node: usize) {
         self.cluster.wipe(node);
     }
 
-    /// All records and hints on the disk of a node that does not run are damaged.
+    /// Corrupts all records and hints on a stopped node's disk.
     pub fn damage_disk(&mut self, node: usize) {
         self.cluster.rot_all(node);
     }
@@ -189,52 +184,53 @@ impl Scene {
         self.cluster.copy_disk(node);
     }
 
-    /// A node that does not run gets that copy in the place of its disk.
+    /// Rolls a stopped node's disk back to the copy.
     pub fn set_back(&mut self, node: usize) {
         self.cluster.set_back(node);
     }
 
-    /// A copy of a node's machine starts beside it. Its place, for clients and for cuts.
+    /// Starts a clone of a node's machine beside it. Returns the clone's index, for clients and
+    /// cuts.
     pub fn start_beside(&mut self, node: usize) -> usize {
         let address = self.cluster.start_beside(node);
         self.stage.addresses.push(address);
         self.stage.addresses.len() - 1
     }
 
-    /// Why the copy at this place has ended by itself, if it has.
+    /// Returns why the clone with this index exited by itself, if it did.
     #[must_use]
     pub fn end_of_beside(&self, place: usize) -> Option<String> {
         self.cluster.end_of_beside(place - self.cluster.count())
     }
 
-    /// Whether the process of a node has ended by itself.
+    /// Whether a node's process has exited by itself.
     #[must_use]
     pub fn has_ended(&self, node: usize) -> bool {
         self.cluster.has_failed(node)
     }
 
-    /// What a node says of its processes and those of others that run twice.
+    /// Returns how many nodes this node sees running twice, including itself.
     #[must_use]
     pub fn doubles_seen_by(&self, node: usize) -> i64 {
         self.cluster.metrics(node).detection.doubles.get()
     }
 
-    /// A node is stopped without ending, or goes on.
+    /// Suspends or resumes a node's process.
     pub fn pause(&self, node: usize, paused: bool) {
         self.cluster.pause(node, paused);
     }
 
-    /// A node is gone without a word, as when its machine loses power.
+    /// Kills a node without closing its connections, as when its machine loses power.
     pub async fn vanish(&mut self, node: usize) {
         self.cluster.crash(&[node], true).await;
     }
 
-    /// A node's clock is so far ahead now, in ms.
+    /// Sets a node's clock `ahead_ms` ahead of the true time.
     pub fn set_clock(&self, node: usize, ahead_ms: i64) {
         self.cluster.clock(node).jump(ahead_ms);
     }
 
-    /// Clients begin to do what the plan says, until the end.
+    /// Starts the plan's clients, which run until the end of the script.
     pub fn employ(&mut self) {
         for at in 0..self.plan.clients {
             let session = Session::new(self.stage.clone(), format!("c{at}"), part_of(&mut self.rng));
@@ -243,20 +239,20 @@ impl Scene {
         }
     }
 
-    /// Who belongs to the cluster now.
+    /// Returns the current members.
     #[must_use]
     pub fn members(&self) -> Vec<usize> {
         self.stage.roster.serving()
     }
 
-    /// A spare node becomes a member. Whether everything is where it belongs within two minutes.
+    /// Joins a spare node. Returns whether all partitions moved within two minutes.
     pub async fn join(&mut self, spare: usize) -> bool {
         let address = self.stage.addresses[spare].clone();
         let staged = self.ask(&StageNode { address, replaces: None }).await.is_some();
         staged && self.commit().await
     }
 
-    /// A member leaves and is shut down. Whether everything is where it belongs within two minutes.
+    /// Removes a member and shuts it down. Returns whether all partitions moved within two minutes.
     pub async fn leave(&mut self, member: usize) -> bool {
         let node = self.stage.roster.name(member);
         let change = RingChange::Stage(StagedChange::Leave { node });
@@ -297,7 +293,7 @@ impl Scene {
             }
         }
         self.heal();
-        // No client reads through a copy at the end.
+        // The final reads must not go through a clone.
         self.stage.addresses.truncate(self.cluster.count());
         for at in 0..self.cluster.count() {
             self.set_clock(at, 0);
@@ -323,20 +319,20 @@ pub struct Visitor {
 }
 
 impl Visitor {
-    /// Reads a key; `None`: there was no answer.
+    /// Reads a key. Returns `None` if the read failed.
     pub async fn get(&mut self, key: &str, r: Option<u8>) -> Option<Seen> {
         self.session.connect(self.node).await?;
         self.session.get(key, r).await
     }
 
-    /// Writes a new value over what has been seen. What that leaves it with; `None`: it was not
-    /// acknowledged.
+    /// Writes a new value that supersedes `seen`. Returns the new context, or `None` if the write
+    /// was not acknowledged.
     pub async fn put(&mut self, key: &str, seen: &Seen) -> Option<Seen> {
         self.session.connect(self.node).await?;
         self.session.put(key, seen, Value::default()).await
     }
 
-    /// Asks the node for anything; `None`: nothing was sent.
+    /// Sends any request to the node. Returns `None` if nothing was sent.
     pub async fn ask<M: BridgeRequest>(&mut self, request: &M) -> Option<Result<M::Reply, CallError<M::Error>>>
     where
         M::Error: std::error::Error + 'static,
@@ -345,7 +341,7 @@ impl Visitor {
         self.session.stage.ask("visitor", self.node, nonce, request).await
     }
 
-    /// Deletes what has been seen; `None`: it was not acknowledged.
+    /// Deletes the versions in `seen`. Returns `None` if the delete was not acknowledged.
     pub async fn delete(&mut self, key: &str, seen: &Seen) -> Option<()> {
         self.session.connect(self.node).await?;
         self.session.delete(key, seen).await

@@ -1,4 +1,4 @@
-//! Many seeds, on several threads: each run is a world of its own on one of them.
+//! Runs many seeds on several threads. Each run is independent and stays on one thread.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -10,12 +10,8 @@ use super::run::{Report, run};
 use super::world::cluster::SimError;
 use super::world::defect::Defect;
 
-/// Runs these seeds and hands on their reports in the order of the seeds, until `each` says that it
-/// is enough. No seed is begun after that.
-///
-/// # Errors
-///
-/// A run could not be made, which says nothing about the product.
+/// Runs the seeds and passes their reports to `each` in seed order. No seed is started after `each`
+/// breaks. An error means that a run's setup failed, not that the database did.
 pub fn sweep(
     seeds: Range<u64>,
     threads: usize,

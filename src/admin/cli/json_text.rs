@@ -1,4 +1,4 @@
-//! JSON that a person typed: what is wrong with it, and where, with a mark under the place.
+//! Parses JSON that a user typed. Errors show an excerpt with a caret under the position.
 
 use serde_json::Value;
 use thiserror::Error;
@@ -6,7 +6,7 @@ use thiserror::Error;
 use crate::item::UniqueJson;
 use crate::record_reader::Position;
 
-/// How much of a long line is shown on either side of the mark, in characters.
+/// How much of a long line is shown on either side of the caret.
 const EXCERPT_CHARS: usize = 50;
 
 /// Why a text is not JSON.
@@ -22,33 +22,21 @@ pub struct JsonTextError {
     mark_at: usize,
 }
 
-/// Parses a text that holds one JSON value and nothing else.
-///
-/// # Errors
-///
-/// [`JsonTextError`] at the first character that cannot be.
+/// Parses a text that holds exactly one JSON value.
 pub fn parse(text: &str) -> Result<Value, JsonTextError> {
     let value = serde_json::from_str(text).map_err(|error| JsonTextError::new(text, &error));
     value.map(|UniqueJson(value)| value)
 }
 
-/// Parses a text of JSON values that follow each other.
-///
-/// # Errors
-///
-/// [`JsonTextError`] at the first character that cannot be.
+/// Parses a sequence of JSON values.
 pub fn parse_all(text: &str) -> Result<Vec<Value>, JsonTextError> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<UniqueJson>();
     let values: Result<Vec<Value>, _> = values.map(|value| value.map(|UniqueJson(value)| value)).collect();
     values.map_err(|error| JsonTextError::new(text, &error))
 }
 
-/// The length in bytes of the JSON value that `text` begins with. What follows it must be white
-/// space.
-///
-/// # Errors
-///
-/// [`JsonTextError`] at the first character that cannot be.
+/// Returns the length in bytes of the JSON value at the start of `text`. White space or the end of
+/// the text must follow the value.
 pub fn value_length(text: &str) -> Result<usize, JsonTextError> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     match values.next() {
@@ -65,26 +53,26 @@ pub fn value_length(text: &str) -> Result<usize, JsonTextError> {
 }
 
 impl JsonTextError {
-    /// Takes over what the JSON parser says about `text`.
+    /// Converts the JSON parser's error for `text`.
     pub fn new(text: &str, error: &serde_json::Error) -> Self {
         let said = error.to_string();
         let reason = said.rsplit_once(" at line ").map_or(said.as_str(), |(reason, _)| reason);
         let reason = &reason.replace("EOF while parsing", "the text ends within");
         let line_text = text.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
-        // The parser counts bytes from 1, and at the end of the text stands on the last one.
+        // The parser counts bytes from 1. At the end of the text it points at the last byte.
         let at_byte = if error.is_eof() { error.column() } else { error.column().saturating_sub(1) };
         let foreign = if error.is_eof() { None } else { foreign_value(line_text, at_byte) };
         let reason = foreign.as_ref().unwrap_or(reason);
         Self::within(line_text, at_byte, error.line(), text.contains('\n'), reason, error.is_eof())
     }
 
-    /// `text` stands where something else was `expected`.
+    /// Creates an error for finding `text` instead of what was `expected`.
     pub(crate) fn expected(text: &str, expected: &str, incomplete: bool) -> Self {
         let reason = format!("{}expected {expected}", if incomplete { "the text ends too early: " } else { "" });
         Self { incomplete, ..Self::at(text.trim_end(), 0, &reason) }
     }
 
-    /// Counts the place from the beginning of a file in which the parsed text begins at `start`.
+    /// Makes the position relative to a file in which the parsed text begins at `start`.
     pub(crate) fn located(mut self, start: Position) -> Self {
         if self.line == 1 {
             let indent = if self.column + start.column <= EXCERPT_CHARS { start.column } else { 0 };
@@ -131,18 +119,18 @@ impl JsonTextError {
         }
     }
 
-    /// The same without excerpt, for lists.
+    /// Returns the message without the excerpt, for lists of errors.
     pub fn short(&self) -> String {
         format!("malformed JSON: {} at {}", self.reason, self.place())
     }
 
-    /// Whether the text only ends too early.
+    /// Whether the only error is that the text ends too early.
     pub fn is_incomplete(&self) -> bool {
         self.incomplete
     }
 }
 
-/// What stands at this place, where it is a value of Python or JavaScript that JSON does not have.
+/// Returns a hint if a Python or JavaScript literal that JSON lacks is at this position.
 fn foreign_value(line: &str, at_byte: usize) -> Option<String> {
     if line.get(at_byte..).is_some_and(|rest| rest.starts_with('\'')) {
         return Some("texts stand in double quotes".to_owned());

@@ -1,4 +1,4 @@
-//! A line of the REPL or of a script: a command, or a word to the session itself.
+//! Parses a line of the REPL or of a script, which is a command or a session setting.
 
 use clap::Parser;
 use clap::error::ErrorKind;
@@ -7,33 +7,28 @@ use super::command::{Command, Line};
 use super::usage::UsageError;
 use super::words;
 
-/// What a line asks for.
+/// A parsed line.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// Nothing: it is empty or a comment.
+    /// The line is empty or a comment.
     Nothing,
-    /// A command, and whether its answer is wanted in JSON whatever the session's setting.
+    /// Run a command.
     Run {
-        /// The command.
         command: Box<Command>,
-        /// Whether `--json` was given.
+        /// Whether `--json` was given, which overrides the session's setting.
         json: bool,
     },
     /// Show this text.
     Help(String),
-    /// Print JSON from now on, or no longer; `None`: the other way round.
+    /// Turn JSON output on or off. `None` toggles it.
     Json(Option<bool>),
-    /// Print how long commands take, or no longer; `None`: the other way round.
+    /// Turn the timing of commands on or off. `None` toggles it.
     Timing(Option<bool>),
     /// End the session.
     Exit,
 }
 
-/// Understands a line.
-///
-/// # Errors
-///
-/// [`UsageError`] that says what is wrong, and where it can what was probably meant.
+/// Parses a line. Where possible, an error suggests what was meant.
 pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     let line = line.trim();
     if line.is_empty() || line.starts_with('#') {
@@ -51,11 +46,7 @@ pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     }
 }
 
-/// Understands a command that is already split into words.
-///
-/// # Errors
-///
-/// [`UsageError::Arguments`].
+/// Parses a command that is already split into words.
 pub fn parse_words(words: Vec<String>) -> Result<Request, UsageError> {
     match Line::try_parse_from(words) {
         Ok(Line { command, json }) => Ok(Request::Run { command: Box::new(command), json }),

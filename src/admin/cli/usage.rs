@@ -1,4 +1,4 @@
-//! What can be wrong with a command before anything is sent.
+//! Errors in a command that are detected before anything is sent.
 
 use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -16,26 +16,24 @@ use crate::item::{ItemError, JsonError, KeyError, OtherKey, TableNameError};
 /// Why a command line, an item or a key cannot be used. Nothing was sent.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum UsageError {
-    /// The command or one of its arguments is not known or missing.
+    /// The command or one of its arguments is unknown or missing.
     #[error("{text}")]
     Arguments {
-        /// What is wrong, as the argument parser says it, without its label.
+        /// The argument parser's message, without its `error:` prefix.
         text: String,
     },
     /// No command has that name.
     #[error("there is no command `{command}`; {hint}")]
     UnknownCommand {
-        /// The name.
         command: String,
-        /// A similar one, or where to find them.
+        /// A similar command, or how to list the commands.
         hint: String,
     },
-    /// A quote has no end.
+    /// A quote is not closed.
     #[error("the quote {quote} at column {column} is not closed")]
     OpenQuote {
-        /// Which quote.
         quote: char,
-        /// Where it stands, in characters from 1.
+        /// The position of the opening quote, in characters from 1.
         column: usize,
     },
     /// The text is not JSON.
@@ -47,32 +45,28 @@ pub enum UsageError {
     /// The item breaks a limit.
     #[error("not a valid item: {0}")]
     InvalidItem(#[from] ItemError),
-    /// What cannot expire cannot be hidden for it.
+    /// Expired items cannot be hidden in a table without a TTL attribute.
     #[error(
         "items of `{table}` do not expire by an attribute: choose one with `alter {table} --ttl-attribute ATTRIBUTE`"
     )]
     NothingExpires {
-        /// The table.
         table: String,
     },
-    /// Items of a table that keeps siblings have no single attribute to expire by.
+    /// A table that keeps siblings cannot have a TTL attribute.
     #[error("`{table}` keeps siblings: its items expire by `put --ttl SECONDS`, not by an attribute")]
     NoTtlAttribute {
-        /// The table.
         table: String,
     },
-    /// The key is not one of the table.
+    /// The key does not fit the table's schema.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The item has a key attribute and it is not the key given.
+    /// The item's key attribute differs from the key on the command line.
     #[error("the item's {attribute:?} is not the KEY given, {given}: leave it out, or give the same")]
     OtherKey {
-        /// The key attribute.
         attribute: String,
-        /// The key given.
         given: String,
     },
-    /// The name is none of a node.
+    /// The text is not a valid node name.
     #[error(transparent)]
     Node(#[from] NodeIdError),
     /// The text given to `--context` is not a context.
@@ -81,53 +75,45 @@ pub enum UsageError {
     /// `--context last` at the beginning of a session, or outside of one.
     #[error("--context last: nothing has been read or written in this session yet; give the context that `get` prints")]
     NothingSeen,
-    /// The condition is none.
+    /// The condition cannot be parsed.
     #[error("the condition cannot be used: {0}")]
     Condition(#[from] PlainTextError),
-    /// An attribute is a key already, of another type.
+    /// An attribute is already a key with another type.
     #[error("`{attribute}` is a key of the table or of another index with type {known}, not {asked}")]
     OtherType {
-        /// The attribute.
         attribute: String,
-        /// The type that it has there.
+        /// The attribute's existing type.
         known: &'static str,
         /// The type that was asked for.
         asked: &'static str,
     },
-    /// A text cannot name a table.
+    /// The text is not a valid table name.
     #[error(transparent)]
     TableName(#[from] TableNameError),
-    /// A table is dropped only where its name is given twice.
+    /// `drop` needs `--confirm` with the table's name.
     #[error("nothing was dropped: --confirm must repeat the table's name, `{table}`, and says `{confirmed}`")]
     NotConfirmed {
-        /// The table.
         table: String,
-        /// What was given.
         confirmed: String,
     },
-    /// `watch` repeats a command, and only those that show something.
+    /// `watch` repeats only commands that display something.
     #[error("`watch` repeats commands that show something, not `{command}`")]
     NotWatchable {
-        /// The command.
         command: String,
     },
-    /// The standard input is where the commands come from.
+    /// Standard input cannot be a file argument, because it supplies the commands.
     #[error("`-` cannot be the file here: commands are read from the standard input; give a file's name")]
     InputTaken,
-    /// The file is none of the three shapes that `import` reads.
+    /// The file has none of the three JSON shapes that `import` reads.
     #[error("{path} is neither JSON Lines, nor an array of objects, nor an object with one array of objects: {reason}")]
     NotRecords {
-        /// The file.
         path: String,
-        /// Where it stops making sense.
         reason: JsonTextError,
     },
-    /// The file is a table of text whose columns do not fit.
+    /// The columns of a CSV file do not fit the import.
     #[error("{path}: {reason}")]
     BadColumns {
-        /// The file.
         path: String,
-        /// What is wrong with them.
         reason: String,
     },
     /// The file has an error after which its records cannot be told apart.
@@ -138,14 +124,12 @@ pub enum UsageError {
         /// The error and its line.
         reason: String,
     },
-    /// The file is not in the encoding that it is read in.
+    /// The file is not valid in the encoding in which it is read.
     #[error("{path}: line {line} {reason}")]
     NotText {
-        /// The file.
         path: String,
-        /// The first line that is not.
+        /// The first invalid line.
         line: u64,
-        /// What it is instead.
         reason: NotText,
     },
 }
@@ -157,8 +141,8 @@ impl From<OtherKey> for UsageError {
 }
 
 impl UsageError {
-    /// Takes over what the argument parser says, without its label and its pointer to a flag that a
-    /// line does not have.
+    /// Converts the argument parser's error. Drops its prefix and its advice to try `--help`, which
+    /// a REPL line does not have.
     pub fn of_arguments(error: &clap::Error) -> Self {
         let unknown = error.get(ContextKind::InvalidSubcommand);
         if let (ErrorKind::InvalidSubcommand, Some(ContextValue::String(command))) = (error.kind(), unknown) {
@@ -170,12 +154,11 @@ impl UsageError {
         Self::Arguments { text: text.trim_end().to_owned() }
     }
 
-    /// The exit code.
     pub fn exit(&self) -> Exit {
         Exit::Usage
     }
 
-    /// Whether more text could make the line complete, as while a person types it.
+    /// Whether more input could complete the line.
     pub fn is_incomplete(&self) -> bool {
         match self {
             Self::OpenQuote { .. } => true,
@@ -185,7 +168,7 @@ impl UsageError {
     }
 }
 
-/// How many letters may be wrong, missing, swapped or too many.
+/// The largest edit distance at which a command is suggested.
 const TYPOS_MAX: usize = 2;
 
 fn nearest_command(name: &str) -> String {

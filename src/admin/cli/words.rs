@@ -1,4 +1,4 @@
-//! A command line of the REPL as words.
+//! Splits a line of the REPL into words.
 //!
 //! ```text
 //!   put kv cart:1 {"items": ["milk"]} --ttl 5
@@ -6,21 +6,17 @@
 //!   get kv "say \"hello\""
 //! ```
 //!
-//! As in a shell, words are separated by white space, `'…'` is taken as it is, in `"…"` and outside
-//! quotes a backslash makes the next character an ordinary one. But where `put` expects its JSON, a
-//! JSON value may stand as it is.
+//! As in a shell, white space separates words, and `'…'` is literal. Within `"…"` and outside
+//! quotes, a backslash escapes the next character. Unlike in a shell, the JSON argument of `put`
+//! needs no quotes.
 
 use super::json_text;
 use super::usage::UsageError;
 
-/// Which word of `put`, not counting options and their values, is the JSON: `put TABLE KEY JSON`.
+/// The index of the JSON in `put TABLE KEY JSON`, not counting options and their values.
 const JSON_PLACE: usize = 3;
 
-/// Splits a line into words.
-///
-/// # Errors
-///
-/// A quote that is not closed, or malformed JSON where `put` expects it.
+/// Splits a line into words. Fails on an unclosed quote, or on malformed JSON in a `put`.
 pub fn split(line: &str) -> Result<Vec<String>, UsageError> {
     let mut words: Vec<String> = Vec::new();
     let mut at = 0;

@@ -1,4 +1,4 @@
-//! `archive …` and `restore`: recovery of a table to any second.
+//! `archive …` and `restore`: point-in-time recovery of a table.
 
 use super::backups::{unless_unknown, watch_task, with_expiry_notes};
 use crate::admin::answer::{Answer, Format};
@@ -11,7 +11,7 @@ use crate::admin::view::units;
 use crate::messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
 use crate::messages::backup::BackupTask;
 
-/// Carries out an `archive` command, and shows the archives that it was about.
+/// Runs an `archive` command, and shows the affected archives.
 pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: Format) -> Result<Answer, Failure> {
     let task = match command.clone() {
         ArchiveCommand::List => None,

@@ -1,5 +1,5 @@
-//! `backup …`: take, list, check, restore and delete backups. The node that is asked does it; this
-//! program watches.
+//! `backup …`: create, list, verify, restore and delete backups. The connected node does the work,
+//! and this program polls its progress.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -18,14 +18,9 @@ use crate::messages::backup::{
     StartBackupTask,
 };
 
-/// How often the node is asked how far it is.
+/// How often the task's progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Carries out a `backup` command.
-///
-/// # Errors
-///
-/// [`Failure`], whose exit code says why.
 pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Format) -> Result<Answer, Failure> {
     let task = match command {
         BackupCommand::List => return Ok(Answer::of(&BackupsView(list(session).await?), format)),
@@ -54,7 +49,8 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
         BackupCommand::Delete { name, .. } => BackupTask::Delete { name: name.clone() },
     };
     let summary = watch_task(session, task, format).await.map_err(|failure| match (command, failure) {
-        // Scripts tell a backup that cannot be opened (1) from one that fails its check (9).
+        // Scripts distinguish a backup that cannot be opened (1) from one that fails verification
+        // (9).
         (BackupCommand::Verify { .. }, Failure::BackupTask { reason, .. }) => Failure::Backup { reason },
         (_, failure) => failure,
     })?;
@@ -73,7 +69,7 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
     Ok(with_expiry_notes(session, &restored, answer).await)
 }
 
-/// Says which of the `restored` tables had an expiry, which the restore has turned off.
+/// Adds a note for each of the `restored` tables whose expiry the restore turned off.
 pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answer: Answer) -> Answer {
     // The restore has succeeded even if the node does not answer this.
     let tables = session.tables().await.unwrap_or_default();
@@ -91,7 +87,8 @@ async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
     Ok(listed.into_iter().map(view).collect())
 }
 
-/// A node of an earlier version closes the connection when it does not know a question.
+/// Returns the default if the connection was lost, because that is how a node of an earlier version
+/// reacts to an unknown request.
 pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
     match answer {
         Err(Failure::Describe(CallError::ConnectionLost)) => Ok(T::default()),
@@ -99,7 +96,7 @@ pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T
     }
 }
 
-/// Has the node carry out a task, and waits for its end.
+/// Starts a task on the node, and waits for it to finish.
 pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Format) -> Result<BackupSummary, Failure> {
     let number = session.trace().0;
     session.link.ask(&StartBackupTask { number, task }).await?;
@@ -119,7 +116,7 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
     }
 }
 
-/// Shows people how far it is.
+/// Shows a task's progress on a terminal.
 struct Watcher {
     shows: bool,
 }

@@ -1,5 +1,5 @@
-//! `export`: a table as a file, item by item in the order of the scan, which stays the same while
-//! the ring does.
+//! `export`: writes a table to a file in scan order, which is stable as long as the ring does not
+//! change.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -28,15 +28,15 @@ use crate::messages::client::{Scan, ScanCursor, ScanReply};
 /// How many items one request asks for.
 const SLICE_ITEMS: u32 = 500;
 
-/// How many troubles are spelt out.
+/// How many skipped items are reported individually.
 const REPORTED_MAX: u64 = 20;
 
-/// What an export has written.
+/// The summary of an export.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ExportView {
     /// Lines written.
     pub items: u64,
-    /// Keys with siblings: each sibling is a line.
+    /// Keys with siblings. Each sibling gets its own line.
     pub keys_with_siblings: u64,
     /// Items left out because their key cannot be renamed.
     pub failed: u64,
@@ -61,17 +61,12 @@ impl ExportView {
     }
 }
 
-/// Writes a table to a file, or to the standard output.
-///
-/// # Errors
-///
-/// A slice could not be read in time, or the output not be written. No part of a file is left
-/// behind then.
+/// Writes a table to a file, or to standard output. A failed export leaves no partial file.
 pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
     let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
     let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
-    // A failed write belongs to the file. A reader that has gone away needs no message.
+    // Attribute a failed write to the file. A closed pipe needs no message.
     let failure = |failure: Failure| match failure {
         Failure::File { source, .. } => Failure::File { path: path.display().to_string(), source },
         other => other,
@@ -93,7 +88,7 @@ pub async fn run(session: &Session, arguments: &ExportArguments, format: Format)
     }
 }
 
-/// In a thread of its own: a pipe can be opened once it is read.
+/// Opens the file on its own thread, because opening a pipe blocks until it has a reader.
 async fn open(file: Option<PathBuf>, interactive: bool) -> io::Result<OutputFile> {
     let Some(file) = file else { return Ok(OutputFile::StandardOutput) };
     tokio::task::spawn_blocking(move || OutputFile::open(&file, interactive)).await.map_err(io::Error::from)?
@@ -130,7 +125,7 @@ async fn copy<W: Write>(
     items.finish().map_err(output_failure)
 }
 
-/// By the option, or by the name of the file; and whether it is packed.
+/// Returns the format, from the option or else from the file name, and whether to compress it.
 fn form_of(arguments: &ExportArguments) -> (ExportForm, bool) {
     let name = arguments.file.as_ref().and_then(|file| file.file_name()?.to_str()).unwrap_or_default().to_lowercase();
     let bare = name.strip_suffix(".gz");
@@ -142,8 +137,8 @@ fn form_of(arguments: &ExportArguments) -> (ExportForm, bool) {
     (arguments.form.unwrap_or(by_name), bare.is_some())
 }
 
-/// The names of all attributes: the key first, the others by name. CSV has no types, so this also
-/// says how an import gets them back.
+/// Returns the names of all attributes: the key first, then the others sorted. Because CSV has no
+/// types, this also prints the `import` options that restore them.
 async fn columns(
     session: &Session,
     arguments: &ExportArguments,
@@ -178,11 +173,11 @@ fn notes_on_types(types: &BTreeMap<String, Option<ColumnType>>, table: &TableSch
     options.into_iter().chain(Some(lossy).filter(|_| !mixed.is_empty()))
 }
 
-/// A table, slice by slice.
+/// Reads a table page by page.
 struct Slices<'a> {
     session: &'a Session,
     arguments: &'a ExportArguments,
-    /// Where to go on; `None`: that was all.
+    /// The cursor of the next page, or `None` after the last page.
     cursor: Option<Option<ScanCursor>>,
 }
 

@@ -17,14 +17,9 @@ use crate::messages::index::{CheckIndex, DescribeIndexes};
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
-/// How often a check is looked at.
+/// How often a check's progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Carries out an `index` command.
-///
-/// # Errors
-///
-/// [`Failure`], whose exit code says why.
 pub(crate) async fn run(session: &Session, command: &IndexCommand, format: Format) -> Result<Answer, Failure> {
     match command {
         IndexCommand::List { table } => list(session, table.as_deref(), format).await,
@@ -109,7 +104,7 @@ async fn configure(session: &Session, table: &TableSchema, changes: Vec<SettingC
     Ok(())
 }
 
-/// Until every node that answers is done.
+/// Verifies an index, or with `mends` repairs it. Waits until every node that replies is done.
 async fn check(session: &Session, name: &IndexName, mends: bool, format: Format) -> Result<Answer, Failure> {
     let IndexName { table, index } = name.clone();
     let table = session.bind(&session.served_table(&table).await?).await?;

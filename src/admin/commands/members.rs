@@ -14,7 +14,6 @@ use crate::messages::metadata::RecoverMetadata;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
 
-/// Stages, shows, commits, forgets.
 pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: Format) -> Result<Answer, Failure> {
     match command {
         ClusterCommand::Join { address } => stage_node(session, address, None, format).await,
@@ -61,7 +60,7 @@ async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
 }
 
-/// That there is nothing to balance is an answer like any other.
+/// Stages a rebalancing. Having nothing to balance is not an error.
 async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure> {
     let told = session.link.change(&Rebalance { stage: true }).await?;
     if told.verdict != Verdict::Staged {
@@ -72,7 +71,7 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
 }
 
-/// Commits what the plan says at this moment, and shows it.
+/// Commits the current plan, and shows it.
 async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
     session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;

@@ -1,4 +1,5 @@
-//! `query` and `explain`: the items that fulfil a condition, by the way that reads fewest.
+//! `query` and `explain`: finds the items that match a condition, by the access path that reads the
+//! fewest.
 
 use std::time::Instant;
 
@@ -19,13 +20,13 @@ use crate::item::item_to_json;
 use crate::messages::index::QueryIndexError;
 use crate::messages::search::{Found, Search, Slice};
 
-/// So many items are read at once.
+/// How many items one request reads.
 const SLICE: u32 = 300;
 
-/// What a query has found.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct QueryView {
-    /// Plain JSON; of a key with siblings each that fulfils the condition.
+    /// The items in plain JSON. Each matching sibling is a separate entry.
     pub items: Vec<Value>,
     /// Whether there may be more.
     pub more: bool,
@@ -33,7 +34,7 @@ pub struct QueryView {
     pub by: &'static str,
     /// The name of the index.
     pub index: Option<String>,
-    /// How many items were looked at.
+    /// How many items were read.
     pub read: u64,
 }
 
@@ -53,22 +54,21 @@ pub struct ExplainView {
     pub by: &'static str,
     /// The name of the index.
     pub index: Option<String>,
-    /// All that could have been used.
+    /// All access paths that were considered.
     pub considered: Vec<ConsideredView>,
-    /// How many items were looked at.
+    /// How many items were read.
     pub read: u64,
-    /// How many of them fulfil the condition.
+    /// How many items matched the condition.
     pub returned: u64,
     /// Whether there may be more.
     pub more: bool,
-    /// How long it took.
     pub took_ms: u64,
 }
 
-/// A way to find the items.
+/// A possible access path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ConsideredView {
-    /// The name of the index; `null`: the table's key.
+    /// The name of the index, or `null` for the table's key.
     pub index: Option<String>,
     /// The attributes that narrow the search.
     pub uses: Vec<String>,
@@ -112,11 +112,7 @@ impl View for ExplainView {
     }
 }
 
-/// Finds items.
-///
-/// # Errors
-///
-/// The condition is none, or items could not be read.
+/// Runs `query`.
 pub(crate) async fn run(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
     let (search, _) = search(session, arguments).await?;
     let (by, index) = search.way();
@@ -132,11 +128,7 @@ pub(crate) async fn run(session: &Session, arguments: &QueryArguments, format: F
     })
 }
 
-/// Finds items, and says how.
-///
-/// # Errors
-///
-/// The same.
+/// Runs a query and shows its access path and statistics.
 pub(crate) async fn explain(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
     let began = Instant::now();
     let (search, considered) = search(session, arguments).await?;
@@ -169,7 +161,7 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
         return Err(UsageError::Arguments { text }.into());
     }
     let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
-    // Items that are read one after the other have no order.
+    // A scan returns items in no order, so it cannot replace an ordered index.
     let may_read_all = arguments.index.is_none() && !arguments.descending;
     searched.run(session, arguments.limit as usize, may_read_all).await?;
     Ok((searched, considered))
@@ -192,7 +184,8 @@ impl Searched {
         }
     }
 
-    /// `may_read_all`: where the index is not built yet.
+    /// Collects up to `limit` items. With `may_read_all` it falls back to a scan if the index is
+    /// still being built.
     async fn run(&mut self, session: &Session, limit: usize, may_read_all: bool) -> Result<(), Failure> {
         loop {
             let found: Found = match self.search.slice(session.trace(), SLICE, session.timeout_ms) {
@@ -219,7 +212,7 @@ impl Searched {
         }
     }
 
-    /// Whether there are as many as were asked for.
+    /// Adds the matching items. Returns whether there are more than `limit`.
     fn take(&mut self, found: Vec<(Option<EntryPlace>, Vec<Version>)>, limit: usize) -> Result<bool, Failure> {
         for (place, versions) in found {
             for (_, item) in self.search.matches(place.as_ref(), versions)? {

@@ -1,4 +1,4 @@
-//! `repair`: how far anti-entropy is, and what an operator may do with it.
+//! `repair`: shows and controls anti-entropy.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
@@ -12,14 +12,9 @@ use crate::admin::failure::Failure;
 use crate::admin::view::repair::{RepairView, RunView};
 use crate::messages::repair::{ControlRepair, DescribeRepair, RepairAction};
 
-/// How often a run is looked at.
+/// How often a run's progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Carries out a `repair` command.
-///
-/// # Errors
-///
-/// [`Failure`], whose exit code says why.
 pub async fn run(session: &Session, command: &RepairCommand, format: Format) -> Result<Answer, Failure> {
     let view = match command {
         RepairCommand::Status => RepairView::from(session.link.ask(&DescribeRepair).await?),
@@ -38,7 +33,7 @@ async fn control(session: &Session, action: RepairAction) -> Result<RepairView, 
     Ok(RepairView::from(session.link.send(&ControlRepair { action }).await?))
 }
 
-/// Until every range has been verified, or the comparison has been paused.
+/// Waits until every range has been verified or anti-entropy is paused.
 async fn wait(session: &Session) -> Result<RepairView, Failure> {
     let bar = io::stderr().is_terminal().then(new_bar);
     loop {
@@ -59,7 +54,7 @@ async fn wait(session: &Session) -> Result<RepairView, Failure> {
 
 fn new_bar() -> ProgressBar {
     let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-    // The template is fixed and valid; were it not, the default style still shows the progress.
+    // The template is fixed and valid. Otherwise the default style would still show progress.
     let style = ProgressStyle::with_template("{bar:30} {pos} of {len} ranges  {msg}  ETA {eta}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar

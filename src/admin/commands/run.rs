@@ -1,4 +1,4 @@
-//! Commands and their answers.
+//! Dispatches commands, and implements `put`, `get`, `delete`, `where` and `watch`.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
@@ -27,11 +27,7 @@ use crate::messages::detection::DescribeLinks;
 use crate::messages::garbage::DescribeTombstones;
 use crate::messages::load::DescribeLoad;
 
-/// Carries out a command.
-///
-/// # Errors
-///
-/// [`Failure`], whose exit code says why.
+/// Runs a command.
 pub async fn run(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {
     match command {
         Command::Status => status::run(session, format).await,
@@ -108,11 +104,8 @@ async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Res
     })
 }
 
-/// The item with the key attributes that KEY and `--sort` say, which it may have already.
-///
-/// # Errors
-///
-/// The item has another key, breaks a limit, or the key is not one of the table.
+/// Adds the key attributes from KEY and `--sort` to the item, which may already have them. Fails if
+/// the item has another key or exceeds a limit, or if the key does not fit the table.
 pub fn with_key(mut item: Item, table: &TableSchema, arguments: &KeyArguments) -> Result<Item, UsageError> {
     let sort_in_item = || table.sort_key.as_ref().and_then(|sort| item.get(&sort.name)).is_some();
     let key = match &arguments.sort {
@@ -131,7 +124,7 @@ pub fn with_key(mut item: Item, table: &TableSchema, arguments: &KeyArguments) -
     Ok(item)
 }
 
-/// The context that is written out, or `last`: that of the last command.
+/// Parses the value of `--context`. `last` means the context from the last command.
 fn context(session: &Session, token: Option<&str>) -> Result<Option<Context>, UsageError> {
     match token {
         Some("last") => session.last_seen().ok_or(UsageError::NothingSeen).map(Some),

@@ -1,4 +1,4 @@
-//! `scan`: what is in a table, or under one of its partition keys.
+//! `scan`: lists the items of a table, or of one partition key.
 
 use std::ops::Bound;
 
@@ -19,7 +19,7 @@ use crate::messages::client::{Query, Scan};
 /// The first items of a table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ScanView {
-    /// Their plain JSON; of a key with siblings each of them.
+    /// The items in plain JSON. Each sibling is a separate entry.
     pub items: Vec<Value>,
     /// Whether there are more.
     pub more: bool,
@@ -34,11 +34,7 @@ impl View for ScanView {
     }
 }
 
-/// Reads until there are as many as asked for.
-///
-/// # Errors
-///
-/// The arguments do not fit the table, or a slice could not be read.
+/// Reads items up to the limit.
 pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.table(&arguments.table).await?;
     let view = match &arguments.key {
@@ -56,7 +52,7 @@ pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Fo
     })
 }
 
-/// The keys of a partition key between the bounds that are asked for.
+/// Returns the range of keys that `--from` and `--to` select within a partition key.
 fn range(table: &TableSchema, partition: &KeyValue, arguments: &ScanArguments) -> Result<KeyRange, KeyError> {
     let bound = |text: &Option<String>| match (&table.sort_key, text) {
         (_, None) => Ok(Bound::Unbounded),
@@ -115,13 +111,13 @@ async fn first_of_partition(
 }
 
 impl ScanView {
-    /// One more than is shown, to know whether there is one.
+    /// Returns how many items to request. One extra item reveals whether there are more.
     fn missing(&self, arguments: &ScanArguments) -> u32 {
         let missing = (arguments.limit as usize + 1).saturating_sub(self.items.len());
         u32::try_from(missing).unwrap_or(u32::MAX)
     }
 
-    /// Whether that is all that is asked for.
+    /// Adds the found items. Returns whether the scan is done.
     fn take(&mut self, found: &[Vec<Version>], arguments: &ScanArguments, goes_on: bool) -> Result<bool, Failure> {
         let values = found.iter().flatten().filter_map(|version| version.value.as_ref());
         let item = |bytes: &Bytes| Item::from_bytes(bytes).map(|item| item_to_json(&item));

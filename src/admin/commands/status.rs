@@ -1,5 +1,4 @@
-//! `status`: what the node that answers says, and what the other members say of their disks and
-//! backups.
+//! `status`: the state of the connected node, and of the other members' disks and backups.
 
 use std::time::Duration;
 
@@ -13,11 +12,11 @@ use crate::admin::view::status::{DiskRow, StatusView, clocks};
 use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
-/// A member that has not answered within this time is left out.
+/// A member that does not reply within this time is left out.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What the node knows of clocks stands in its metrics, because the reply of an earlier version has
-/// no place for it.
+/// Clock offsets come from the node's metrics, because the status reply of an earlier version has
+/// no field for them.
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     let mut status = session.link.ask(&DescribeStatus).await?;
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
@@ -33,7 +32,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     Ok(Answer::of(&view, format))
 }
 
-/// `None`: the member cannot be asked from here.
+/// Returns `None` if the member cannot be reached from here.
 async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow) -> Option<Status> {
     if !reachable {
         return None;
@@ -42,7 +41,8 @@ async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRo
     tokio::time::timeout(PATIENCE, asked).await.ok()?
 }
 
-/// A warning if the member is being refilled, because stopping another node would stop reads then.
+/// Returns a warning if the member is being refilled, because stopping another node would then stop
+/// reads.
 async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
     let asked = async {
         match (row.this_node, row.reachable) {

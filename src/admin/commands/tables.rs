@@ -1,5 +1,5 @@
-//! `tables`, `describe`, `create`, `alter` and `drop`, and `metadata`, which says who decides about
-//! them.
+//! `tables`, `describe`, `create`, `alter` and `drop`, and `metadata`, which shows the metadata
+//! log.
 
 use std::time::{Duration, Instant};
 
@@ -18,21 +18,19 @@ use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::{ChangeTables, DescribeMetadata};
 use crate::metadata::{Alteration, QuorumChoice, TableChange};
 
-/// The longest wait until a change is shown that has been made. Another client may have changed the
-/// table again meanwhile.
+/// The longest wait for a committed change to become visible. It may never be, because another
+/// client may have changed the table again.
 const SHOWN_MAX: Duration = Duration::from_secs(2);
 
-/// The pause before the node is asked again.
+/// How often the table is polled meanwhile.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// All tables.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let (tables, status) = (session.tables().await?, status(session).await?);
     let views = tables.iter().map(|table| TableView::new(table, status.quorum.into())).collect();
     Ok(Answer::of(&TablesView(views), format))
 }
 
-/// One table.
 pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> Result<Answer, Failure> {
     let schema = session.table(table).await?;
     let status = status(session).await?;
@@ -122,7 +120,7 @@ async fn end_restore(session: &Session, table: &str) -> Result<(), Failure> {
     until_shown(session, table, |shown| shown.is_none_or(|shown| !shown.settings.later.is_restoring)).await
 }
 
-/// Has the items of a table expire by an attribute, or by none.
+/// Sets or removes a table's TTL attribute.
 async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> Result<(), Failure> {
     let schema = session.served_table(table).await?;
     if schema.conflict == Conflict::Siblings && attribute.is_some() {
@@ -134,7 +132,7 @@ async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> R
     until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
 }
 
-/// Shows or hides what has expired and is not deleted yet.
+/// Shows or hides items that have expired but are not deleted yet.
 async fn show_expired(session: &Session, table: &str, expired: ExpiredItems) -> Result<(), Failure> {
     let schema = session.served_table(table).await?;
     let hides = expired == ExpiredItems::Hidden;
@@ -147,7 +145,6 @@ async fn show_expired(session: &Session, table: &str, expired: ExpiredItems) -> 
     until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
 }
 
-/// Drops a table.
 pub(crate) async fn drop_table(
     session: &Session,
     arguments: &DropArguments,
@@ -163,13 +160,13 @@ pub(crate) async fn drop_table(
     Ok(answer.note(format!("`{}` is dropped; each node frees its room in the background", arguments.table)))
 }
 
-/// Who decides, and how far the node that answers has followed.
+/// Shows the state of the metadata log on the connected node.
 pub(crate) async fn metadata(session: &Session, format: Format) -> Result<Answer, Failure> {
     Ok(Answer::of(&MetadataView::from(session.link.ask(&DescribeMetadata).await?), format))
 }
 
-/// Waits until the node shows a table as a change has left it. What answers hears of the change a
-/// moment after it was made.
+/// Waits until the node's view of a table reflects a change. The actor that replies learns of the
+/// change shortly after its commit.
 pub(crate) async fn until_shown(
     session: &Session,
     table: &str,

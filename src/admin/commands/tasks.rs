@@ -1,5 +1,4 @@
-//! `tasks` and `task …`: watch partitions move, take a move back, have what waits for its next try
-//! go now.
+//! `tasks` and `task …`: list, show, cancel and retry partition moves.
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{TaskCommand, TaskName};
@@ -11,10 +10,10 @@ use crate::messages::index::DescribeIndexes;
 use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use crate::metadata::RingChange;
 
-/// What moves, and what is being built or restored.
+/// Lists partition moves, index builds and restores.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
-    // A node of an earlier version does not know the question, and builds none.
+    // A node of an earlier version does not know this request, and builds no indexes.
     let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
     tasks.0.extend(indexes.iter().flat_map(TaskView::of_index));
     for table in session.tables().await?.iter().filter(|table| table.settings.later.is_restoring) {
@@ -25,7 +24,6 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
     Ok(Answer::of(&tasks, format))
 }
 
-/// Shows, cancels, retries.
 pub(crate) async fn run(session: &Session, command: &TaskCommand, format: Format) -> Result<Answer, Failure> {
     match command {
         TaskCommand::Show { task } => {

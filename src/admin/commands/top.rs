@@ -1,4 +1,4 @@
-//! `top`: which keys, partitions and nodes are asked for most.
+//! `top`: the keys, partitions and nodes with the most requests.
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{TopArguments, TopSubject};
@@ -8,11 +8,6 @@ use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
 use crate::messages::balancing::{Rebalance, Verdict};
 use crate::messages::load::DescribeLoad;
 
-/// Carries out `top`.
-///
-/// # Errors
-///
-/// [`Failure`], whose exit code says why.
 pub async fn run(session: &Session, arguments: &TopArguments, format: Format) -> Result<Answer, Failure> {
     let limit = u32::from(arguments.limit);
     let asked = match arguments.what {
@@ -39,8 +34,8 @@ pub async fn run(session: &Session, arguments: &TopArguments, format: Format) ->
     Ok(if silent.is_empty() { answer } else { answer.note(format!("no answer from: {}", silent.join(", "))) })
 }
 
-/// Says whether other owners would help. Who cannot say that says nothing: it is not what was asked
-/// for.
+/// Adds a note if rebalancing would help. A failure is ignored, because the user did not ask for
+/// this advice.
 async fn advised(session: &Session, answer: Answer) -> Answer {
     match session.link.send(&Rebalance { stage: false }).await {
         Ok(told) if told.verdict == Verdict::Helps => answer

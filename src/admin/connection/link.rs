@@ -1,5 +1,5 @@
-//! The connection to the cluster: opened when it is needed, again when it is lost, at the next
-//! address when one is silent.
+//! The connection to the cluster. It opens on demand, reopens when it is lost, and moves to the
+//! next address when one does not respond.
 
 use std::time::Duration;
 
@@ -16,18 +16,16 @@ use crate::messages::ring::NEWCOMER_PATIENCE;
 use crate::wire::handshake::{self, Role};
 use crate::wire::operation::BridgeRequest;
 
-/// The bridge port of an address that names none.
+/// The bridge port for an address without a port.
 const DEFAULT_PORT: u16 = 7400;
 
-/// How much longer than the request's own time-out its answer is waited for: the way there and
-/// back.
+/// The round-trip allowance that is added to a request's own timeout.
 const TRAVEL_TIME: Duration = Duration::from_millis(500);
 
-/// How long the answer to a change of members or tables is waited for: longer than the node that is
-/// asked tries.
+/// The timeout for a change of members or tables. It is longer than the node's own timeouts.
 const CHANGE_TIMEOUT: Duration = NEWCOMER_PATIENCE.saturating_add(CHANGE_PATIENCE).saturating_add(TRAVEL_TIME);
 
-/// A connection that renews itself. All requests share it.
+/// A connection that reconnects automatically. All requests share it.
 pub struct Link {
     addresses: Vec<String>,
     connect_timeout: Duration,
@@ -38,17 +36,14 @@ pub struct Link {
 
 #[derive(Default)]
 struct State {
-    /// The address to try first, by its place in `addresses`.
+    /// The index of the address to try first.
     next: usize,
     open: Option<Client>,
 }
 
 impl Link {
-    /// A link that is not open yet.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Secret`] when the secret file cannot be used.
+    /// Creates a link without connecting. Fails with [`Failure::Secret`] if the secret file cannot
+    /// be used.
     pub fn new(arguments: &ConnectionArguments) -> Result<Self, Failure> {
         let mut options = ConnectOptions { role: Role::Admin, ..ConnectOptions::default() };
         let (mut connect_timeout, mut change_timeout) = (options.timeout, CHANGE_TIMEOUT);
@@ -66,11 +61,8 @@ impl Link {
         Ok(Self { addresses, connect_timeout, change_timeout, options, state: Mutex::default() })
     }
 
-    /// The open connection, or a new one to the first address that answers.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Connect`] with what each address answered.
+    /// Returns the open connection, or connects to the first address that responds. Fails with
+    /// [`Failure::Connect`], which has the error of each address.
     pub async fn client(&self) -> Result<Client, Failure> {
         let mut state = self.state.lock().await;
         if let Some(open) = state.open.as_ref().filter(|open| !open.is_closed()) {
@@ -101,17 +93,13 @@ impl Link {
         })
     }
 
-    /// A connection of its own to another node.
-    ///
-    /// # Errors
-    ///
-    /// There is none.
+    /// Opens a separate connection to another node.
     pub async fn elsewhere(&self, address: &str) -> Result<Client, ConnectError> {
         self.connect(address).await
     }
 
-    /// Goes on to the next address, unless another request has done so already since `failed` was
-    /// handed out. Requests under way on the old connection still get their answers.
+    /// Moves on to the next address, unless another request has already replaced `failed`. Requests
+    /// in flight on the old connection still get their replies.
     pub async fn leave(&self, failed: &Client) {
         let mut state = self.state.lock().await;
         let is_current = state.open.as_ref().is_some_and(|open| open.welcome().nonce == failed.welcome().nonce);
@@ -121,17 +109,13 @@ impl Link {
         }
     }
 
-    /// The address of the connection that is open, or was last.
+    /// Returns the address of the current or most recent connection.
     pub async fn address(&self) -> String {
         let state = self.state.lock().await;
         self.addresses.get(state.next % self.addresses.len().max(1)).cloned().unwrap_or_default()
     }
 
     /// Sends a request once.
-    ///
-    /// # Errors
-    ///
-    /// No connection, or what the request met.
     pub async fn send<M: BridgeRequest>(&self, message: &M) -> Result<M::Reply, Failure>
     where
         Failure: From<CallError<M::Error>>,
@@ -139,11 +123,7 @@ impl Link {
         Ok(self.client().await?.request(message).await?)
     }
 
-    /// Sends a change that the members have to agree on.
-    ///
-    /// # Errors
-    ///
-    /// No connection, or what the request met.
+    /// Sends a change that needs consensus, with a longer timeout.
     pub async fn change<M: BridgeRequest>(&self, message: &M) -> Result<M::Reply, Failure>
     where
         Failure: From<CallError<M::Error>>,
@@ -151,12 +131,7 @@ impl Link {
         Ok(self.client().await?.request_within(message, self.change_timeout).await?)
     }
 
-    /// Sends a request that changes nothing, and once more when the connection turns out to be
-    /// lost.
-    ///
-    /// # Errors
-    ///
-    /// No connection, or what the request met.
+    /// Sends a read-only request, and retries once if the connection was lost.
     pub async fn ask<M: BridgeRequest>(&self, message: &M) -> Result<M::Reply, Failure>
     where
         Failure: From<CallError<M::Error>>,

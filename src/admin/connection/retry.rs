@@ -1,4 +1,4 @@
-//! Trying again while nodes are down, starting or busy.
+//! Retries requests while nodes are down, starting or busy.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::client::backoff::Backoff;
 use crate::client::{CallError, Client};
 use crate::wire::operation::BridgeRequest;
 
-/// How long to try, and how long to wait between.
+/// Backoff between attempts, up to a deadline.
 #[derive(Debug)]
 pub(crate) struct Patience {
     deadline: Instant,
@@ -23,14 +23,14 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Patience for `time` from now on.
+    /// Allows retries for `time` from now.
     pub fn lasting(time: Duration) -> Self {
-        // A time beyond what the clock can count is as good as a hundred years.
+        // If the deadline overflows the clock, use a hundred years.
         let deadline = Instant::now().checked_add(time).unwrap_or_else(|| Instant::now() + HUNDRED_YEARS);
         Self { deadline, backoff: Backoff::default(), rng: StdRng::seed_from_u64(Uuid::new_v4().as_u64_pair().0) }
     }
 
-    /// Waits, a little longer each time; `false` once patience has run out.
+    /// Waits a little longer each time. Returns `false` once the deadline has passed.
     pub async fn wait(&mut self) -> bool {
         if Instant::now() >= self.deadline {
             return false;
@@ -42,8 +42,7 @@ impl Patience {
 
 const HUNDRED_YEARS: Duration = Duration::from_secs(100 * 366 * 86_400);
 
-/// Sends a request through the link; when the node itself is the trouble the link moves on to the
-/// next one.
+/// Sends a request. If the failure is specific to the node, the link moves on to the next one.
 pub(crate) async fn send<M: BridgeRequest>(link: &Link, message: &M) -> Result<M::Reply, Failure>
 where
     Failure: From<CallError<M::Error>>,
@@ -56,7 +55,7 @@ where
     answer
 }
 
-/// Repeats `attempt` while its failures are of the kind that passes and there is time.
+/// Repeats `attempt` after transient failures, for at most `time`.
 pub(crate) async fn persist<T, F>(time: Duration, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, Failure>>,

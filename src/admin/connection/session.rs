@@ -1,4 +1,4 @@
-//! What commands share: the connection and the tables it has told about.
+//! The state that commands share: the connection and the known tables.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,12 +14,10 @@ use crate::messages::client::{GetError, ListTables, Where};
 
 /// One run of the program.
 pub struct Session {
-    /// The connection.
     pub link: Link,
-    /// Bound of a request, in ms, where the user set one.
+    /// The request timeout, if the user set one.
     pub timeout_ms: Option<u32>,
-    /// Whether the standard input is where the commands come from, so that no command can read a
-    /// file from it.
+    /// Whether standard input supplies the commands, so that no command can read a file from it.
     pub input_taken: bool,
     /// Whether a person types the commands. Ctrl-C then cancels one command and does not end the
     /// program.
@@ -28,7 +26,7 @@ pub struct Session {
     seen: Mutex<Option<Context>>,
 }
 
-/// The tables last heard of, shared with the completion.
+/// The most recently listed tables, shared with tab completion.
 #[derive(Clone, Default)]
 pub struct TableNames(Arc<Mutex<Vec<TableSchema>>>);
 
@@ -41,7 +39,6 @@ impl TableNames {
         Self(Arc::new(Mutex::new(names.iter().map(named).collect())))
     }
 
-    /// Their names.
     pub fn list(&self) -> Vec<String> {
         self.schemas().iter().map(|table| table.name.as_str().to_owned()).collect()
     }
@@ -52,7 +49,6 @@ impl TableNames {
 }
 
 impl Session {
-    /// A session that has not asked for anything yet.
     pub fn new(link: Link, timeout_ms: Option<u32>) -> Self {
         Self {
             link,
@@ -64,27 +60,23 @@ impl Session {
         }
     }
 
-    /// Whether the next command will not know what this one has seen.
+    /// Whether the program runs a single command, so that `--context last` cannot follow.
     pub fn is_one_command(&self) -> bool {
         !self.interactive && !self.input_taken
     }
 
-    /// Keeps what the last command has seen of its key.
+    /// Stores the context that the last command received.
     pub fn remember(&self, context: &Context) {
         *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.clone());
     }
 
-    /// What it has seen.
+    /// Returns the context that the last command received.
     pub fn last_seen(&self) -> Option<Context> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The schema of a table, as the node has it now: others may have altered it, or dropped it and
-    /// created it anew.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::NoSuchTable`] with a suggestion, or no answer.
+    /// Fetches a table's current schema. It is not cached, because another client may have altered
+    /// or recreated the table. Fails with [`Failure::NoSuchTable`], which suggests a similar name.
     pub async fn table(&self, name: &str) -> Result<TableSchema, Failure> {
         let tables = self.tables().await?;
         let names: Vec<&str> = tables.iter().map(|table| table.name.as_str()).collect();
@@ -103,38 +95,34 @@ impl Session {
         Ok(table)
     }
 
-    /// What a long command calls a table in its requests, so that none of them reaches a later
-    /// table of the same name.
+    /// Returns the name that a long command uses for a table, so that none of its requests reaches
+    /// a later table of the same name.
     pub(crate) async fn bind(&self, table: &TableSchema) -> Result<String, Failure> {
         let binding = TableBinding::of(table).to_string();
-        // A node that knows the binding refuses the empty key, and asks no replica.
+        // A node that knows the binding refuses the empty key without contacting a replica.
         let probe = Where { trace: self.trace(), table: binding.clone(), key: bytes::Bytes::new() };
         let is_unknown =
             matches!(self.link.ask(&probe).await, Err(Failure::Read(CallError::Refused(GetError::NoSuchTable { .. }))));
-        // A released node has the table, and does not understand bindings.
+        // The table exists, so the node is of an earlier version that does not understand bindings.
         if is_unknown && self.table(table.name.as_str()).await?.id == table.id {
             return Ok(table.name.to_string());
         }
         Ok(binding)
     }
 
-    /// All tables, as the node has them now.
-    ///
-    /// # Errors
-    ///
-    /// No answer.
+    /// Fetches all tables from the node.
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
         let tables = self.link.ask(&ListTables).await?;
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
     }
 
-    /// The tables last heard of.
+    /// Returns a shared handle on the most recently listed tables.
     pub fn tables_shared(&self) -> TableNames {
         self.tables.clone()
     }
 
-    /// A name for the next request in the nodes' logs.
+    /// Returns a new id that identifies a request in the nodes' logs.
     pub fn trace(&self) -> TraceId {
         TraceId(uuid::Uuid::new_v4().as_u64_pair().0)
     }
@@ -146,7 +134,7 @@ pub fn now_ms() -> u64 {
     millis(since_epoch)
 }
 
-/// How different a name may be and still be meant, from 0 to 1.
+/// The similarity, from 0 to 1, above which a name is suggested.
 const SIMILAR: f64 = 0.7;
 
 fn hint(name: &str, names: &[&str]) -> String {

@@ -49,7 +49,8 @@ impl ColumnType {
         }
     }
 
-    /// The type that reads the cells of both types. None reads bare texts and other values.
+    /// Returns the type that reads the cells of both types. No type reads both bare strings and
+    /// other values.
     pub(crate) fn join(self, other: Self) -> Option<Self> {
         match (self, other) {
             _ if self == other => Some(self),

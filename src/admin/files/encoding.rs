@@ -1,5 +1,4 @@
-//! What the bytes of a file mean: its encoding as the file marks it, as the command names it, or as
-//! its first bytes prove it.
+//! Detects a file's encoding from its byte order mark, the `--encoding` option, or its first bytes.
 //!
 //! ```text
 //!   byte order mark?  ── UTF-8, UTF-16 ──▶ that          UTF-32 ──▶ refused
@@ -8,7 +7,8 @@
 //!   else                                  UTF-8          and every line is checked
 //! ```
 //!
-//! Nothing is replaced: bytes that mean nothing in the encoding stay invalid, and spoil their line.
+//! No replacement characters are inserted. Bytes that are invalid in the encoding stay invalid, and
+//! spoil their line.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
@@ -17,20 +17,17 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::bufread::MultiGzDecoder;
 use thiserror::Error;
 
-/// Stands for bytes that mean nothing in the encoding of a file: it occurs nowhere in UTF-8.
+/// Marks input that is invalid in the file's encoding. This byte never occurs in UTF-8.
 const INVALID: u8 = 0xFF;
 
 /// How many bytes are decoded at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
 
-/// A download may have been packed twice. A gzip file that unpacks to itself would never end.
+/// A download may have been compressed twice. The limit guards against a gzip file that
+/// decompresses to itself.
 const GZIP_LAYERS_MAX: usize = 2;
 
-/// The encoding with this name, as `--encoding` takes it.
-///
-/// # Errors
-///
-/// A sentence that says which names there are.
+/// Returns the encoding that `--encoding` names. The error gives examples of valid names.
 pub fn named(label: &str) -> Result<&'static Encoding, String> {
     let unknown = "the names are those of browsers, such as windows-1252, iso-8859-2, shift_jis, gbk, utf-16le";
     Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| unknown.to_owned())
@@ -38,20 +35,16 @@ pub fn named(label: &str) -> Result<&'static Encoding, String> {
 
 /// A file as UTF-8.
 pub struct Text {
-    /// Its contents.
     pub reader: Box<dyn BufRead + Send>,
-    /// What it was, unless it is UTF-8 already.
+    /// The original encoding, unless it is UTF-8.
     pub decoded_from: Option<&'static Encoding>,
-    /// Whether the file was packed.
+    /// Whether the file was compressed.
     pub is_unpacked: bool,
 }
 
-/// Finds out the encoding of a file, and unpacks and decodes it while it is read.
+/// Detects a file's encoding, and decompresses and decodes the file while it is read.
 ///
-/// # Errors
-///
-/// The file cannot be read, or is packed with anything but gzip or in UTF-32, which nothing here
-/// reads ([`io::ErrorKind::Unsupported`]).
+/// Fails with [`io::ErrorKind::Unsupported`] for UTF-32 and for any compression other than gzip.
 pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encoding>) -> io::Result<Text> {
     let (mut first, mut layers) = (first_bytes(&mut input)?, 0);
     while first.starts_with(&[0x1F, 0x8B]) {
@@ -95,7 +88,8 @@ fn first_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
     input.take(4).read_to_end(&mut first).map(|_| first)
 }
 
-/// What a file is packed with, by its first bytes, and what unpacks it.
+/// Recognizes an unsupported compression by its magic bytes. Returns its name and the command that
+/// decompresses it.
 fn packed(first: &[u8]) -> Option<(&'static str, &'static str)> {
     match first {
         [0x28, 0xB5, 0x2F, 0xFD] => Some(("zstd", "zstd -dc")),
@@ -106,7 +100,7 @@ fn packed(first: &[u8]) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// Turns an encoding into UTF-8.
+/// A reader that decodes its input into UTF-8.
 struct Decoded<R> {
     input: R,
     decoder: Decoder,
@@ -123,7 +117,7 @@ impl<R: BufRead> Decoded<R> {
             vec![0; self.decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(CHUNK_BYTES)];
         let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(bytes, &mut text, self.ended);
         text.truncate(written);
-        // Otherwise something is still to be decoded, also at the end.
+        // With any other result there is more to decode, even at the end of the input.
         self.ended &= result == DecoderResult::InputEmpty;
         if let DecoderResult::Malformed(..) = result {
             text.push(INVALID);
@@ -146,45 +140,40 @@ impl<R: BufRead> Read for Decoded<R> {
     }
 }
 
-/// Bytes that mean nothing in the encoding in which a file is read.
+/// Bytes that are invalid in the encoding in which a file is read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NotText {
-    /// The user has not said what the file is.
+    /// The file is read as UTF-8 and is not valid UTF-8.
     #[error("is not UTF-8 (at byte {at}): it looks like {likely}, which `--encoding {likely}` reads")]
     NotUtf8 {
-        /// Where it ceases to be, in bytes of the line, counted from 1.
+        /// The position of the first invalid byte in the line, counted from 1.
         at: usize,
         /// The likely encoding.
         likely: &'static str,
     },
-    /// The file is marked or declared to be something else.
+    /// The file is invalid in its marked or declared encoding.
     #[error(
         "holds bytes that mean nothing in {encoding}: is that the encoding of the file? `--encoding NAME` takes another one"
     )]
     NotDecoded {
-        /// What it is read as.
         encoding: &'static str,
     },
 }
 
-/// Checks text line by line, and guesses what it is where it is not UTF-8. The more such lines it
-/// has seen, the surer it is.
+/// Validates text line by line, and guesses the encoding of lines that are not UTF-8. The guess
+/// improves with each such line.
 pub struct Checked {
     decoded_from: Option<&'static Encoding>,
     detector: EncodingDetector,
 }
 
 impl Checked {
-    /// For lines that were decoded from this encoding, or not at all.
+    /// `decoded_from` is the encoding that the lines were decoded from, if any.
     pub fn new(decoded_from: Option<&'static Encoding>) -> Self {
         Self { decoded_from, detector: EncodingDetector::new(Iso2022JpDetection::Deny) }
     }
 
-    /// The bytes as text.
-    ///
-    /// # Errors
-    ///
-    /// [`NotText`]; no byte is replaced.
+    /// Returns the bytes as text, without replacing any invalid byte.
     pub fn text<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a str, NotText> {
         std::str::from_utf8(bytes).map_err(|error| match self.decoded_from {
             Some(encoding) => NotText::NotDecoded { encoding: encoding.name() },

@@ -1,9 +1,9 @@
-//! How exported items look in a file.
+//! The file formats of `export`.
 //!
 //! | form | a record |
 //! |---|---|
 //! | lines | plain JSON on a line |
-//! | DynamoDB | `{"Item": {...}}` on a line, each value behind its type |
+//! | DynamoDB | `{"Item": {...}}` on a line, each value tagged with its type |
 //! | columns | fields between commas or tabs; an attribute that an item lacks is an empty field |
 
 use std::borrow::Cow;
@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 use super::formulas::Formulas;
 use crate::item::{Item, item_to_dynamodb_json, item_to_json};
 
-/// What is written.
+/// The format of an export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Lines,
@@ -24,7 +24,7 @@ pub(crate) enum Form {
     Columns { separator: u8, names: Vec<String>, formulas: Formulas },
 }
 
-/// A file in the making.
+/// Writes the records of an export.
 pub(crate) struct Output<W: Write> {
     form: Form,
     sink: Sink<W>,
@@ -36,7 +36,7 @@ enum Sink<W: Write> {
 }
 
 impl<W: Write> Output<W> {
-    /// Writes what stands above the records.
+    /// Starts the output, and writes the header if the format has one.
     pub(crate) fn begin(out: W, form: Form, is_packed: bool) -> io::Result<Self> {
         let out = BufWriter::new(out);
         let sink = match is_packed {
@@ -64,7 +64,8 @@ impl<W: Write> Output<W> {
         }
     }
 
-    /// Writes a record; or says which of its attributes has no column.
+    /// Writes a record. If one of its attributes has no column, returns that name and writes
+    /// nothing.
     pub(crate) fn write(&mut self, mut object: Map<String, Value>) -> io::Result<Option<String>> {
         let line = match &self.form {
             Form::Lines => format!("{}\n", Value::Object(object)).into_bytes(),
@@ -80,7 +81,7 @@ impl<W: Write> Output<W> {
         self.sink.write_all(&line).map(|()| None)
     }
 
-    /// Writes what is left.
+    /// Flushes the output.
     pub(crate) fn finish(self) -> io::Result<()> {
         match self.sink {
             Sink::Plain(mut out) => out.flush(),

@@ -1,4 +1,4 @@
-//! Keeps a spreadsheet from computing the texts of a CSV file.
+//! Keeps a spreadsheet from evaluating the strings of a CSV file as formulas.
 //!
 //! A spreadsheet takes a cell such as `=1+1` or `+4712345678` for a formula, even within quotes.
 //! So `export` writes an apostrophe before it, and `import` removes that apostrophe. A text that

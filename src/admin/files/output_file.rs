@@ -1,10 +1,11 @@
-//! Where an export goes: whatever its FILE stands for keeps being that.
+//! The destination of an export. An existing link, device or pipe is never replaced by a plain
+//! file.
 //!
 //! ```text
 //!   nothing, or an ordinary file ──▶ written under another name in its folder, and renamed once it
 //!                                    is complete
-//!   a link                       ──▶ the same, for the file that it leads to
-//!   a device, a pipe             ──▶ written into
+//!   a link                       ──▶ its target is replaced in that way
+//!   a device, a pipe             ──▶ written directly
 //!   the standard output          ──▶ as without FILE
 //! ```
 
@@ -19,10 +20,10 @@ use rustix::io::Errno;
 
 use super::part_files;
 
-/// No more links lead to each other, as in the kernel.
+/// The longest chain of symbolic links, as in the kernel.
 const LINKS_MAX: usize = 40;
 
-/// Only its owner reads a part file: it is as secret as the file that it replaces.
+/// Only the owner may read a part file, because the file that it replaces may be private.
 const PART_MODE: u32 = 0o600;
 
 /// Where to write.
@@ -30,19 +31,15 @@ const PART_MODE: u32 = 0o600;
 pub enum OutputFile {
     /// An ordinary file, which appears once it is complete.
     Part(Box<PartFile>),
-    /// A device, a pipe, or whatever else takes bytes as they come.
+    /// A device, a pipe, or any other stream.
     Stream(File),
     /// The standard output, under a name such as `/dev/stdout`.
     StandardOutput,
 }
 
 impl OutputFile {
-    /// Finds out what `path` stands for. Opening a pipe waits for its reader. `interactive`: Ctrl-C
-    /// cancels the command and not the program.
-    ///
-    /// # Errors
-    ///
-    /// It cannot be written. Nothing has changed then.
+    /// Opens `path` according to its file type. Opening a pipe waits for its reader. With
+    /// `interactive`, Ctrl-C cancels the command and not the program. A failure changes nothing.
     pub fn open(path: &Path, interactive: bool) -> io::Result<Self> {
         let there = match std::fs::metadata(path) {
             Ok(there) => Some(there),
@@ -57,8 +54,8 @@ impl OutputFile {
             Some(there) if !there.is_file() => Ok(Self::Stream(OpenOptions::new().write(true).open(path)?)),
             there => match followed(path)? {
                 Some(target) => PartFile::create(target, there, interactive).map(|part| Self::Part(Box::new(part))),
-                // A name of the process's own open files: there is no folder in which it could be
-                // replaced.
+                // The path names an open file descriptor, so there is no folder in which to replace
+                // it.
                 None => Ok(Self::Stream(OpenOptions::new().write(true).truncate(true).open(path)?)),
             },
         }
@@ -69,7 +66,7 @@ fn is_standard_output(there: &Metadata) -> bool {
     fstat(io::stdout()).is_ok_and(|own| (own.st_dev, own.st_ino) == (there.dev(), there.ino()))
 }
 
-/// The file that a chain of links leads to, whether or not it is there; `None`: it is a name below
+/// Follows symbolic links to their target, which need not exist. Returns `None` for a path below
 /// `/proc`.
 fn followed(path: &Path) -> io::Result<Option<PathBuf>> {
     let mut path = path.to_owned();
@@ -85,7 +82,7 @@ fn followed(path: &Path) -> io::Result<Option<PathBuf>> {
         path = folder.join(name);
         match path.read_link() {
             Ok(target) => path = folder.join(target),
-            // No link, or nothing at all.
+            // The path is not a link, or does not exist.
             Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::NotFound) => {
                 return Ok(Some(path));
             }
@@ -95,7 +92,7 @@ fn followed(path: &Path) -> io::Result<Option<PathBuf>> {
     Err(Errno::LOOP.into())
 }
 
-/// A file under a temporary name, which vanishes unless it is completed.
+/// A file under a temporary name. It is deleted unless it is completed.
 #[derive(Debug)]
 pub struct PartFile {
     file: File,
@@ -121,7 +118,7 @@ impl PartFile {
                     part_files::add(&part.temporary, interactive)?;
                     return Ok(part);
                 }
-                // Left behind by a process with the same number that was killed.
+                // A killed process with the same id left this file behind.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && number < u32::from(u8::MAX) => {}
                 Err(error) => return Err(error),
             }
@@ -129,11 +126,9 @@ impl PartFile {
         Err(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// The file takes its place, with the mode and the owner of the one that was there.
+    /// Moves the file into place, with the mode and the owner of the file that it replaces.
     ///
-    /// # Errors
-    ///
-    /// What was there is still there, unless its contents could be replaced only in part.
+    /// After a failure the old file is intact, unless it was being overwritten in place.
     pub fn complete(self) -> io::Result<()> {
         if let Some(there) = &self.there {
             if there.nlink() > 1 || !self.takes_owner(there) {
@@ -143,8 +138,7 @@ impl PartFile {
         }
         self.file.sync_all()?;
         match std::fs::rename(&self.temporary, &self.path) {
-            // A file that is mounted by itself, as into a container, has a name that cannot be
-            // given to another one.
+            // A bind-mounted file, as in a container, cannot be replaced by a rename.
             Err(error) if error.kind() == io::ErrorKind::ResourceBusy => self.copy_over(),
             renamed => renamed,
         }
@@ -156,8 +150,8 @@ impl PartFile {
             || fchown(&self.file, Some(there.uid()), Some(there.gid())).is_ok()
     }
 
-    /// Where a new file could not be what the old one is (another owner's, or known by several
-    /// names), the old one gets the new contents.
+    /// Overwrites the old file in place. This is needed if a new file cannot replace it, because it
+    /// has another owner or several hard links.
     fn copy_over(&self) -> io::Result<()> {
         let mut from = File::open(&self.temporary)?;
         let mut into = OpenOptions::new().write(true).truncate(true).open(&self.path)?;
@@ -178,13 +172,13 @@ impl Write for &PartFile {
 
 impl Drop for PartFile {
     fn drop(&mut self) {
-        // After `complete` there may be nothing of this name any more.
+        // After `complete` the temporary file may not exist any more.
         let _ = std::fs::remove_file(&self.temporary);
         part_files::remove(&self.temporary);
     }
 }
 
-/// Hidden, and not longer than a name may be.
+/// Returns a hidden temporary name within the length limit for file names.
 fn part_name(name: &OsStr, number: u32) -> OsString {
     const NAME_BYTES_MAX: usize = 200;
     let mut part = OsString::from(".");

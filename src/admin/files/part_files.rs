@@ -1,7 +1,6 @@
 //! The part files of this process, which are removed when a signal ends it.
 //!
-//! A process has each signal once, so this is the one place of the program that is shared by all of
-//! it.
+//! This is the program's only global state, because signal handlers are per process.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,27 +12,24 @@ use signal_hook::low_level::emulate_default_handler;
 
 static PARTS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
-/// Whether signals are waited for.
+/// Whether the signal handlers are installed.
 static WATCHED: Mutex<bool> = Mutex::new(false);
 
-/// From now on the file goes with the process. In an `interactive` session Ctrl-C does not end the
-/// process: it cancels the command, which removes its file itself.
-///
-/// # Errors
-///
-/// The system does not let a program wait for signals.
+/// Registers a file for deletion when a signal ends the process. In an `interactive` session Ctrl-C
+/// only cancels the command, which deletes its file itself. Fails if the signal handlers cannot be
+/// installed.
 pub(crate) fn add(part: &Path, interactive: bool) -> io::Result<()> {
     let mut watched = lock(&WATCHED);
     if !*watched {
         let ending = [SIGTERM, SIGHUP, SIGINT];
-        // What `nohup` or a script in the background ignores does not end the process now either.
+        // A signal that is ignored, as under `nohup` or in a background script, must stay ignored.
         let ignored = ignored();
         let ends = |signal: &&i32| !(interactive && **signal == SIGINT) && ignored & (1 << (**signal - 1)) == 0;
         let mut signals = Signals::new(ending.iter().filter(ends))?;
         std::thread::spawn(move || {
             for signal in signals.forever() {
                 lock(&PARTS).iter().for_each(|part| drop(std::fs::remove_file(part)));
-                // The parent process sees that it was killed, and by what.
+                // Die by the signal, so that the parent process sees the cause.
                 let _ = emulate_default_handler(signal);
             }
         });
@@ -43,13 +39,12 @@ pub(crate) fn add(part: &Path, interactive: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// The file is complete, or has been removed.
+/// Unregisters a file that is complete or has been deleted.
 pub(crate) fn remove(part: &Path) {
     lock(&PARTS).retain(|known| known != part);
 }
 
-/// The signals that the process was started to ignore, a bit for each; none where the system does
-/// not say.
+/// Returns the bit mask of the signals that the process ignores, or 0 if the system does not tell.
 fn ignored() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -1,4 +1,4 @@
-//! The partition key under another name: `import --key ATTR` and its inverse, `export --key ATTR`.
+//! Renames the partition key, for `import --key ATTR` and its inverse, `export --key ATTR`.
 
 use serde_json::{Map, Value};
 use thiserror::Error;
@@ -9,7 +9,6 @@ pub enum RenameError {
     /// There is no such attribute.
     #[error("has no attribute {name:?}, which is to be the key")]
     Missing {
-        /// The attribute.
         name: String,
     },
     /// There is an attribute with the new name.
@@ -22,11 +21,7 @@ pub enum RenameError {
     },
 }
 
-/// Renames the attribute `from` to `to`. Where both are the same it only has to be there.
-///
-/// # Errors
-///
-/// [`RenameError`]; nothing is renamed then.
+/// Renames the attribute `from` to `to`. If both are equal, only checks that the attribute exists.
 pub fn rename(mut record: Map<String, Value>, from: &str, to: &str) -> Result<Map<String, Value>, RenameError> {
     if from != to && record.contains_key(to) {
         return Err(RenameError::Taken { name: to.to_owned(), from: from.to_owned() });

@@ -1,4 +1,4 @@
-//! What the Tab key offers, and when a line is complete.
+//! Tab completion, and the check for whether a line is complete.
 
 use clap::CommandFactory as _;
 use reedline::{Completer, CompletionResult, Span, Suggestion, ValidationResult, Validator};
@@ -53,8 +53,8 @@ fn has_parts(line: &clap::Command, command: &str) -> bool {
     !parts(line, command).is_empty()
 }
 
-/// The commands of a command (`repair status`), or the words that its first argument may be (`top
-/// keys`).
+/// Returns a command's subcommands (`repair status`), or the possible values of its first argument
+/// (`top keys`).
 fn parts(line: &clap::Command, command: &str) -> Vec<(String, Option<String>)> {
     let Some(command) = line.find_subcommand(command) else { return Vec::new() };
     let about = |text: Option<&clap::builder::StyledStr>| text.map(ToString::to_string);
@@ -88,7 +88,7 @@ impl Completer for CommandCompleter {
     }
 }
 
-/// JSON and quotes may go on in the next line.
+/// Lets unfinished JSON or an open quote continue on the next line.
 pub(super) struct WholeLine;
 
 impl Validator for WholeLine {

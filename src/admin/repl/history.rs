@@ -1,5 +1,4 @@
-//! The lines of earlier sessions, in a file that only its owner can read: lines hold keys and
-//! items.
+//! The command history. Only its owner can read the file, because commands contain keys and items.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use reedline::{FileBackedHistory, History};
 /// How many lines are kept.
 const LINES_MAX: usize = 2_000;
 
-/// Opens the history. A session without one works as well, so that the caller may ignore the error.
+/// Opens the history. The caller may ignore an error, because a session also works without one.
 pub(super) fn open() -> io::Result<Box<dyn History>> {
     let path = path().ok_or(io::ErrorKind::NotFound)?;
     prepare(&path)?;
@@ -36,7 +35,8 @@ fn prepare(path: &Path) -> io::Result<()> {
     {
         use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
         let file = options.mode(0o600).open(path)?;
-        // Users who want no history link it to a device, which other programs need.
+        // Users who want no history link it to a device such as `/dev/null`, whose mode must not
+        // change.
         if file.metadata()?.is_file() {
             file.set_permissions(fs::Permissions::from_mode(0o600))?;
         }
@@ -68,7 +68,7 @@ mod tests {
         let pipe = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         std::fs::set_permissions(&pipe, std::fs::Permissions::from_mode(0o666)).unwrap();
-        // A pipe can be opened for writing while it is read.
+        // Opening a pipe for writing does not block while it has a reader.
         let reader = std::fs::OpenOptions::new().read(true).write(true).open(&pipe).unwrap();
         let link = folder.path().join("admin_history");
         std::os::unix::fs::symlink("pipe", &link).unwrap();

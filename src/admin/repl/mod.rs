@@ -1,7 +1,7 @@
 //! The session at a terminal.
 //!
-//! Lines are read in a thread of their own, so that the connection is looked after while the user
-//! thinks and a node that restarts is noticed before the next command.
+//! Lines are read on a separate thread, so that the connection keeps being served while the user
+//! types. So a node's restart is noticed before the next command.
 
 mod completion;
 mod history;
@@ -28,7 +28,7 @@ use super::failure::Failure;
 
 const MENU: &str = "completions";
 
-/// Talks to the user until they leave.
+/// Runs the REPL until the user exits.
 pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
     if let Err(failure) = greet(&session).await {
         report(&failure);

@@ -1,4 +1,4 @@
-//! What stands before the line that is typed.
+//! The prompt of the REPL.
 
 use std::borrow::Cow;
 

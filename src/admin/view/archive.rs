@@ -8,7 +8,6 @@ use super::units;
 use crate::admin::answer::{Paint, View};
 use crate::messages::archive::ArchiveSummary;
 
-/// Archives.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct ArchivesView(pub Vec<ArchiveView>);
@@ -16,27 +15,24 @@ pub struct ArchivesView(pub Vec<ArchiveView>);
 /// The archive of a table.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ArchiveView {
-    /// The table.
     pub table: String,
-    /// Its changes still go into it.
+    /// Whether the table's changes are still being archived.
     pub on: bool,
-    /// For how many days they are kept.
+    /// The retention period.
     pub days: u16,
     /// The times that can be restored.
     pub spans: Vec<SpanView>,
-    /// What holds it up, or is damaged.
+    /// The reasons why the archive is stalled or damaged.
     pub problems: Vec<String>,
-    /// The UUID of the cluster that has written it, if that is not the cluster that was asked.
+    /// The UUID of the cluster that wrote the archive, if that is not the connected cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_cluster: Option<String>,
 }
 
-/// Times that can be restored.
+/// A range of times that can be restored, including both ends.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SpanView {
-    /// The first.
     pub from: String,
-    /// The last.
     pub until: String,
 }
 
@@ -45,11 +41,11 @@ pub struct SpanView {
 pub struct RestoredView {
     /// The new table.
     pub table: String,
-    /// The table that it was made of.
+    /// The archived table.
     pub source: String,
-    /// As that was then.
+    /// The time that was restored.
     pub at: String,
-    /// How many items it had.
+    /// How many items were restored.
     pub items: u64,
 }
 

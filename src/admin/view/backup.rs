@@ -8,31 +8,27 @@ use super::units;
 use crate::admin::answer::{Paint, View};
 use crate::messages::backup::BackupSummary;
 
-/// Backups.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct BackupsView(pub Vec<BackupView>);
 
-/// A backup.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BackupView {
-    /// What it is called.
     pub name: String,
-    /// Its instant.
+    /// The time of the snapshot.
     pub taken_at: String,
-    /// Its tables.
     pub tables: Vec<BackedUpTable>,
-    /// Bytes of all files that it needs. Others may need them, too.
+    /// The size of all files that the backup needs. Other backups may share them.
     pub bytes: u64,
-    /// Of these, bytes that were written for it; only when it has just been taken.
+    /// The bytes that were newly written. Only set right after the backup is taken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new_bytes: Option<u64>,
-    /// What is wrong with it.
+    /// The damage that was found.
     pub problems: Vec<String>,
-    /// Tables that it lacks, because they were being restored.
+    /// Tables that the backup lacks, because they were being restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// The UUID of the cluster that has taken it, if that is not the cluster that was asked.
+    /// The UUID of the cluster that took the backup, if that is not the connected cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_cluster: Option<String>,
     /// The last line of the text, which says what the command has found or done.
@@ -43,9 +39,7 @@ pub struct BackupView {
 /// A table of a backup.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BackedUpTable {
-    /// The table.
     pub table: String,
-    /// How many items it had.
     pub items: u64,
 }
 

@@ -10,7 +10,7 @@ use crate::admin::answer::{Paint, View};
 use crate::messages::admin::{NodeRow, RingDescription};
 use crate::messages::load::ClusterLoad;
 
-/// The members, as the node that answers sees them.
+/// The members, as the connected node sees them.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct NodesView(pub Vec<NodeView>);
@@ -18,27 +18,24 @@ pub struct NodesView(pub Vec<NodeView>);
 /// One member.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct NodeView {
-    /// Its name.
     pub name: String,
     /// Its bridge address.
     pub address: String,
-    /// `up`, `suspect` or `down`, as the cluster says; instead of `up` also `joining` or `leaving`.
+    /// `up`, `suspect` or `down`. A member that is up may show `joining` or `leaving` instead.
     pub state: String,
-    /// Its zone, if it has one.
     pub zone: Option<String>,
-    /// Its weight.
     pub weight: u32,
     /// How many partitions it owns.
     pub partitions: u32,
     /// That share of the ring, in percent.
     pub share_percent: f64,
-    /// Whether it is the node that answers.
+    /// Whether this is the connected node.
     pub this_node: bool,
-    /// Whether the node that answers can reach it.
+    /// Whether the connected node can reach it.
     pub reachable: bool,
-    /// Requests per second for its copies; `null`: it did not say.
+    /// Replica requests per second, or `null` if the member did not reply.
     pub requests_per_s: Option<f64>,
-    /// Its load over the mean by weight, in percent; `null`: it did not say.
+    /// Its load as a percentage of the weighted mean, or `null` if the member did not reply.
     pub of_mean_percent: Option<f64>,
     /// Whether that is within 15 % of the mean.
     pub in_balance: Option<bool>,
@@ -72,7 +69,7 @@ impl From<Vec<NodeRow>> for NodesView {
 }
 
 impl NodesView {
-    /// With what is asked of them.
+    /// Adds each member's load.
     #[must_use]
     pub fn loaded(mut self, load: &ClusterLoad) -> Self {
         let balances = load.balances();
@@ -113,18 +110,18 @@ impl View for NodesView {
     }
 }
 
-/// How the ring is shared out.
+/// How the ring is divided among the nodes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RingView {
     /// Counts the ring's changes.
     pub epoch: u64,
     /// How many partitions there are.
     pub partitions: usize,
-    /// The mean load over the greatest (1 is perfect).
+    /// The mean load divided by the highest (1 is perfect).
     pub balance: f64,
     /// What each node owns, by name.
     pub nodes: Vec<RingShare>,
-    /// Who owns which partitions, in order; only with `--all`.
+    /// The owners of all partitions, in order. Only with `--all`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranges: Option<Vec<OwnerRange>>,
 }
@@ -132,9 +129,7 @@ pub struct RingView {
 /// What a node owns.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RingShare {
-    /// The node.
     pub node: String,
-    /// How many partitions.
     pub partitions: usize,
     /// That share of the ring, in percent.
     pub share_percent: f64,
@@ -143,16 +138,13 @@ pub struct RingShare {
 /// Neighbouring partitions with one owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OwnerRange {
-    /// The first partition.
     pub first: usize,
-    /// The last partition.
     pub last: usize,
-    /// Their owner.
     pub owner: String,
 }
 
 impl RingView {
-    /// Sums up a ring, with the list of owners where `all` asks for it.
+    /// Summarizes a ring. With `all` it also lists the owners.
     pub fn new(ring: &RingDescription, all: bool) -> Self {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for owner in &ring.owners {
@@ -169,7 +161,7 @@ impl RingView {
     }
 }
 
-/// Two decimals: more only looks exact.
+/// Rounds to two decimals, because more would only look precise.
 fn rounded(percent: f64) -> f64 {
     (percent * 100.0).round() / 100.0
 }

@@ -1,4 +1,4 @@
-//! Tables of text without lines: easy to read, to cut and to paste.
+//! Text tables without borders, which are easy to read and to copy.
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{Cell, CellAlignment, Color, ContentArrangement, Table};
@@ -40,14 +40,14 @@ impl Grid {
         self.table.add_row(cells);
     }
 
-    /// The grid with a line ending at its end.
+    /// Returns the grid as text, ending with a newline.
     pub fn text(&self) -> String {
         let lines: Vec<String> = self.table.lines().map(|line| line.trim_end().to_owned() + "\n").collect();
         lines.concat()
     }
 }
 
-/// A cell that asks for attention where `wanted`.
+/// Returns a cell that is red if `wanted`.
 pub(super) fn alarming(text: &str, wanted: bool) -> Cell {
     let cell = Cell::new(text);
     if wanted { cell.fg(Color::Red) } else { cell }

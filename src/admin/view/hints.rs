@@ -7,17 +7,15 @@ use super::units::{bytes, count, duration, grouped};
 use crate::admin::answer::{Paint, View};
 use crate::messages::admin::{HintState, HintsRow};
 
-/// What waits for whom on the node that answers, and why.
+/// The hints that the connected node holds, by target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct HintsView(pub Vec<TargetView>);
 
-/// What waits for one node.
+/// The hints for one target node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TargetView {
-    /// Whom it belongs to.
     pub target: String,
-    /// How many keys.
     pub keys: u64,
     /// Their size, in bytes.
     pub bytes: u64,
@@ -25,11 +23,11 @@ pub struct TargetView {
     pub oldest_s: u64,
     /// `target_down`, `handing_over`, `throttled`, `failing` or `overflow`.
     pub state: &'static str,
-    /// How many have been settled per second lately.
+    /// The recent rate at which hints were settled, per second.
     pub per_s: u64,
-    /// When the last will be gone at that speed, in seconds.
+    /// The time until all hints are gone at that rate.
     pub eta_s: Option<u64>,
-    /// Partitions of which the node misses writes that no hint will bring.
+    /// Partitions in which the target misses writes that no hint covers.
     pub dirty_ranges: u32,
 }
 
@@ -89,7 +87,7 @@ impl View for HintsView {
 mod tests {
     use super::*;
 
-    /// Writes of the last second may have missed a node without a hint that this one has seen.
+    /// Another node may hold hints, so an empty list must not claim that all writes have arrived.
     #[test]
     fn no_hints_here_say_nothing_of_other_nodes() {
         let text = HintsView(Vec::new()).text(Paint::default());

@@ -12,44 +12,37 @@ use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, item_to_json};
 use crate::messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};
 
-/// Indexes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct IndexesView(pub Vec<IndexView>);
 
-/// An index.
+/// An index and its state.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct IndexView {
-    /// Its table.
     pub table: String,
-    /// Its name.
     pub index: String,
-    /// What it is.
     #[serde(flatten)]
     pub definition: DefinitionView,
-    /// `active`, `building`, or `unknown` where no node answers.
+    /// `active`, `building`, or `unknown` if no node replies.
     pub state: &'static str,
-    /// How much of what the nodes hold is in it.
+    /// The progress of the build, over all nodes.
     pub percent: u64,
-    /// How far it is behind on any replica, in seconds; `null` where no node answers.
+    /// The largest lag on any replica, or `null` if no node replies.
     pub lag_s: Option<u64>,
 }
 
-/// What an index is.
+/// The definition of an index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DefinitionView {
     /// `global` or `local`.
     pub kind: &'static str,
-    /// Its partition key.
     pub partition_key: String,
-    /// Its sort key.
     pub sort_key: Option<String>,
-    /// `all`, `keys`, or the attributes that it shows besides.
+    /// `all`, `keys`, or the attributes that are projected in addition to the keys.
     pub projection: String,
 }
 
 impl DefinitionView {
-    /// Of one of a table's indexes.
     pub fn new(table: &TableSchema, index: &IndexSchema) -> Self {
         let [partition, sort] = table.settings.key_names(index);
         let is_local = table.settings.local_indexes.iter().any(|local| local.name == index.name);
@@ -65,7 +58,7 @@ impl DefinitionView {
         }
     }
 
-    /// In a few words.
+    /// Returns a one-line description.
     pub fn text(&self) -> String {
         let sort = self.sort_key.as_ref().map_or_else(String::new, |sort| format!(", {sort}"));
         format!("{} by {}{sort}; shows {}", self.kind, self.partition_key, self.projection)
@@ -73,7 +66,7 @@ impl DefinitionView {
 }
 
 impl IndexesView {
-    /// Those of these tables.
+    /// Lists the indexes of these tables.
     pub fn new(tables: &[TableSchema], rows: &[IndexRow]) -> Self {
         let view = |table: &TableSchema, index: &IndexSchema| {
             let row = rows.iter().find(|row| row.table == table.name.as_str() && row.index == index.name);
@@ -123,18 +116,16 @@ impl View for IndexesView {
     }
 }
 
-/// What a check has found.
+/// The findings of an index check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CheckView {
-    /// The table.
     pub table: String,
-    /// The index.
     pub index: String,
-    /// Copies of items that were looked at, on all nodes.
+    /// Copies of items that were checked, on all nodes.
     pub records: u64,
-    /// Entries that were looked at.
+    /// Index entries that were checked.
     pub entries: u64,
-    /// Entries that are not right.
+    /// The total of missing, stale and left-over entries.
     pub wrong: u64,
     /// Copies that the index lacks.
     pub missing: u64,
@@ -142,13 +133,13 @@ pub struct CheckView {
     pub stale: u64,
     /// Entries of items that are gone.
     pub left_over: u64,
-    /// Wrong ones that were put right.
+    /// Wrong entries that were repaired.
     pub repaired: u64,
-    /// A few of them.
+    /// A few of the wrong entries.
     pub examples: Vec<ExampleView>,
     /// Nodes that did not answer.
     pub silent: Vec<String>,
-    /// Nodes that could not look at everything, and why.
+    /// Nodes that could not check everything, and why.
     pub errors: Vec<String>,
 }
 
@@ -162,7 +153,7 @@ pub struct ExampleView {
 }
 
 impl CheckView {
-    /// What the nodes have said.
+    /// Sums the findings of all nodes.
     pub fn new(name: &IndexName, nodes: Vec<(NodeId, Option<NodeCheck>)>) -> Self {
         let (mut all, mut silent, mut errors) = (IndexFindings::default(), Vec::new(), Vec::new());
         for (node, check) in nodes {

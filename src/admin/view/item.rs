@@ -14,7 +14,7 @@ use crate::messages::client::{GetReply, PutReply};
 pub struct ItemView {
     /// The versions' items; more than one are siblings.
     pub siblings: Vec<SiblingView>,
-    /// For the next write of this key.
+    /// The context for the next write of this key.
     pub context: String,
 }
 
@@ -24,10 +24,11 @@ pub struct ItemView {
 pub struct SiblingView {
     /// The item in plain JSON.
     pub item: Value,
-    /// The write's name.
+    /// The dot that identifies the write.
     #[serde(skip)]
     pub dot: String,
-    /// When it was written, ms since the Unix epoch, by the clock of the replica that took it.
+    /// The time of the write in ms since the Unix epoch, by the clock of the replica that minted
+    /// it.
     #[serde(skip)]
     pub written_at_ms: u64,
     /// In how many seconds it expires.
@@ -36,11 +37,7 @@ pub struct SiblingView {
 }
 
 impl ItemView {
-    /// What a `get` has found, at `now_ms`.
-    ///
-    /// # Errors
-    ///
-    /// The bytes of a version are not an item.
+    /// Converts the reply to a `get` at `now_ms`. Fails if a version's bytes are not an item.
     pub fn new(reply: &GetReply, now_ms: u64) -> Result<Self, CodecError> {
         let siblings = reply.versions.iter().map(|version| SiblingView::new(version, now_ms));
         Ok(Self { siblings: siblings.collect::<Result<_, _>>()?, context: reply.context.to_string() })
@@ -79,7 +76,7 @@ impl View for ItemView {
 /// A write that W replicas hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WrittenView {
-    /// For the next write of this key.
+    /// The context for the next write of this key.
     pub context: String,
     /// How many versions the key holds now, this write included.
     pub siblings: u32,

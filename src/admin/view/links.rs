@@ -1,4 +1,4 @@
-//! `links`: who reaches whom.
+//! `links`: which nodes can reach which.
 
 use comfy_table::Cell;
 use serde::Serialize;
@@ -7,7 +7,7 @@ use super::grid::{Grid, alarming};
 use crate::admin::answer::{Paint, View};
 use crate::dynamo::failure_detection::link_matrix::LinkCell;
 
-/// All links between members, by who asks and who answers.
+/// All directed links between members.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct LinksView(pub Vec<LinkView>);
@@ -15,17 +15,17 @@ pub struct LinksView(pub Vec<LinkView>);
 /// One link.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct LinkView {
-    /// Who asks.
+    /// The node that sends the pings.
     pub from: String,
-    /// Who answers.
+    /// The node that replies.
     pub to: String,
-    /// `up`, `down`, or `unknown` where nothing has been heard of it for long.
+    /// `up`, `down`, or `unknown` if there is no recent report.
     pub state: &'static str,
     /// The mean round trip, in milliseconds.
     pub round_trip_ms: Option<f64>,
     /// Pings that were not answered in time, in percent.
     pub loss_percent: Option<u8>,
-    /// It works in one direction and not in the other.
+    /// Whether the link works in only one direction.
     pub asymmetric: bool,
 }
 

@@ -5,29 +5,27 @@ use serde::Serialize;
 use crate::admin::answer::{Paint, View};
 use crate::messages::metadata::MetadataStatus;
 
-/// Who decides about metadata, and how far the node that answers has followed.
+/// The state of the metadata log on the connected node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MetadataView {
-    /// Counts the changes.
+    /// The revision of the metadata.
     pub epoch: u64,
-    /// Stands for what the metadata say, in hexadecimal: the same on all nodes that have the same
-    /// revision.
+    /// A hash of the metadata, in hexadecimal. It is equal on all nodes with the same revision.
     pub digest: String,
-    /// So many changes the node's log is behind what it goes by.
+    /// How many changes the node has learned from a peer that are not in its log yet.
     pub log_behind: u64,
-    /// The node that decides their order; `null`: none is known.
+    /// The Raft leader, or `null` if none is known.
     pub leader: Option<String>,
-    /// Counts the elections.
+    /// The Raft term.
     pub term: u64,
-    /// Who decides.
     pub voters: Vec<String>,
-    /// Who only learns.
+    /// The members that receive the log but do not vote.
     pub learners: Vec<String>,
-    /// Whether the node that answers takes part.
+    /// Whether the connected node takes part in the log.
     pub takes_part: bool,
     /// The last entry of the log that it has applied.
     pub applied: u64,
-    /// Entries behind the last snapshot.
+    /// The number of entries since the last snapshot.
     pub entries: u64,
 }
 

@@ -6,13 +6,12 @@ use serde::Serialize;
 
 use crate::admin::answer::{Paint, View};
 
-/// The samples whose metric matches, and the text they stand in.
+/// The samples of the matching metrics, and their text.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct MetricsView {
-    /// The samples.
     pub samples: Vec<Sample>,
-    /// The lines they come from, with those that describe them.
+    /// The samples' lines, with their `#` comment lines.
     #[serde(skip)]
     pub lines: Vec<String>,
 }
@@ -22,7 +21,6 @@ pub struct MetricsView {
 pub struct Sample {
     /// The metric's name.
     pub name: String,
-    /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Its value as it is written: a number, or `+Inf`, `-Inf`, `NaN`.
     pub value: String,
@@ -52,7 +50,7 @@ fn name_end(line: &str) -> (&str, &str) {
 }
 
 impl Sample {
-    /// A line such as `requests_total{op="put"} 7`.
+    /// Parses a line such as `requests_total{op="put"} 7`.
     fn parse(line: &str) -> Option<Self> {
         if line.starts_with('#') || line.is_empty() {
             return None;

@@ -1,5 +1,5 @@
-//! What commands show: plain values that are printed as text or serialised as they are. See
-//! `docs/admin.md` for the JSON.
+//! The output of commands: plain values that are printed as text or serialized as JSON.
+//! `docs/admin.md` describes the JSON.
 
 pub mod archive;
 pub mod backup;

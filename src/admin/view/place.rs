@@ -1,7 +1,8 @@
-//! `where`: who stores a key, and how far the copies agree.
+//! `where`: which nodes store a key, and whether their copies agree.
 //!
-//! A copy is *current* when it holds the same versions as all the copies together. Clocks may
-//! differ without that: they also say which superseded writes a replica has heard of.
+//! A copy is *current* if it holds the same versions as the merge of all copies. Current copies may
+//! still have different clocks, because a clock also records the superseded writes that a replica
+//! has seen.
 
 use comfy_table::Cell;
 use serde::Serialize;
@@ -19,10 +20,9 @@ use crate::messages::replica::ReadReplicaError;
 /// How much of a value is shown, in characters.
 const PREVIEW_CHARS: usize = 56;
 
-/// A key's place in the cluster.
+/// A key's partition and replicas.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlaceView {
-    /// The partition it falls into.
     pub partition: u32,
     /// Whether all primaries answered and hold the same versions.
     pub agree: bool,
@@ -30,26 +30,24 @@ pub struct PlaceView {
     pub replicas: Vec<ReplicaView>,
 }
 
-/// One replica's part.
+/// One replica's copy of the key.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ReplicaView {
-    /// The node.
     pub node: String,
     /// `primary` or `fallback`.
     pub role: &'static str,
     /// The primary that a fallback stands in for.
     pub for_node: Option<String>,
-    /// How it stands to the other copies.
+    /// How the copy compares with the others.
     pub state: CopyState,
-    /// Why it did not answer.
+    /// Why the replica did not reply.
     pub error: Option<String>,
-    /// What it holds.
     pub versions: Vec<VersionView>,
-    /// What it has seen, a span of one replica's writes each.
+    /// The writes that the replica has seen, as one span per minting replica.
     pub clock: Vec<SpanView>,
 }
 
-/// How a copy stands to all the copies together.
+/// How a copy compares with the merge of all copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CopyState {
@@ -57,7 +55,7 @@ pub enum CopyState {
     Current,
     /// Others hold versions that it lacks, or have superseded what it holds.
     Behind,
-    /// It has never heard of the key, nor have the others.
+    /// No replica has ever seen the key.
     Empty,
     /// It did not answer, or its copy cannot be read.
     Failed,
@@ -66,7 +64,7 @@ pub enum CopyState {
 /// One version on one replica.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct VersionView {
-    /// The write's name.
+    /// The dot that identifies the write.
     pub dot: String,
     /// When it was written, ms since the Unix epoch.
     pub written_at_ms: u64,
@@ -74,7 +72,7 @@ pub struct VersionView {
     pub state: &'static str,
     /// When it expires, ms since the Unix epoch.
     pub expires_at_ms: Option<u64>,
-    /// The item in plain JSON; none for a tombstone, or where the value is reaped or unreadable.
+    /// The item in plain JSON. `None` for a tombstone, or if the value is reaped or unreadable.
     pub item: Option<Value>,
     /// In how many seconds it expires.
     #[serde(skip)]
@@ -84,16 +82,15 @@ pub struct VersionView {
 /// Every write of one replica between two times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SpanView {
-    /// Whose writes.
     pub replica: String,
-    /// From this time on.
+    /// The start of the span.
     pub since: String,
-    /// Up to this one.
+    /// The end of the span.
     pub until: String,
 }
 
 impl PlaceView {
-    /// What the replicas hold at `now_ms`, of a table with this rule for conflicts.
+    /// Compares the replicas' copies at `now_ms`, under the table's conflict rule.
     pub fn new(reply: &WhereReply, conflict: Conflict, now_ms: u64) -> Self {
         let mut all = Siblings::default();
         for siblings in reply.replicas.iter().filter_map(|replica| replica.holds.as_ref().ok()) {

@@ -16,19 +16,19 @@ pub struct PlanView {
     pub staged: Vec<String>,
     /// Partitions that get another owner.
     pub partitions_moved: u32,
-    /// The least that the members' shares allow.
+    /// The fewest owner changes that give each member its share.
     pub partitions_moved_least: u32,
     /// Copies of partitions that have to be fetched.
     pub copies_moved: u32,
-    /// The least.
+    /// The fewest copies that would have to be fetched.
     pub copies_moved_least: u32,
     /// Bytes that go over the network, estimated.
     pub bytes_moved: u64,
     /// How long that takes at full speed, in seconds, estimated.
     pub seconds: u64,
-    /// The fewest replicas that any partition has meanwhile, those on lost nodes not counted.
+    /// The fewest replicas that any partition has during the move, not counting lost nodes.
     pub fewest_replicas: u32,
-    /// The mean load over the greatest afterwards; 1 is perfect.
+    /// The mean load divided by the highest after the move (1 is perfect).
     pub balance: f64,
     /// What each node has before and after.
     pub nodes: Vec<PlannedNodeView>,
@@ -50,7 +50,6 @@ impl View for NothingStagedView {
 /// What a node has before and after.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PlannedNodeView {
-    /// Its name.
     pub node: String,
     /// Partitions that it owns now.
     pub partitions_before: u32,
@@ -123,7 +122,7 @@ impl View for PlanView {
             ]);
         }
         text.push_str(&grid.text());
-        // Nothing has to move where only owners are exchanged.
+        // The minimum is 0 if owners are only exchanged, and is not shown then.
         let [least, copies_least] = match self.partitions_moved_least {
             0 => [String::new(), String::new()],
             least => [format!(" (the least possible is {least})"), format!(" (least {})", self.copies_moved_least)],

@@ -10,40 +10,39 @@ use crate::dynamo::load::BAND;
 use crate::messages::balancing::{BorneLoad, Rebalancing, Verdict};
 use crate::messages::ring::PlanDescription;
 
-/// What would balance the load, and what is staged of it.
+/// The result of computing a rebalancing, and the plan if one was staged.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RebalanceView {
     /// `idle`, `balanced`, `stuck`, or `staged`.
     pub verdict: &'static str,
-    /// That in a sentence.
+    /// The verdict as a sentence.
     pub says: String,
-    /// What each node bears.
+    /// The load of each node.
     pub nodes: Vec<BorneView>,
     /// Partitions that get another owner.
     pub partitions: u32,
     /// Copies that have to be fetched.
     pub copies: u32,
-    /// Partitions that are more than a node should bear by themselves.
+    /// Partitions whose load alone exceeds a node's fair share.
     pub too_hot: Vec<u32>,
-    /// What a commit would do; null where nothing is staged.
+    /// What a commit would do, or `null` if nothing is staged.
     pub plan: Option<PlanView>,
 }
 
-/// What a node bears over what its weight would have it bear, in percent.
+/// A node's load as a percentage of its fair share by weight.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BorneView {
-    /// The node.
     pub node: String,
-    /// As measured.
+    /// The measured load.
     pub of_mean_percent: f64,
-    /// As reckoned from its partitions.
+    /// The load as estimated from the node's current partitions.
     pub before_percent: f64,
-    /// The same with the new owners.
+    /// The load as estimated from its partitions after the move.
     pub after_percent: f64,
 }
 
 impl RebalanceView {
-    /// `plan` is what is staged.
+    /// `plan` is the staged plan, if there is one.
     pub fn new(told: Rebalancing, plan: Option<PlanDescription>) -> Self {
         let percent = |of_mean: f64| (of_mean * 1000.0).round() / 10.0;
         let borne = |BorneLoad { node, measured, before, after }: &BorneLoad| BorneView {

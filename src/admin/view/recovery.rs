@@ -8,23 +8,23 @@ use crate::admin::answer::{Paint, View};
 use crate::consensus::VoterState;
 use crate::messages::metadata::Recovery;
 
-/// How those stand who decide on metadata, and whether one node goes on without the others.
+/// The state of the metadata voters, and whether one node continues without the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RecoveryView {
-    /// The node that goes on, or would.
+    /// The node that continues the log, or would.
     pub node: String,
-    /// Whether it does.
+    /// Whether the recovery was done, rather than only previewed.
     pub done: bool,
-    /// The revision of the metadata that are kept.
+    /// The revision of the metadata that is kept.
     pub epoch: u64,
-    /// Those who decided so far.
+    /// The voters before the recovery.
     pub voters: Vec<VoterView>,
 }
 
-/// How one of them stands.
+/// The state of one voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct VoterView {
-    /// Its name; null: it is no member any more.
+    /// The voter's name, or `null` if it is not a member any more.
     pub node: Option<String>,
     /// `here`, `answers`, `silent`, `given_up`, or `disk_lost`.
     pub state: &'static str,

@@ -1,4 +1,4 @@
-//! How far anti-entropy is.
+//! `repair`: the progress of anti-entropy.
 
 use serde::Serialize;
 
@@ -10,26 +10,25 @@ use crate::messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus}
 /// How many characters a bar of 100 % has.
 const BAR: u64 = 30;
 
-/// Anti-entropy on the node that answers.
+/// Anti-entropy on the connected node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RepairView {
     /// Whether it is switched on.
     pub enabled: bool,
     /// Whether an operator has paused it.
     pub paused: bool,
-    /// Within how many seconds every range is to be verified.
+    /// The time within which every range should be verified.
     pub interval_s: u64,
-    /// The part of its rates that it may use now, in percent.
+    /// The share of its rate limits that anti-entropy may use now.
     pub speed_percent: f64,
-    /// By peer.
     pub peers: Vec<PeerRow>,
-    /// The run that was asked for last.
+    /// The most recently requested run.
     pub run: Option<RunView>,
-    /// Records that it has moved since the start.
+    /// Records repaired since the node started.
     pub keys_repaired: u64,
     /// Their bytes.
     pub bytes_repaired: u64,
-    /// Records checked against their digest since the start.
+    /// Records checked against their digest since the node started.
     pub records_audited: u64,
     /// Set while the node fetches what it lost with its disk.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,11 +38,10 @@ pub struct RepairView {
 /// The partitions shared with one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PeerRow {
-    /// The peer.
     pub peer: String,
     /// Whether it can be reached.
     pub reachable: bool,
-    /// How many there are.
+    /// The number of shared ranges.
     pub ranges: u64,
     /// How many are verified.
     pub verified: u64,
@@ -55,14 +53,14 @@ pub struct PeerRow {
     pub repairing: Option<u32>,
 }
 
-/// A run.
+/// A requested pass over all ranges.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RunView {
     /// Ranges to verify.
     pub total: u64,
     /// Ranges verified.
     pub done: u64,
-    /// Seconds so far, or that it has taken.
+    /// The duration so far, or the total once the run is done.
     pub elapsed_s: u64,
     /// Seconds that are left.
     pub eta_s: Option<u64>,

@@ -1,4 +1,4 @@
-//! How a restored or imported table stands, as `describe` shows it.
+//! The state of a restored or imported table, as `describe` shows it.
 
 use serde::Serialize;
 
@@ -10,15 +10,15 @@ use crate::item::TableSchema;
 pub struct RestoreView {
     /// The table is not served while this is true.
     pub in_progress: bool,
-    /// Where the items come from. A restore that a released version has begun does not say.
+    /// The source of the items. Unknown for a restore that an earlier version started.
     pub from: Option<String>,
-    /// The time of the items.
+    /// The point in time that is restored.
     pub at: Option<String>,
     /// The node that does the work.
     pub node: Option<String>,
     /// The attribute by which the original's items expired. The restore has turned expiry off.
     pub original_ttl_attribute: Option<String>,
-    /// Why the last try has failed.
+    /// Why the last attempt failed.
     pub last_error: Option<String>,
 }
 

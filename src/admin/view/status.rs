@@ -10,10 +10,10 @@ use crate::admin::answer::{Paint, View};
 use crate::messages::admin::{BACKUP_WARNING, Status};
 use crate::messages::hints::HintsPending;
 
-/// One screen about a node and its cluster.
+/// A one-screen summary of a node and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct StatusView {
-    /// The node that answers.
+    /// The connected node.
     pub node: String,
     /// Its program's version.
     pub version: String,
@@ -39,20 +39,21 @@ pub struct StatusView {
     pub disk_used_bytes: u64,
     /// Bytes left on the device.
     pub disk_free_bytes: u64,
-    /// Whether writes are refused for want of space.
+    /// Whether writes are refused for lack of disk space.
     pub read_only: bool,
     /// Hints that the node keeps for others.
     pub hints: Vec<HintsRow>,
-    /// The clocks of the nodes that the node hears of, its own included. Empty: it is of an earlier
-    /// version.
+    /// The clocks of the nodes that this node hears from, including its own. Empty for a node of an
+    /// earlier version.
     pub clocks: Vec<ClockRow>,
-    /// The disks of the members that answered, the node's own included. Empty: they were not asked.
+    /// The disks of the members that replied, including this node's. Empty if they were not
+    /// queried.
     pub disks: Vec<DiskRow>,
-    /// What to look at, one sentence each.
+    /// Problems that need attention, one sentence each.
     pub warnings: Vec<String>,
 }
 
-/// How many replicas keep, answer and acknowledge.
+/// N, R and W.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct QuorumView {
     /// Replicas of each key.
@@ -95,7 +96,7 @@ impl From<Status> for StatusView {
 }
 
 impl StatusView {
-    /// The health of it all in one sentence.
+    /// Summarizes the cluster's health in one sentence.
     fn health(&self, paint: Paint) -> String {
         let mut troubles = Vec::new();
         if self.reachable < self.members {
@@ -129,7 +130,7 @@ impl StatusView {
         (nodes > 1).then(|| format!("{nodes} known, {:.3} s apart", most_s - least_s))
     }
 
-    /// Of the other nodes.
+    /// Summarizes the free disk space of the other nodes.
     fn disks_in_short(&self) -> Option<String> {
         let others = self.disks.iter().filter(|disk| disk.node != self.node);
         let free: Vec<String> = others.map(|disk| format!("{} {}", disk.node, bytes(disk.free_bytes))).collect();
@@ -182,28 +183,26 @@ impl View for StatusView {
 /// The disk of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DiskRow {
-    /// The node.
     pub node: String,
     /// Bytes of its data directory.
     pub used_bytes: u64,
     /// Bytes left on the device.
     pub free_bytes: u64,
-    /// Whether writes are refused there for want of space.
+    /// Whether the node refuses writes for lack of disk space.
     pub read_only: bool,
 }
 
 /// The clock of one node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ClockRow {
-    /// The node.
     pub node: String,
-    /// How far its clock is ahead of the time that the nodes go by, in seconds; negative: behind.
+    /// How far the node's clock is ahead of the cluster's time. Negative if it is behind.
     pub ahead_s: f64,
     /// Whether that is more than `limits.max_clock_skew_ms`.
     pub wrong: bool,
 }
 
-/// The clocks that a node's metrics tell of.
+/// Extracts the clock offsets from a node's metrics.
 #[must_use]
 pub fn clocks(metrics: &MetricsView) -> Vec<ClockRow> {
     let of = |name: &'static str| {
@@ -222,9 +221,7 @@ pub fn clocks(metrics: &MetricsView) -> Vec<ClockRow> {
 /// The hints that wait for one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct HintsRow {
-    /// Whom they belong to.
     pub target: String,
-    /// How many keys.
     pub keys: u64,
     /// Their size, in bytes.
     pub bytes: u64,

@@ -13,14 +13,10 @@ use crate::admin::answer::{Paint, View};
 use crate::item::{Conflict, KeyAttribute, TableSchema};
 use crate::messages::index::IndexRow;
 
-/// A table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableView {
-    /// Its name.
     pub name: String,
-    /// What places an item on the ring.
     pub partition_key: KeyView,
-    /// What orders the items of a partition key.
     pub sort_key: Option<KeyView>,
     /// `siblings` or `lww`.
     pub conflict: Conflict,
@@ -30,13 +26,13 @@ pub struct TableView {
     pub own_quorum: Vec<String>,
     /// The attribute that says when an item expires, if there is one.
     pub ttl_attribute: Option<String>,
-    /// Whether nothing is found of an item whose time is over, also while it is not deleted yet.
+    /// Whether reads hide expired items that are not deleted yet.
     pub hides_expired: bool,
-    /// Its indexes, by name; left out where it has none.
+    /// The indexes, by name. Omitted if there are none.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub indexes: BTreeMap<String, DefinitionView>,
-    /// How far each index is behind on any replica, in seconds; `null` where no node says so. Only
-    /// `describe` asks for it.
+    /// Each index's largest lag on any replica, or `null` if no node reports it. Only `describe`
+    /// fills this in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub index_lag_s: BTreeMap<String, Option<u64>>,
     /// The restore or import that fills the table, or has filled it.
@@ -47,7 +43,6 @@ pub struct TableView {
 /// A key attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KeyView {
-    /// The attribute's name.
     pub name: String,
     /// `S`, `N` or `B`.
     #[serde(rename = "type")]
@@ -61,7 +56,7 @@ impl From<&KeyAttribute> for KeyView {
 }
 
 impl TableView {
-    /// A table of a cluster with these defaults.
+    /// `cluster` is the quorum that applies unless the table sets its own.
     pub fn new(table: &TableSchema, cluster: QuorumView) -> Self {
         let own = [("n", table.n), ("r", table.r), ("w", table.w)];
         let indexes = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
@@ -84,7 +79,7 @@ impl TableView {
         }
     }
 
-    /// The same, with what the nodes say of its indexes.
+    /// Adds the lag of each index.
     #[must_use]
     pub fn with_lag(mut self, rows: &[IndexRow]) -> Self {
         self.index_lag_s = rows.iter().map(|row| (row.index.clone(), row.lag_s())).collect();
@@ -147,7 +142,6 @@ impl View for TableView {
     }
 }
 
-/// The tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct TablesView(pub Vec<TableView>);

@@ -11,7 +11,7 @@ use crate::item::TableSchema;
 use crate::messages::index::{IndexRow, IndexState};
 use crate::messages::ring::{MoveTended, TaskRow, TaskState};
 
-/// What moves.
+/// All running tasks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct TasksView(pub Vec<TaskView>);
@@ -19,30 +19,29 @@ pub struct TasksView(pub Vec<TaskView>);
 /// One long operation.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TaskView {
-    /// Its name.
     pub id: String,
-    /// Who fetches partitions.
+    /// The node that does the work.
     pub owner: String,
-    /// `copying`, `returning`, `releasing` or `stalled`; of an index `building`; of a restore
-    /// `restoring`.
+    /// `copying`, `returning`, `releasing` or `stalled` for a move, `building` for an index, and
+    /// `restoring` for a restore.
     pub state: &'static str,
-    /// Whether it was cancelled, and goes back.
+    /// Whether the move was cancelled and is being reversed.
     pub returns: bool,
-    /// Partitions that are there.
+    /// Partitions that are done. For a restore, a percentage.
     pub done: u32,
-    /// All that it has to fetch.
+    /// Partitions in total. For a restore, 100.
     pub total: u32,
-    /// Partitions per minute, lately.
+    /// The recent rate, in partitions per minute.
     pub per_minute: f64,
-    /// When the last will be there, in seconds; `null` while nothing moves.
+    /// The estimated time left, or `null` while nothing moves.
     pub eta_s: Option<u64>,
-    /// For how long nothing has arrived, in seconds.
+    /// The time since the last partition arrived.
     pub idle_s: u64,
-    /// What went wrong last; `null` also where the owner does not say.
+    /// The last error. Also `null` if the owner does not reply.
     pub last_error: Option<String>,
-    /// So many comparisons wait for their next try; `null` where the owner does not say.
+    /// How many comparisons wait for a retry, or `null` if the owner does not reply.
     pub waiting: Option<u32>,
-    /// When the first of them has its turn, in seconds.
+    /// The time until the first of those retries.
     pub next_try_s: Option<u64>,
     /// Why nothing is fetched at all.
     pub held_up: Option<String>,
@@ -82,7 +81,7 @@ impl From<Vec<TaskRow>> for TasksView {
 }
 
 impl TaskView {
-    /// One for each node that is still building the index.
+    /// Returns one task for each node that is still building the index.
     pub fn of_index(row: &IndexRow) -> Vec<Self> {
         let states = row.nodes.iter().filter_map(|(node, state)| Some((node, state.as_ref()?)));
         let building = states.filter(|(_, state)| state.done < state.total);
@@ -166,7 +165,7 @@ impl View for TasksView {
     }
 }
 
-/// Some of them, with all that is known of each.
+/// Selected tasks, with all their details.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct TaskDetailsView(pub Vec<TaskView>);

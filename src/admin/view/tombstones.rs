@@ -8,29 +8,29 @@ use crate::admin::answer::{Paint, View};
 use crate::dynamo::tombstones::collection::Kept;
 use crate::messages::garbage::{KeptRow, TombstoneReport};
 
-/// What is left of deleted items and expired values on the node that answers, and why.
+/// The tombstones and expired values that the connected node still keeps, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TombstonesView {
-    /// How long ago the walk ended that found them, in seconds; `null`: none has yet.
+    /// The time since the last garbage collection pass ended, or `null` if none has.
     pub walked_s_ago: Option<u64>,
-    /// From which age on they may go, in seconds.
+    /// The age at which a tombstone may be collected.
     pub min_age_s: u64,
-    /// By reason.
+    /// The remaining tombstones, by reason.
     pub kept: Vec<KeptView>,
-    /// How many have gone by this node's decision since its start.
+    /// How many tombstones this node has collected since it started.
     pub collected: u64,
 }
 
-/// Those that are kept for one reason.
+/// The tombstones that are kept for one reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KeptView {
-    /// `young`, `left_to_another`, `member_unknown`, `hinted`, `differs`, `settling` or `waiting`.
+    /// `young`, `left_to_another`, `member_unknown`, `hinted`, `differs`, `settling`, `waiting` or
+    /// `ring_moves`.
     pub reason: &'static str,
-    /// The node that it is about, where it is about one.
+    /// The node that the reason refers to, if any.
     pub node: Option<String>,
     /// `deleted` or `expired`.
     pub kind: &'static str,
-    /// How many.
     pub records: u64,
     /// The age of the oldest, in seconds.
     pub oldest_s: u64,

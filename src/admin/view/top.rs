@@ -14,17 +14,17 @@ use crate::dynamo::record_key::RecordKey;
 use crate::item::{Key, KeyValue, TableSchema};
 use crate::messages::load::{ClusterLoad, MemberLoad};
 
-/// Longer keys are cut in tables; JSON has all of them.
+/// Longer keys are truncated in tables, but not in JSON.
 const KEY_CHARS_MAX: usize = 60;
 
 /// The keys that clients ask for most.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TopKeysView {
-    /// Those first that are certainly asked for most.
+    /// The keys, sorted by the lower bound of their request rate.
     pub keys: Vec<HotKeyView>,
-    /// What clients ask for in all, per second.
+    /// The total rate of client requests.
     pub requests_per_s: f64,
-    /// A key that is not listed is asked for at most so often, per second.
+    /// The upper bound of the request rate of any key that is not listed.
     pub others_at_most_per_s: f64,
     /// Members that did not answer.
     pub silent: Vec<String>,
@@ -33,39 +33,35 @@ pub struct TopKeysView {
 /// A key that clients ask for often.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HotKeyView {
-    /// The table.
     pub table: String,
     /// The partition key: text, a number, or base64, as commands take it.
     pub key: String,
-    /// The sort key, where the table has one.
+    /// The sort key, if the table has one.
     pub sort: Option<String>,
-    /// The partition.
     pub partition: u32,
-    /// It is asked for so often, or more often, per second.
+    /// The lower bound of the key's request rate.
     pub requests_per_s: f64,
-    /// And not more often than this.
+    /// The upper bound of the key's request rate.
     pub at_most_per_s: f64,
-    /// The part of all requests that it has at least.
+    /// The lower bound of the key's share of all requests.
     pub share_percent: f64,
 }
 
-/// The partitions whose copies are asked for most.
+/// The partitions with the most replica requests.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TopPartitionsView {
     /// The most loaded first.
     pub partitions: Vec<HotPartitionView>,
-    /// Requests for copies in all, per second.
+    /// The total rate of replica requests.
     pub requests_per_s: f64,
     /// Members that did not answer.
     pub silent: Vec<String>,
 }
 
-/// A partition and what is asked of its copies.
+/// The load on one partition's replicas.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HotPartitionView {
-    /// The partition.
     pub partition: u32,
-    /// Its owner.
     pub owner: String,
     /// Copies read or written, per second.
     pub requests_per_s: f64,
@@ -75,23 +71,21 @@ pub struct HotPartitionView {
     pub writes_per_s: f64,
     /// The bytes of these copies, per second.
     pub bytes_per_s: f64,
-    /// The part of all requests for copies.
+    /// The share of all replica requests.
     pub share_percent: f64,
 }
 
-/// What is asked of each node.
+/// The load of each node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct TopNodesView(pub Vec<NodeLoadView>);
 
-/// What is asked of a node.
+/// A node, its weight and its load.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct NodeLoadView {
-    /// The node.
     pub node: String,
-    /// Its weight.
     pub weight: u32,
-    /// Its load; null where it did not answer.
+    /// `null` if the node did not reply.
     pub load: Option<LoadView>,
 }
 
@@ -108,12 +102,12 @@ pub struct LoadView {
     pub bytes_per_s: f64,
     /// Requests of clients that it coordinates, per second.
     pub clients_per_s: f64,
-    /// Processor time: 100 is one core. Null where the system does not tell.
+    /// Processor time, where 100 is one core. `null` if the system does not report it.
     pub cpu_percent: Option<f64>,
-    /// The part of all requests for copies.
+    /// The share of all replica requests.
     pub share_percent: f64,
-    /// Its load (requests, bytes and processor time, as `[balancing]` weighs them) over the mean by
-    /// weight, in percent.
+    /// The node's load as a percentage of the weighted mean. `[balancing]` sets how requests, bytes
+    /// and processor time count toward the load.
     pub of_mean_percent: f64,
     /// Whether that is within 15 % of the mean.
     pub in_balance: bool,
@@ -136,7 +130,7 @@ impl HotKeyView {
         let place = &ranked.key;
         let (key, sort) = match Key::from_bytes(place.key()) {
             Ok(key) => (words_of(&key.partition), key.sort.as_ref().map(words_of)),
-            // A later version may have other keys.
+            // A later version may have other kinds of key.
             Err(_) => (place.key().escape_ascii().to_string(), None),
         };
         Self {
@@ -150,7 +144,7 @@ impl HotKeyView {
         }
     }
 
-    /// As a command takes it.
+    /// Formats the key as the arguments of a command.
     fn text(&self) -> String {
         let sort = self.sort.as_ref().map(|sort| format!(" --sort {}", quoted(sort))).unwrap_or_default();
         shortened(&format!("{}{sort}", quoted(&self.key)), KEY_CHARS_MAX)
@@ -165,7 +159,7 @@ fn words_of(value: &KeyValue) -> String {
     }
 }
 
-/// In quotes where a line would not take it for one word.
+/// Quotes a word that the REPL would otherwise not read as one word.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| !c.is_whitespace() && !c.is_control() && !matches!(c, '"' | '\'' | '\\');
     if !word.is_empty() && !word.starts_with('-') && word.chars().all(is_plain) {
@@ -237,7 +231,7 @@ fn silent(members: &[MemberLoad]) -> Vec<String> {
     members.iter().filter(|member| member.totals.is_none()).map(|member| member.node.to_string()).collect()
 }
 
-/// To a tenth: rates are no more exact than that.
+/// Rounds to a tenth, because the rates are no more precise than that.
 fn rounded(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }

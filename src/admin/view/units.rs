@@ -2,8 +2,7 @@
 
 const DAY_S: u64 = 86_400;
 
-/// A point in time (ms since the Unix epoch) in UTC, as RFC 3339 has it:
-/// `2026-01-31T12:00:00.123Z`.
+/// Formats a time (ms since the Unix epoch) in UTC as in RFC 3339: `2026-01-31T12:00:00.123Z`.
 pub fn utc(unix_ms: u64) -> String {
     crate::calendar::utc(unix_ms)
 }
@@ -53,7 +52,7 @@ pub fn grouped(number: u64) -> String {
     text
 }
 
-/// At most `max_chars` characters of a text, the last of them `…` where some are missing.
+/// Truncates a text to `max_chars` characters, the last of which is then `…`.
 pub fn shortened(text: &str, max_chars: usize) -> String {
     if text.chars().count() <= max_chars {
         return text.to_owned();

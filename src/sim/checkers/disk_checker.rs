@@ -1,12 +1,12 @@
-//! Looks at the disks from outside, as no client can: what a replica has once held it must not
-//! forget, and hints stay within their bounds.
+//! Inspects the disks directly, which no client can. A replica must not forget a write that it has
+//! stored, and hints must stay within their limits.
 //!
 //! ```text
 //!   copy of a key    its clock only grows; a dot that it covers does not come back
-//!   tombstone        goes when nothing of what it has deleted is left on any disk
-//!   data directory   what it mints is later than all that it has minted and stored before
-//!   index entries    lie on the disk at each instant at which their record does
-//!   hints            no more bytes for one node than the bound, and none when all is quiet
+//!   tombstone        is dropped only when no disk holds a value that it deleted
+//!   data directory   each new dot is later than all dots that it has minted and stored
+//!   index entries    are on the disk whenever their record is
+//!   hints            stay within the limit per target, and are gone once the cluster is idle
 //! ```
 
 use std::cell::RefCell;
@@ -26,23 +26,23 @@ use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
 use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _};
 
-/// A hint is counted with more than its payload: so much may be beyond the bound, per shard, in
-/// bytes.
+/// How many bytes per shard the hints may exceed their limit by, because a stored hint is larger
+/// than its payload.
 const HINT_SLACK_BYTES: u64 = 64 << 10;
 
-/// With the defect, tombstones are dropped at this age, in ms.
+/// The age at which [`Defect::TombstoneDroppedByAge`] drops a tombstone.
 const TOMBSTONE_AGE_MS: u64 = 5_000;
 
-/// What one node held of one key when it was last looked at.
+/// One node's copy of one key at the last check.
 struct Held {
     forgettings: u64,
     siblings: Siblings,
 }
 
-/// Which clock minted: the data directory, as the dot says it, and the shard.
+/// Identifies the clock that minted a dot: the dot's data directory, and the shard.
 type Minter = (u64, usize);
 
-/// The onlooker.
+/// Checks the disks of all nodes repeatedly during a run.
 pub struct Watch {
     workers: usize,
     hints_max_bytes: u64,
@@ -50,16 +50,16 @@ pub struct Watch {
     history: Rc<RefCell<History>>,
     trace: Trace,
     held: BTreeMap<(usize, String), Held>,
-    /// The latest dots that lay on their minter's own disk, and when that was seen, in ms.
+    /// The latest dots found on their minter's own disk, each with the time of that check in ms.
     minted: BTreeMap<Minter, Vec<(u64, HlcTime)>>,
-    /// Data directories that have been set back: their clocks, too.
+    /// Whether a disk may lose writes in this run, which also sets its clock back.
     set_back: bool,
-    /// Nodes of which it was said that their indexes lack something.
+    /// Nodes for which a missing index entry has already been reported.
     lacking: BTreeSet<usize>,
 }
 
 impl Watch {
-    /// It writes what it finds into the history.
+    /// Creates a checker that reports violations to `history`.
     #[must_use]
     pub fn new(plan: &Plan, history: Rc<RefCell<History>>, trace: Trace) -> Self {
         Self {
@@ -75,13 +75,13 @@ impl Watch {
         }
     }
 
-    /// Looks at everything once.
+    /// Checks all disks once.
     pub fn look(&mut self, cluster: &Cluster) {
         let keys = self.history.borrow().keys();
         for key in keys {
             let copies = cluster.copies(&key);
-            // A node that has handed over need not hold it any more, and one that takes over begins
-            // anew.
+            // A node that has handed the key over may drop it, and a node that takes it over starts
+            // from nothing.
             self.held.retain(|(at, of), _| *of != key || copies.iter().any(|(holder, _)| holder == at));
             for (at, siblings) in copies {
                 self.look_at(cluster, &key, at, siblings.unwrap_or_default());
@@ -121,7 +121,7 @@ impl Watch {
     }
 
     fn look_at_indexes(&mut self, cluster: &Cluster) {
-        // What rots may say anything.
+        // A damaged disk may hold anything.
         for at in (0..cluster.count()).filter(|_| !self.set_back) {
             if let Some((record, entry)) = indexes::lacking_now(cluster, at, self.workers)
                 && self.lacking.insert(at)
@@ -132,7 +132,8 @@ impl Watch {
         }
     }
 
-    /// A write that began after a dot of the same minter was on its disk has a later dot.
+    /// Checks that a write has a later dot than all dots that were on its minter's disk when the
+    /// write began.
     fn check_order(&mut self, cluster: &Cluster, key: &str, at: usize, siblings: &Siblings) {
         let Some(shard) = cluster.record_key(key).map(|record| record.partition().shard_of(self.workers)) else {
             return;
@@ -153,8 +154,8 @@ impl Watch {
                 );
                 self.history.borrow_mut().report(Some(key), Some(name), what);
             }
-            // The dot of an earlier life may have come back from another replica. If this disk had
-            // refused it, the node knows nothing of the clock that made it.
+            // A dot of an earlier generation may have come back from another replica. If this disk
+            // had refused that write, the node knows nothing of the clock that minted it.
             let is_own = cluster.is_stored_by_its_minter(at, version.dot);
             if is_own && minted.last().is_none_or(|(_, latest)| *latest < version.dot.time) {
                 minted.push((now_ms, version.dot.time));
@@ -173,7 +174,7 @@ impl Watch {
         }
     }
 
-    /// When all has been healed and quiet for long enough, every hint has reached its owner.
+    /// Checks that all hints have been delivered. Call it once the healed cluster has been idle.
     pub fn expect_no_hints(&mut self, cluster: &Cluster) {
         for at in cluster.roster().serving() {
             for (target, bytes) in hints(cluster, at) {
@@ -184,10 +185,10 @@ impl Watch {
     }
 }
 
-/// What is gone of `before` that nothing explains.
+/// Describes a write that was lost or resurrected between `before` and `after`, if there is one.
 ///
-/// A record without any value may go altogether: that tombstones are collected too early shows when
-/// what they deleted comes back.
+/// A record without any value may disappear entirely. A tombstone that is collected too early is
+/// detected when the deleted value comes back.
 fn forgotten(before: &Siblings, after: &Siblings) -> Option<String> {
     if *after == Siblings::default() && before.versions().iter().all(|version| version.value.is_none()) {
         return None;
@@ -201,7 +202,8 @@ fn forgotten(before: &Siblings, after: &Siblings) -> Option<String> {
     returned.map(|returned| format!("{} was superseded, and is back", returned.dot))
 }
 
-/// What is still held, by whomever and for whomever, of what a tombstone has deleted.
+/// Describes a value that the tombstone deleted and that some node still holds, in a record or in a
+/// hint.
 fn left_over(cluster: &Cluster, key: &str, tombstone: &Siblings) -> Option<String> {
     let record = cluster.record_key(key)?;
     let holders = cluster.holders(record.partition());
@@ -211,7 +213,7 @@ fn left_over(cluster: &Cluster, key: &str, tombstone: &Siblings) -> Option<Strin
         let hints = disk.scan(Space::Hints, ScanRange::all(), usize::MAX).map(|page| page.entries).unwrap_or_default();
         let of_key = hints.into_iter().filter(|(place, _)| place.ends_with(record.as_bytes())).map(|(_, value)| value);
         let held = own.into_iter().chain(of_key).filter_map(|bytes| StoredRecord::from_bytes(&bytes));
-        // What expires is hidden everywhere, whichever node still has its bytes.
+        // An expired value is hidden everywhere, even if a node still has its bytes.
         let is_value = |version: &Version| version.value.is_some() && version.expires_at_ms.is_none();
         let deleted = |version: &&Version| is_value(version) && tombstone.context().contains(&version.dot);
         let versions: Vec<Version> = held.flat_map(|record| record.siblings.versions().to_vec()).collect();
@@ -219,7 +221,7 @@ fn left_over(cluster: &Cluster, key: &str, tombstone: &Siblings) -> Option<Strin
     })
 }
 
-/// For the timeline.
+/// Formats siblings for the timeline.
 pub(crate) fn describe(siblings: &Siblings) -> String {
     let one =
         |version: &Version| name_of(version.value.as_ref()).unwrap_or_else(|| format!("tombstone {}", version.dot));
@@ -227,7 +229,7 @@ pub(crate) fn describe(siblings: &Siblings) -> String {
     if versions.is_empty() { "nothing".to_owned() } else { format!("[{}]", versions.join(", ")) }
 }
 
-/// A defect: what a garbage collector would do that looks at nothing but the age.
+/// Injects a defect: a garbage collector that considers only the age of a tombstone.
 fn drop_old_tombstones(cluster: &Cluster) {
     for at in 0..cluster.count() {
         let (disk, now_ms) = (cluster.disk(at), cluster.clock(at).now_ms());
@@ -241,7 +243,7 @@ fn drop_old_tombstones(cluster: &Cluster) {
                 dropped.delete(Space::Records, key);
             }
         }
-        // A disk that refuses this keeps them, which is no harm.
+        // If the disk refuses the batch, it keeps the tombstones, which is harmless.
         let _ = disk.storage.commit(&dropped, Persist::Sync);
     }
 }

@@ -1,9 +1,9 @@
-//! Once all is quiet, the index of the scribes' pages says what the pages say: on each disk, and to
-//! a client.
+//! Checks that the index of the last-write-wins workload matches its table, both on each disk and
+//! as a client sees it.
 //!
 //! ```text
-//!   records on a disk ──▶ their entries ──▶ all there
-//!   a query by index  ──▶ what a scan finds with the same value
+//!   records on a disk ──▶ their entries ──▶ all present
+//!   a query by index  ──▶ the items with that value in a scan
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;
 use crate::storage::{MemoryStorage, ScanRange, Space, Storage as _};
 
-/// Looks at all disks, and asks a node.
+/// Checks all disks, then compares index queries with a scan. The cluster must be idle.
 pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {
     let known = stage.roster.newest();
     let Some(table) = known.tables().iter().find(|table| table.name.as_str() == TABLE) else { return };
@@ -49,7 +49,7 @@ pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {
     }
 }
 
-/// Entries that a node lacks, of records of its partitions that can be read.
+/// Returns the index entries that a node lacks for the readable records of its partitions.
 fn missing(cluster: &Cluster, at: usize, table: &TableSchema) -> Vec<(RecordKey, Bytes)> {
     let disk = &cluster.disk(at).storage;
     let Ok(page) = disk.scan(Space::Records, ScanRange::all(), usize::MAX) else { return Vec::new() };
@@ -60,7 +60,7 @@ fn missing(cluster: &Cluster, at: usize, table: &TableSchema) -> Vec<(RecordKey,
         .collect()
 }
 
-/// Entries that a disk lacks of a record that lies there.
+/// Returns the index entries that a disk lacks for one of its records.
 fn lacking(
     disk: &MemoryStorage,
     table: &TableSchema,
@@ -83,8 +83,8 @@ fn lacking(
     lacking
 }
 
-/// What a disk lacks of the indexes that it says are built. Its node may die at any instant, so
-/// this is nothing at each of them.
+/// Returns an entry that is missing from an index that the disk marks as built. There must never be
+/// one, because the node may crash at any instant.
 pub(crate) fn lacking_now(cluster: &Cluster, at: usize, workers: usize) -> Option<(RecordKey, Bytes)> {
     let disk = &cluster.disk(at).storage;
     let built = built_on(disk, workers).ok().filter(|built| !built.is_empty())?;
@@ -97,7 +97,7 @@ pub(crate) fn lacking_now(cluster: &Cluster, at: usize, workers: usize) -> Optio
     })
 }
 
-/// The pages that are there, by their shelves.
+/// Returns the keys of all pages, grouped by shelf.
 async fn scan(stage: &Stage, node: usize, rng: &mut StdRng) -> Option<BTreeMap<String, BTreeSet<String>>> {
     let (mut shelves, mut cursor) = (BTreeMap::<String, BTreeSet<String>>::new(), None);
     loop {

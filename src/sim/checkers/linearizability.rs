@@ -66,7 +66,7 @@ impl Operation {
         [Precondition::Any, Precondition::Is(state)].contains(&self.precondition)
     }
 
-    /// The state that the operation makes of `state`.
+    /// Returns the state after the operation is applied to `state`.
     pub(crate) fn applied_to(&self, state: State) -> State {
         let writer = self.number;
         match self.effect {
@@ -290,8 +290,8 @@ mod tests {
             })
     }
 
-    /// What clients see of a single copy, to which operation `i` happens at the instant `10 * (i +
-    /// 4)`.
+    /// Generates histories of a single copy, in which operation `i` takes effect at the instant `10
+    /// * (i + 4)`.
     fn true_histories(length_max: usize) -> impl Strategy<Value = Vec<Operation>> {
         let step = (select(vec![Keep, Keep, Put, Delete, Add]), any::<bool>(), 0..12, 0..20_u64, 0..20_u64);
         proptest::collection::vec(step, 1..=length_max).prop_map(|steps| {

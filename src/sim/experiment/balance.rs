@@ -1,16 +1,15 @@
-//! How evenly rings spread requests: the two measures of Dynamo's section 6.2, on rings as
-//! [`claim`] makes them.
+//! Measures how evenly the rings of [`claim`] spread requests, with the two measures of section 6.2
+//! of the Dynamo paper.
 //!
 //! ```text
 //!   efficiency   mean share of a node / share of the busiest: 1 is perfect;
-//!                of rings, and of random tokens beside them
+//!                measured for claimed rings and, for comparison, for random tokens
 //!   imbalance    share of the nodes whose requests in an interval are outside a band
 //!                around the mean
 //! ```
 //!
-//! A request goes to one of the N primaries of its key, whichever. "Even" is the imbalance that is
-//! left when every node is drawn alike: no ring can do better, for it is the chance of the draw
-//! itself.
+//! A request goes to a random one of its key's N primaries. "Even" is the imbalance that remains
+//! when all nodes are equally likely. No ring can do better, because that is only sampling noise.
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -30,13 +29,12 @@ const TOKEN_DRAWS: usize = 20;
 /// How evenly the partitions of a ring are spread.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Efficiency {
-    /// Q.
+    /// Q, the number of partitions.
     pub partitions: u32,
-    /// How many nodes.
     pub nodes: usize,
-    /// Of the ring that `claim` makes.
+    /// The efficiency of the ring that `claim` makes.
     pub claimed: f64,
-    /// What whole copies of partitions allow: a node cannot store a part of one.
+    /// The best possible efficiency, given that a node cannot store part of a partition.
     pub bound: f64,
     /// The mean of rings where every node draws Q / nodes tokens at random (Dynamo's strategy 1).
     pub random_tokens: f64,
@@ -45,7 +43,7 @@ pub struct Efficiency {
 /// How many nodes are out of balance.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Imbalance {
-    /// Q; none: every node is drawn alike.
+    /// Q, the number of partitions. `None` is the baseline in which all nodes are equally likely.
     pub partitions: Option<u32>,
     /// Requests in an interval.
     pub load: u64,
@@ -55,15 +53,12 @@ pub struct Imbalance {
     pub deviation_percent: f64,
 }
 
-/// Both measures.
-///
-/// # Errors
-///
-/// The numbers describe no ring.
+/// Measures efficiency and imbalance.
 pub(super) fn measure(balance: &Balance, rng: &mut StdRng) -> Result<(Vec<Efficiency>, Vec<Imbalance>), ClaimError> {
     let mut efficiencies = Vec::new();
     for &partitions in &balance.partitions {
-        // A node without a partition does nothing, however they are assigned.
+        // Skip clusters with more nodes than partitions, because some nodes are idle in any
+        // assignment.
         for &nodes in balance.efficiency_nodes.iter().filter(|nodes| **nodes <= partitions as usize) {
             let ring = ring(nodes, partitions, balance.n)?;
             let claimed = efficiency(&shares(&ring, balance.n, nodes));
@@ -111,8 +106,8 @@ fn shares(ring: &Ring, n: usize, nodes: usize) -> Vec<f64> {
     shares
 }
 
-/// How much of the ring each node stores when its tokens lie anywhere: the arc before a token
-/// belongs to the next n nodes.
+/// Returns each node's share of a ring with random tokens. The arc before a token belongs to the
+/// next n nodes.
 fn token_shares(nodes: usize, tokens: usize, n: usize, rng: &mut StdRng) -> Vec<f64> {
     let mut ring: Vec<(f64, usize)> = (0..nodes)
         .flat_map(|node| (0..tokens).map(move |_| node))
@@ -136,7 +131,7 @@ fn token_shares(nodes: usize, tokens: usize, n: usize, rng: &mut StdRng) -> Vec<
     shares
 }
 
-/// The mean over the most.
+/// Returns the mean share divided by the largest one.
 fn efficiency(shares: &[f64]) -> f64 {
     let most = shares.iter().copied().fold(0.0, f64::max);
     if most > 0.0 { shares.iter().sum::<f64>() / shares.len() as f64 / most } else { 0.0 }

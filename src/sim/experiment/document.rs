@@ -1,13 +1,13 @@
-//! A TOML file that is read key by key, and that says with file and line what is wrong with it.
+//! Reads a TOML file key by key, and reports each problem with its file and line.
 //!
 //! ```text
 //!   Reading ── section("cluster") ──▶ Part ── whole("nodes", 1..=64, 3) ──▶ 4
 //!      ▲                                │
-//!      └── problems ◀── wrong type, out of range; unknown: not asked for before `finish`
+//!      └── problems ◀── wrong type, out of range; unknown (not read before `finish`)
 //! ```
 //!
-//! A key that is missing has the value that the caller gives, and so has one that is wrong: reading
-//! goes on, and all problems are told at once.
+//! A missing or invalid key yields the caller's default. So reading continues, and all problems are
+//! reported together.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -19,20 +19,20 @@ use toml::de::{DeArray, DeTable, DeValue};
 
 use crate::config::{ConfigError, Document, Fault, Origin, Problem, Suggestion, nearest};
 
-/// One file, and what is wrong with it so far.
+/// One file, and the problems found in it so far.
 pub(super) struct Reading<'a> {
     document: Document<'a>,
     problems: RefCell<Vec<Problem>>,
 }
 
-/// A table of the file, or one that is not there.
+/// A table of the file, which may be absent.
 pub(super) struct Part<'a> {
     reading: &'a Reading<'a>,
-    /// Its name, with those around it; empty for the file itself.
+    /// The table's dotted name. Empty for the top level.
     path: String,
     table: Option<&'a DeTable<'a>>,
     origin: Origin,
-    /// The names that have been asked for.
+    /// The keys that have been read.
     known: RefCell<Vec<&'static str>>,
 }
 
@@ -41,12 +41,11 @@ impl<'a> Reading<'a> {
         Self { document: Document { path, text }, problems: RefCell::default() }
     }
 
-    /// The file as TOML.
     pub(super) fn parse(&self) -> Result<DeTable<'a>, ConfigError> {
         self.document.parse().map_err(|problems| ConfigError { problems })
     }
 
-    /// The file itself.
+    /// Returns the top-level table.
     pub(super) fn whole_file(&'a self, table: &'a DeTable<'a>) -> Part<'a> {
         let origin = Origin::File { path: self.document.path.to_owned() };
         Part { reading: self, path: String::new(), table: Some(table), origin, known: RefCell::default() }
@@ -56,25 +55,25 @@ impl<'a> Reading<'a> {
         self.problems.borrow_mut().push(Problem { origin: Some(origin), fault });
     }
 
-    /// Nothing is wrong, or all that is.
+    /// Returns all problems that were found, if there are any.
     pub(super) fn finish(&self) -> Result<(), ConfigError> {
         let mut problems = self.problems.take();
         problems.sort_by(|a, b| a.origin.cmp(&b.origin));
-        // What a case takes over from the file is wrong only once.
+        // A bad value that several cases inherit is reported only once.
         problems.dedup();
         if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
     }
 }
 
 impl<'a> Part<'a> {
-    /// The value of a key, and where it stands.
+    /// Returns the value of a key and its position.
     fn value(&self, name: &'static str) -> Option<(&'a Spanned<DeValue<'a>>, Origin)> {
         self.known.borrow_mut().push(name);
         let (key, value) = self.table?.get_key_value(name)?;
         Some((value, self.reading.document.origin(key.span().start)))
     }
 
-    /// Where a key stands, or the table that it is missing from.
+    /// Returns the position of a key, or that of its table if the key is missing.
     pub(super) fn origin_of(&self, name: &str) -> Origin {
         let key = self.table.and_then(|table| table.get_key_value(name));
         key.map_or_else(|| self.origin.clone(), |(key, _)| self.reading.document.origin(key.span().start))
@@ -84,7 +83,7 @@ impl<'a> Part<'a> {
         if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) }
     }
 
-    /// The value that `read` makes of a key; `otherwise` where it is not there, or is wrong.
+    /// Converts a key's value with `read`. Returns `otherwise` if the key is missing or invalid.
     fn read<T>(
         &self,
         name: &'static str,
@@ -106,12 +105,12 @@ impl<'a> Part<'a> {
         otherwise
     }
 
-    /// A whole number.
+    /// Reads an integer.
     pub(super) fn whole(&self, name: &'static str, range: RangeInclusive<u64>, otherwise: u64) -> u64 {
         self.read(name, otherwise, "an integer", || between(&range), |value| whole(value, &range))
     }
 
-    /// A whole number that fits into a smaller type, as every number of `range` must.
+    /// Reads an integer into a smaller type. Every number of `range` must fit that type.
     pub(super) fn small<T: TryFrom<u64> + Into<u64>>(
         &self,
         name: &'static str,
@@ -122,7 +121,6 @@ impl<'a> Part<'a> {
         self.read(name, otherwise, "an integer", || between(&range), read)
     }
 
-    /// A power of two.
     pub(super) fn power_of_two(&self, name: &'static str, range: RangeInclusive<u64>, otherwise: u32) -> u32 {
         let read = |value| {
             let number = whole(value, &range)?;
@@ -131,17 +129,16 @@ impl<'a> Part<'a> {
         self.read(name, otherwise, "an integer", || format!("a power of two in {}", between(&range)), read)
     }
 
-    /// A number.
+    /// Reads an integer or a float.
     pub(super) fn number(&self, name: &'static str, range: RangeInclusive<f64>, otherwise: f64) -> f64 {
         self.read(name, otherwise, "a number", || between(&range), |value| number(value, &range))
     }
 
-    /// A number that need not be there.
     pub(super) fn optional_number(&self, name: &'static str, range: RangeInclusive<f64>) -> Option<f64> {
         self.read(name, None, "a number", || between(&range), |value| number(value, &range).map(Some))
     }
 
-    /// Whole numbers, at least one.
+    /// Reads a non-empty array of integers.
     pub(super) fn wholes(&self, name: &'static str, range: RangeInclusive<u64>, otherwise: &[u64]) -> Vec<u64> {
         let read = |value: &'a DeValue<'a>| {
             let items: &DeArray<'_> = value.as_array().ok_or(Wrong::Type)?;
@@ -152,7 +149,7 @@ impl<'a> Part<'a> {
         self.read(name, otherwise.to_vec(), "an array of integers", allowed, read)
     }
 
-    /// Texts, none where there is no such key.
+    /// Reads an array of strings. A missing key yields an empty one.
     pub(super) fn texts(&self, name: &'static str) -> Vec<String> {
         let read = |value: &'a DeValue<'a>| {
             let items: &DeArray<'_> = value.as_array().ok_or(Wrong::Type)?;
@@ -161,7 +158,7 @@ impl<'a> Part<'a> {
         self.read(name, Vec::new(), "an array of strings", || "any texts".to_owned(), read)
     }
 
-    /// A text on one line.
+    /// Reads a non-empty string of one line.
     pub(super) fn text(&self, name: &'static str, otherwise: &str) -> String {
         let read = |value: &'a DeValue<'a>| {
             let text = value.as_str().ok_or(Wrong::Type)?;
@@ -171,7 +168,7 @@ impl<'a> Part<'a> {
         self.read(name, otherwise.to_owned(), "a string", || "a text on one line".to_owned(), read)
     }
 
-    /// One of several words.
+    /// Reads one of several keywords.
     pub(super) fn choice<T: Copy>(&self, name: &'static str, words: &[(&str, T)], otherwise: T) -> T {
         let read = |value: &'a DeValue<'a>| {
             let text = value.as_str().ok_or(Wrong::Type)?;
@@ -181,7 +178,7 @@ impl<'a> Part<'a> {
         self.read(name, otherwise, "a string", allowed, read)
     }
 
-    /// A table within this one.
+    /// Returns a nested table.
     pub(super) fn part(&self, name: &'static str) -> Part<'a> {
         let found = self.value(name);
         let origin = found.as_ref().map_or_else(|| self.origin.clone(), |(_, origin)| origin.clone());
@@ -196,7 +193,7 @@ impl<'a> Part<'a> {
         Part { reading: self.reading, path: self.path_of(name), table, origin, known: RefCell::default() }
     }
 
-    /// The tables of an array.
+    /// Returns the tables of an array of tables.
     pub(super) fn parts(&self, name: &'static str) -> Vec<Part<'a>> {
         let Some((value, origin)) = self.value(name) else { return Vec::new() };
         let tables = value.get_ref().as_array().map(|items| items.iter().map(|item| (item, item.get_ref().as_table())));
@@ -218,19 +215,19 @@ impl<'a> Part<'a> {
         })
     }
 
-    /// Says that the value of a key does not go with the rest.
+    /// Reports that a key's value conflicts with other settings.
     pub(super) fn contradicts(&self, name: &str, value: impl Display, allowed: String) {
         let fault = Fault::OutOfRange { key: self.path_of(name), value: value.to_string(), allowed };
         self.reading.report(self.origin_of(name), fault);
     }
 
-    /// Says that a text names nothing that there is.
+    /// Reports that a string is not one of the allowed names.
     pub(super) fn names_nothing(&self, name: &str, value: &str, allowed: String) {
         let fault = Fault::NotAllowed { key: self.path_of(name), value: format!("\"{value}\""), allowed };
         self.reading.report(self.origin_of(name), fault);
     }
 
-    /// Everything has been asked for: all other keys are unknown.
+    /// Reports every key that has not been read as unknown.
     pub(super) fn finish(&self) {
         let known = self.known.borrow();
         let unknown = self.table.into_iter().flatten().filter(|(name, _)| !known.contains(&name.get_ref().as_ref()));

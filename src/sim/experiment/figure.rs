@@ -1,4 +1,4 @@
-//! The figure of an outcome.
+//! Turns the outcome of an experiment into a chart.
 
 use super::balance::{Efficiency, Imbalance};
 use super::movement::Moved;
@@ -6,7 +6,6 @@ use super::outcome::{Figures, Findings, Outcome, Trial};
 use super::plan::{Experiment, Panel as Quantity, Plot, Subject};
 use crate::chart::{Chart, Line, Panel, SeriesLabelPosition, lines};
 
-/// What is drawn.
 pub(super) fn figure(experiment: &Experiment, outcome: &Outcome) -> Chart {
     let panels = match (&outcome.findings, &experiment.subject) {
         (Findings::Trials(trials), Subject::Cluster { plot: Plot::Lines { panels, x_label }, .. }) => {
@@ -26,7 +25,7 @@ pub(super) fn figure(experiment: &Experiment, outcome: &Outcome) -> Chart {
     Chart { title: outcome.title.clone(), panels: panels.into_iter().filter(|panel| !panel.lines.is_empty()).collect() }
 }
 
-/// How many requests took how long at most.
+/// Plots the cumulative distribution of latencies.
 fn distribution(name: &str, trials: &[Trial], figures: impl Fn(&Trial) -> &Figures) -> Panel {
     let line = |trial: &Trial| Line { name: trial.case.name.clone(), points: steps(figures(trial).sample.sorted()) };
     Panel {
@@ -40,7 +39,7 @@ fn distribution(name: &str, trials: &[Trial], figures: impl Fn(&Trial) -> &Figur
     }
 }
 
-/// The share, in percent, that is no greater than each of these numbers, as the corners of stairs.
+/// Returns the corners of the cumulative distribution's step curve, with shares in percent.
 fn steps(sorted: &[f64]) -> Vec<(f64, f64)> {
     let percent = |count: usize| count as f64 * 100.0 / sorted.len() as f64;
     let mut below = 0;
@@ -105,7 +104,7 @@ fn of_efficiency(efficiencies: &[Efficiency]) -> Panel {
     }
 }
 
-/// Joins and leaves by the number of nodes that there are after them.
+/// Plots joins and leaves against the number of nodes after each change.
 fn of_movement(title: &str, moved: &[Moved], over_least: fn(&Moved) -> f64) -> Panel {
     let name =
         |one: &Moved| format!("{} partitions, {}", one.partitions, if one.is_join() { "joins" } else { "leaves" });

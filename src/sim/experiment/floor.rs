@@ -1,14 +1,15 @@
-//! The least mean that a request can have, from where its copies are and how far it is to them.
+//! The lower bound of a request's mean latency, given the placement of replicas and the link
+//! delays.
 //!
 //! ```text
 //!   client ── client_link ──▶ coordinator ── link ──▶ replicas
 //!          ◀── client_link ──             ◀── link ──
 //! ```
 //!
-//! Nothing is assumed of the protocol but this: the client speaks to one node; that node asks all N
-//! replicas at the same instant; an answer needs the R copies that come first, an acknowledgement
-//! the first W synced ones; no processor has a queue. Where links or disks vary, the mean is taken
-//! over many draws; where they do not, it is exact.
+//! The model assumes only the following. The client talks to one node, which sends to all N
+//! replicas at the same instant. A read needs the first R replies, and a write the first W synced
+//! copies. No processor has a queue. If link or disk latencies vary, the mean is taken over many
+//! samples. Otherwise it is exact.
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -16,10 +17,11 @@ use rand::rngs::StdRng;
 use super::machines::delay_ms;
 use super::plan::{LinkTime, Operation, Setup};
 
-/// How often what varies is drawn: the mean is good to about one in two hundred.
+/// The number of samples, which makes the mean accurate to about 0.5 %.
 const DRAWS: u32 = 20_000;
 
-/// The least mean, in ms. `is_replica`: the node that is asked holds a copy.
+/// Returns the lower bound of the mean latency. `is_replica` is whether the coordinator holds a
+/// copy.
 #[must_use]
 pub fn floor_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut StdRng) -> f64 {
     let varies = setup.link.spread_ms > 0.0
@@ -39,7 +41,8 @@ fn one_way_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut S
                 Operation::Get => 0,
                 Operation::Put => rng.random_range(setup.disk.sync_least_ms..=setup.disk.sync_most_ms),
             };
-            // The question is a message there, the answer one here.
+            // The replica processes one message (the request), and so does the coordinator (the
+            // reply).
             let way_ms = if at < held_here { 0.0 } else { there_and_back_ms(setup.link, rng) + 2.0 * message_ms };
             way_ms + sync_ms as f64
         })
@@ -101,7 +104,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
-        /// More copies take no less, and variation above the least takes no less than the least.
+        /// Waiting for more copies is never faster, and neither is adding jitter to the minimum
+        /// delay.
         #[test]
         fn more_copies_and_more_variation_take_no_less(few in 1_u8..=4, more in 1_u8..=4, spread_ms in 1.0_f64..20.0, is_replica: bool) {
             let rng = &mut StdRng::seed_from_u64(7);

@@ -1,4 +1,4 @@
-//! Which key a request asks for.
+//! Chooses the key of each request.
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -8,7 +8,7 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyChoice {
-    /// All alike.
+    /// All keys are equally popular.
     Uniform,
     /// A few get most of the requests.
     Hotspot {
@@ -17,9 +17,8 @@ pub enum KeyChoice {
         /// The share of the requests that go to them, in percent.
         hot_requests_percent: f64,
     },
-    /// The k-th key gets as many requests as the first, divided by k to the power of this.
+    /// The k-th key gets 1 / k^`exponent` as many requests as the first.
     Zipf {
-        /// The power.
         exponent: f64,
     },
 }
@@ -27,7 +26,7 @@ pub enum KeyChoice {
 /// Draws keys.
 #[derive(Clone, Debug)]
 pub struct KeyPicker {
-    /// The share of requests that go to this key or one before it.
+    /// For each key, the cumulative share of requests up to and including it.
     up_to: Vec<f64>,
 }
 
@@ -45,13 +44,12 @@ impl KeyPicker {
         Self { up_to: up_to.collect() }
     }
 
-    /// The key at `point` (0..1) of all requests, laid side by side by key.
+    /// Returns the key at `point` (0..1) of the cumulative distribution.
     #[must_use]
     pub fn at(&self, point: f64) -> usize {
         self.up_to.partition_point(|sum| *sum <= point).min(self.up_to.len() - 1)
     }
 
-    /// Draws one.
     pub fn pick(&self, rng: &mut StdRng) -> usize {
         self.at(rng.random_range(0.0..1.0))
     }
@@ -88,7 +86,7 @@ mod tests {
         ]
     }
 
-    /// How often each key is drawn by points that lie evenly.
+    /// Counts how often each key is picked by evenly spaced points.
     fn counts(choice: KeyChoice, keys: usize, points: usize) -> Vec<usize> {
         let picker = KeyPicker::new(choice, keys);
         let mut counts = vec![0; keys];

@@ -1,8 +1,8 @@
 //! The clients of an experiment: each takes a batch of requests, sends it at once, waits for all
 //! answers, and takes the next.
 //!
-//! A put goes over everything that any client has been told of its key so far, as in an application
-//! that keeps what it has read: siblings arise only among puts that are under way together.
+//! Like an application that keeps what it has read, a put sends a context that covers every version
+//! that any client has seen. So siblings arise only among concurrent puts.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,38 +28,36 @@ use crate::messages::client::{Get, Put};
 use crate::sim::world::cluster::{Cluster, SimError, part_of};
 use crate::sim::world::network::Network;
 
-/// A client waits this long for an answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What came of all requests of one kind.
+/// The measurements of all requests of one kind.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Measured {
     /// How long each successful one took, in ms.
     pub(super) latencies_ms: Vec<f64>,
-    /// The least that each of these can take.
+    /// The lower bound for each of these requests.
     pub(super) floors_ms: Vec<f64>,
-    /// How many failed.
     pub(super) failed: usize,
 }
 
-/// A key, and where it belongs.
+/// A key and its replicas.
 struct KnownKey {
     name: String,
     record: RecordKey,
     primaries: BTreeSet<usize>,
-    /// What the clients have seen of it.
+    /// The versions that the clients have seen.
     seen: RefCell<VersionVector>,
 }
 
-/// What all clients share.
+/// The state that all clients share.
 pub(super) struct Load {
     network: Network,
     addresses: Vec<String>,
     setup: Setup,
     keys: Vec<KnownKey>,
-    /// The least mean, by what is asked for and whether the node that is asked holds a copy.
+    /// The lower bound of the mean, by operation and by whether the coordinator holds a copy.
     floors_ms: BTreeMap<(Operation, bool), f64>,
-    /// What is still to be asked for, with the place of the key.
+    /// The requests that remain to be sent, each with the index of its key.
     waiting: RefCell<VecDeque<(Operation, usize)>>,
     measured: RefCell<BTreeMap<Operation, Measured>>,
 }
@@ -87,7 +85,7 @@ impl Load {
         })
     }
 
-    /// Everything that is asked for, in parts that follow each other.
+    /// Returns all requests, split into consecutive phases.
     pub(super) fn phases(&self, rng: &mut StdRng) -> Vec<VecDeque<(Operation, usize)>> {
         let Workload { puts, gets, order, keys, choice, .. } = self.setup.workload;
         let picker = KeyPicker::new(choice, keys);
@@ -123,7 +121,6 @@ impl Load {
         *self.waiting.borrow_mut() = phase;
     }
 
-    /// What has been measured so far.
     pub(super) fn measured(&self, operation: Operation) -> Measured {
         self.measured.borrow().get(&operation).cloned().unwrap_or_default()
     }
@@ -147,7 +144,6 @@ impl Load {
     }
 }
 
-/// One client.
 pub(super) struct LoadClient {
     load: Rc<Load>,
     name: String,
@@ -162,7 +158,7 @@ impl LoadClient {
         }
     }
 
-    /// The connection to a node; none: it does not listen.
+    /// Returns the connection to a node, or `None` if the node does not accept one.
     async fn connect(&mut self, node: usize) -> Option<Client> {
         if let Some(client) = self.connections.get(&node).filter(|client| !client.is_closed()) {
             return Some(client.clone());
@@ -175,7 +171,7 @@ impl LoadClient {
         Some(client)
     }
 
-    /// Until nothing is left to be asked for.
+    /// Sends batches until no requests remain.
     pub(super) async fn work(mut self) -> Self {
         loop {
             let batch = self.load.next_batch();
@@ -251,7 +247,7 @@ async fn put(client: &Client, known: &KnownKey, value_bytes: usize, trace: Trace
     client.request(&put).await.ok().map(|reply| reply.context)
 }
 
-/// The same chance for every case of an experiment, so that cases differ in their setups only.
+/// Every case of an experiment gets the same random numbers, so that only the setups differ.
 pub(super) fn chance(seed: u64) -> StdRng {
     StdRng::seed_from_u64(seed)
 }

@@ -1,12 +1,12 @@
-//! What links and processors cost in an experiment.
+//! The cost model of links and processors in an experiment.
 //!
 //! ```text
-//!   bytes are sent ──▶ link: least + a drawn part ──▶ queue of the node's processor ──▶ are read
+//!   bytes are sent ──▶ link: minimum + jitter ──▶ queue of the node's processor ──▶ are read
 //! ```
 //!
-//! Delays are whole milliseconds, as virtual timers are, and rounded to the nearest, so that
-//! rounding adds nothing to a mean. The queue is kept exactly; only the instant at which a node
-//! *notices* is rounded up to the next millisecond.
+//! Delays are whole milliseconds, like virtual timers. They are rounded to the nearest one, so that
+//! rounding does not bias a mean. The processor queue is exact. Only the instant at which a node
+//! sees a message is rounded up to the next millisecond.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ use super::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
 use crate::sim::world::network::Physics;
 use crate::wire::frame::count_frames;
 
-/// How many messages each node has been told.
+/// How many messages each node has received.
 pub(super) type Ledger = Arc<Mutex<BTreeMap<String, u64>>>;
 
 /// The links and processors of a setup.
@@ -30,7 +30,7 @@ pub(super) struct Machines {
     cpu: Cpu,
     slow: SlowNode,
     slow_address: Option<String>,
-    /// The nodes, each with the instant until which its processor has something to do.
+    /// For each node, the instant until which its processor is busy.
     busy_until: BTreeMap<String, Option<Instant>>,
     ledger: Ledger,
 }
@@ -68,7 +68,7 @@ impl Physics for Machines {
     }
 }
 
-/// The delay of a link for a point (0..1) drawn evenly.
+/// Returns a link's delay for a uniformly drawn point (0..1).
 pub(super) fn delay_ms(link: LinkTime, point: f64) -> u64 {
     let beyond_ms = match link.shape {
         Spread::Uniform => point * link.spread_ms,
@@ -109,7 +109,7 @@ mod tests {
             prop_assert_eq!(shortest_ms, least_ms);
             let mean_ms = total_ms as f64 / f64::from(points) - least_ms as f64;
             let expected_ms = if exponential { spread_ms } else { spread_ms / 2.0 };
-            // Rounding to whole milliseconds moves a mean by no more than half of one.
+            // Rounding to whole milliseconds shifts a mean by at most 0.5 ms.
             prop_assert!((mean_ms - expected_ms).abs() <= 0.5, "{mean_ms} for {expected_ms}");
         }
     }
@@ -121,7 +121,7 @@ mod tests {
         let ledger = super::Ledger::default();
         let mut machines = Machines::new(&setup, &["n0".to_owned()], ledger.clone());
         let now = Instant::now();
-        // No frame at all counts as one message: a handshake.
+        // Bytes without any frame are a handshake, and count as one message.
         let first = machines.done("n0", now, &[0; 100]);
         assert_eq!(first, now + Duration::from_micros(400));
         assert_eq!(machines.done("n0", now, &[0; 100]), first + Duration::from_micros(400));

@@ -1,5 +1,5 @@
-//! Experiments: what a cluster of a given shape costs, measured in virtual time beside the least
-//! that its topology allows.
+//! Experiments measure a cluster of a given shape in virtual time, and compare it with the lower
+//! bound that its topology allows.
 //!
 //! ```text
 //!   FILE.toml ─▶ read ─▶ Experiment
@@ -10,8 +10,8 @@
 //!   all ─▶ Outcome ─▶ table, JSON, SVG
 //! ```
 //!
-//! The nodes are those of every other simulation. Every case of a file runs with the same seed; the
-//! same seed gives the same outcome.
+//! The nodes are the same as in every other simulation. All cases of a file run with the same seed,
+//! and a seed always gives the same outcome.
 
 mod balance;
 mod document;
@@ -42,11 +42,7 @@ pub use statistics::{Sample, Summary};
 use super::world::cluster::SimError;
 
 impl Experiment {
-    /// Runs it.
-    ///
-    /// # Errors
-    ///
-    /// A cluster could not be made, which says nothing about the product.
+    /// Runs the experiment. An error means that the setup failed, not that the database did.
     pub fn run(&self, seed: u64) -> Result<Outcome, SimError> {
         let findings = match &self.subject {
             Subject::Cluster { cases, .. } => {
@@ -65,11 +61,7 @@ impl Experiment {
         Ok(Outcome { title: self.title.clone(), seed, findings })
     }
 
-    /// Its figure, as SVG.
-    ///
-    /// # Errors
-    ///
-    /// It could not be drawn.
+    /// Draws the outcome as an SVG chart.
     pub fn draw(&self, outcome: &Outcome) -> Result<String, DrawingError> {
         figure::figure(self, outcome).to_svg()
     }

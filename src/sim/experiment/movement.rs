@@ -1,8 +1,8 @@
-//! What moves when nodes join and leave, on rings as [`claim`] makes them.
+//! Measures how much data moves on the rings of [`claim`] when nodes join and leave.
 //!
 //! ```text
 //!   nodes = [3, 30, 3]   3 ─▶ 4 ─▶ ... ─▶ 30 ─▶ 29 ─▶ ... ─▶ 3; the leaver is drawn at random
-//!   each change          partitions with another owner, copies to be fetched; the least of both
+//!   each change          partitions that change owner, copies to fetch, and the minimum of each
 //! ```
 
 use rand::RngExt as _;
@@ -17,52 +17,45 @@ use crate::dynamo::ring::{Member, Ring};
 /// What one join or leave moves.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Moved {
-    /// Q.
+    /// Q, the number of partitions.
     pub partitions: u32,
-    /// How many nodes there were.
     pub nodes_before: usize,
-    /// How many there are.
     pub nodes_after: usize,
-    /// Partitions with another owner.
+    /// Partitions that change owner.
     pub owners: usize,
-    /// The least that the shares allow.
+    /// The fewest owner changes that give each node its new share.
     pub owners_least: usize,
     /// Copies that nodes have to fetch.
     pub copies: usize,
-    /// The least by which nodes come to what they have.
+    /// The fewest fetches that give each node its new number of copies.
     pub copies_least: usize,
 }
 
 impl Moved {
-    /// Partitions with another owner, over the least.
+    /// Returns the ratio of owner changes to their minimum.
     #[must_use]
     pub fn owners_over_least(&self) -> f64 {
         ratio(self.owners, self.owners_least)
     }
 
-    /// Copies to be fetched, over the least.
+    /// Returns the ratio of fetched copies to their minimum.
     #[must_use]
     pub fn copies_over_least(&self) -> f64 {
         ratio(self.copies, self.copies_least)
     }
 
-    /// Whether a node has come.
     #[must_use]
     pub fn is_join(&self) -> bool {
         self.nodes_after > self.nodes_before
     }
 }
 
-/// Where nothing has to move, nothing over it is 1.
+/// Defines 0 / 0 as 1, for changes in which nothing has to move.
 fn ratio(moved: usize, least: usize) -> f64 {
     if moved == least { 1.0 } else { moved as f64 / least as f64 }
 }
 
-/// All changes, for one number of partitions after another.
-///
-/// # Errors
-///
-/// The numbers describe no ring.
+/// Measures every change, for each partition count.
 pub(super) fn measure(relocation: &Relocation, rng: &mut StdRng) -> Result<Vec<Moved>, ClaimError> {
     let mut moved = Vec::new();
     for &partitions in &relocation.partitions {
@@ -90,7 +83,7 @@ pub(super) fn measure(relocation: &Relocation, rng: &mut StdRng) -> Result<Vec<M
     Ok(moved)
 }
 
-/// Nodes come to the zones in turn.
+/// Assigns new nodes to zones round-robin.
 fn newcomer(number: usize, zones: usize) -> Option<Member> {
     let zone = number.checked_rem(zones).map(|zone| format!("z{zone}"));
     NodeId::new(&format!("n{number:04}")).ok().map(|id| Member { id, zone, weight: 1 })

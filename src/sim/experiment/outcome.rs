@@ -1,4 +1,4 @@
-//! What an experiment has shown, as a table and as JSON.
+//! The results of an experiment, as a table and as JSON.
 
 use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, ContentArrangement, Table};
@@ -9,67 +9,61 @@ use super::movement::Moved;
 use super::plan::{Case, Panel};
 use super::statistics::Sample;
 
-/// What an experiment has shown.
+/// The results of an experiment.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// What it was about.
     pub title: String,
-    /// The seed that it ran with.
     pub seed: u64,
-    /// What was seen.
     pub findings: Findings,
 }
 
-/// What was seen.
+/// The measurements, by kind of experiment.
 #[derive(Clone, Debug)]
 pub enum Findings {
-    /// In clusters.
+    /// One trial for each simulated cluster.
     Trials(Vec<Trial>),
-    /// On rings.
+    /// How evenly rings spread load.
     Balance {
         /// By the number of partitions and nodes.
         efficiencies: Vec<Efficiency>,
         /// By the number of partitions and the load.
         imbalances: Vec<Imbalance>,
     },
-    /// On rings that nodes join and leave, by change.
+    /// The data movement of each join and leave.
     Movement(Vec<Moved>),
 }
 
-/// What one case has shown.
+/// The results of one case.
 #[derive(Clone, Debug)]
 pub struct Trial {
-    /// The case.
     pub case: Case,
-    /// Its gets.
     pub get: Figures,
-    /// Its puts.
     pub put: Figures,
-    /// How many gets asked one replica more than R.
+    /// How many gets were hedged, that is, sent to one more replica than R.
     pub hedged: u64,
-    /// How many of these the additional replica was the first to complete.
+    /// How many hedged gets were completed by the additional replica.
     pub hedges_won: u64,
-    /// How many messages each node was told while it was measured.
+    /// How many messages each node received during the measurement.
     pub messages: Vec<u64>,
-    /// Stands for all that happened, in order.
+    /// A hash of all events, in order.
     pub trace_hash: u64,
 }
 
-/// What the requests of one kind have shown.
+/// The results of one kind of request.
 #[derive(Clone, Debug)]
 pub struct Figures {
-    /// How long those that succeeded took, in ms.
+    /// The latencies of the successful requests, in ms.
     pub sample: Sample,
-    /// How many did not.
+    /// How many requests failed.
     pub failed: usize,
     /// How many succeeded per virtual second.
     pub per_second: f64,
-    /// The mean of the least that each of them can take, in ms.
+    /// The mean of the requests' lower bounds.
     pub floor_ms: f64,
 }
 
 impl Figures {
-    /// How far the mean is above the floor, in percent; none: the floor is nothing.
+    /// Returns how far the mean is above the floor, or `None` if the floor is zero.
     #[must_use]
     pub fn over_floor_percent(&self) -> Option<f64> {
         (self.floor_ms > 0.0).then(|| (self.sample.mean() / self.floor_ms - 1.0) * 100.0)
@@ -88,7 +82,7 @@ impl Figures {
 }
 
 impl Trial {
-    /// What the busiest node was told, over the mean.
+    /// Returns the message count of the busiest node divided by the mean.
     #[must_use]
     pub fn busiest(&self) -> f64 {
         let most = self.messages.iter().max().copied().unwrap_or_default() as f64;
@@ -129,7 +123,7 @@ impl Trial {
 }
 
 impl Outcome {
-    /// Everything, for a program to read.
+    /// Returns all results as JSON.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let mut whole = json!({ "title": self.title, "seed": self.seed });
@@ -144,7 +138,7 @@ impl Outcome {
         whole
     }
 
-    /// The table for a reader, in Markdown.
+    /// Returns the results as Markdown tables.
     #[must_use]
     pub fn to_text(&self) -> String {
         let tables = match &self.findings {
@@ -157,7 +151,7 @@ impl Outcome {
     }
 }
 
-/// A table whose first `texts` columns are texts and whose others are numbers.
+/// Builds a table whose first `texts` columns hold text and whose other columns hold numbers.
 fn table(header: &[&str], texts: usize, rows: impl Iterator<Item = Vec<String>>) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(header.to_vec());

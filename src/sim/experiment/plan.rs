@@ -1,69 +1,63 @@
-//! What an experiment file says, as values.
+//! The contents of an experiment file.
 
 use serde::{Serialize, Serializer};
 
 use super::keys::KeyChoice;
 use crate::config::ReadOrder;
 
-/// Everything that a file says.
+/// A parsed experiment file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Experiment {
-    /// What it is about, on one line.
+    /// A one-line description.
     pub title: String,
-    /// What is done.
     pub subject: Subject,
 }
 
-/// What an experiment looks at.
+/// The kind of experiment.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Subject {
-    /// Clusters in virtual time, one after another.
+    /// Simulates one cluster per case, in virtual time.
     Cluster {
-        /// What is compared.
         cases: Vec<Case>,
-        /// How it is drawn.
         plot: Plot,
     },
-    /// Rings, without a cluster around them.
+    /// Measures how evenly rings spread load, without running a cluster.
     Balance(Balance),
-    /// Rings that nodes join and leave, without a cluster around them.
+    /// Measures what joins and leaves move on a ring, without running a cluster.
     Movement(Relocation),
 }
 
-/// One of the things that are compared.
+/// One of the configurations that are compared.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
-    /// Names it in the results.
+    /// The case's name in the results.
     pub name: String,
-    /// Which line of a plot it is a point of.
+    /// The line of the plot that the case belongs to.
     pub series: String,
-    /// Where on that line it is.
+    /// The case's position on the x axis.
     pub x: f64,
-    /// What others have measured.
+    /// Published measurements, for comparison.
     pub published: Published,
-    /// The cluster and what is asked of it.
+    /// The cluster and its workload.
     pub setup: Setup,
 }
 
 /// Means that others have published, in ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Published {
-    /// Of a get.
     pub get_mean_ms: Option<f64>,
-    /// Of a put.
     pub put_mean_ms: Option<f64>,
 }
 
 /// How the cases are drawn.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Plot {
-    /// How many requests took how long at most: a panel for gets, one for puts, a line per case.
+    /// The cumulative latency distribution: a panel for gets, one for puts, and a line per case.
     Distribution,
     /// A panel per quantity, a line per series, a point per case.
     Lines {
-        /// What is drawn.
         panels: Vec<Panel>,
-        /// What a case's `x` is.
+        /// The meaning of a case's `x`.
         x_label: String,
     },
 }
@@ -83,14 +77,13 @@ pub enum Panel {
     GetRate,
     /// Puts answered per second.
     PutRate,
-    /// What the busiest node was told, over the mean of all nodes.
+    /// The message count of the busiest node divided by the mean of all nodes.
     Busiest,
 }
 
-/// A cluster and what is asked of it.
+/// A cluster and its workload.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Setup {
-    /// The cluster.
     pub cluster: Shape,
     /// Links between nodes.
     pub link: LinkTime,
@@ -102,28 +95,25 @@ pub struct Setup {
     pub cpu: Cpu,
     /// A node that is slower than the others all the time.
     pub slow_node: SlowNode,
-    /// Whom reads ask.
     pub routing: Routing,
-    /// What is asked.
     pub workload: Workload,
-    /// What goes wrong meanwhile.
+    /// The faults to inject during the workload.
     pub faults: Vec<PlannedFault>,
 }
 
-/// A cluster.
+/// The size and replication settings of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Shape {
-    /// How many nodes.
     pub nodes: usize,
-    /// N.
+    /// N, the number of replicas.
     pub n: u8,
-    /// R.
+    /// R, the read quorum.
     pub r: u8,
-    /// W.
+    /// W, the write quorum.
     pub w: u8,
-    /// Whether fallbacks count.
+    /// Whether fallbacks count toward a quorum.
     pub sloppy: bool,
-    /// Q.
+    /// Q, the number of partitions.
     pub partitions: u32,
 }
 
@@ -133,54 +123,52 @@ impl Default for Shape {
     }
 }
 
-/// How the part of a latency beyond the least is drawn.
+/// The distribution of the jitter that is added to the minimum latency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Spread {
-    /// Evenly between nothing and `spread_ms`.
+    /// Uniform between 0 and `spread_ms`.
     #[default]
     Uniform,
-    /// Exponentially, with the mean `spread_ms`.
+    /// Exponential, with the mean `spread_ms`.
     Exponential,
 }
 
-/// How long bytes take, one way, in whole milliseconds.
+/// The one-way latency of a link, in whole milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct LinkTime {
-    /// Never less than this, in ms.
+    /// The minimum latency.
     pub least_ms: u64,
-    /// How the rest is drawn.
+    /// The distribution of the jitter.
     pub shape: Spread,
-    /// How much that is, in ms.
+    /// The scale of the jitter. See [`Spread`].
     pub spread_ms: f64,
 }
 
-/// How long a disk takes to write and sync what waits, evenly between the bounds, in ms.
+/// How long a disk takes to write and sync a group of writes, uniform between the bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct DiskTime {
-    /// The shortest, in ms.
     pub sync_least_ms: u64,
-    /// The longest, in ms.
     pub sync_most_ms: u64,
 }
 
 /// How long a node's only processor takes to receive, handle and answer a message, in µs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Cpu {
-    /// Whatever it is.
+    /// The fixed cost of a message.
     pub per_message_us: f64,
-    /// For each KiB of it, besides.
+    /// The additional cost of each KiB.
     pub per_kib_us: f64,
 }
 
 /// A node that is slower than the others, all the time.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct SlowNode {
-    /// Which one, counted from 0.
+    /// The node's index, from 0.
     pub node: usize,
-    /// Its processor takes so many times as long.
+    /// The factor on its processing time.
     pub cpu_times: f64,
-    /// What it says to other nodes, and they to it, takes so many times as long.
+    /// The factor on the latency of its links to and from other nodes.
     pub link_times: f64,
 }
 
@@ -191,10 +179,9 @@ impl Default for SlowNode {
     }
 }
 
-/// Whom reads ask.
+/// How reads choose among replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Routing {
-    /// In which order.
     #[serde(serialize_with = "as_in_the_file")]
     pub reads: ReadOrder,
 }
@@ -203,14 +190,14 @@ fn as_in_the_file<S: Serializer>(reads: &ReadOrder, serializer: S) -> Result<S::
     serializer.serialize_str(reads.as_str())
 }
 
-/// What is asked of a cluster.
+/// The requests that clients send.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Workload {
-    /// Clients that ask at the same time.
+    /// The number of concurrent clients.
     pub clients: usize,
     /// Requests that a client sends at once; it waits for all answers before it sends more.
     pub batch: usize,
-    /// How long a client rests between two batches, in ms.
+    /// How long a client waits between two batches.
     pub pause_ms: u64,
     /// Puts of all clients together.
     pub puts: usize,
@@ -245,12 +232,10 @@ impl Default for Workload {
     }
 }
 
-/// What a client asks for.
+/// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// Read a key.
     Get,
-    /// Write a key.
     Put,
 }
 
@@ -260,7 +245,7 @@ pub enum Operation {
 pub enum Order {
     /// All puts, then all gets.
     Phases,
-    /// Drawn at random.
+    /// Puts and gets are shuffled.
     Mixed,
 }
 
@@ -268,25 +253,24 @@ pub enum Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Coordinator {
-    /// One that is drawn at random.
+    /// A random node.
     Any,
-    /// A primary of the key, drawn at random: the client knows the ring.
+    /// A random primary of the key, as chosen by a client that knows the ring.
     Primary,
-    /// One that is drawn at random from all but the slow one: the client has noticed.
+    /// A random node other than the slow one, as chosen by a client that has noticed it.
     #[serde(rename = "not_slow")]
     NotSlow,
 }
 
-/// A fault that strikes at a given time.
+/// A fault that is injected at a given time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlannedFault {
-    /// What happens.
     pub kind: FaultKind,
-    /// To which node, counted from 0.
+    /// The index of the affected node, from 0.
     pub node: usize,
-    /// How long after the first request, in ms.
+    /// When the fault begins, counted from the first request.
     pub at_ms: u64,
-    /// For how long, in ms.
+    /// How long the fault lasts.
     pub for_ms: u64,
 }
 
@@ -296,9 +280,9 @@ pub struct PlannedFault {
 pub enum FaultKind {
     /// Its process dies, and is started again.
     Crash,
-    /// Its process stops, and goes on.
+    /// Its process is suspended, and later resumes.
     Pause,
-    /// It and the other nodes do not hear each other; clients hear all of them.
+    /// It is partitioned from the other nodes. Clients still reach all nodes.
     Cut,
     /// What it sends to the other nodes takes a hundred times as long.
     Slow,
@@ -307,9 +291,9 @@ pub enum FaultKind {
 /// How evenly rings spread load, after Dynamo's section 6.2.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Balance {
-    /// Q, one after another.
+    /// The values of Q to measure.
     pub partitions: Vec<u32>,
-    /// N.
+    /// N, the number of replicas.
     pub n: usize,
     /// Cluster sizes for the efficiency.
     pub efficiency_nodes: Vec<usize>,
@@ -317,33 +301,32 @@ pub struct Balance {
     pub nodes: usize,
     /// How far a node may be from the mean before it counts as out of balance, in percent.
     pub band_percent: f64,
-    /// Requests in an interval, one after another.
+    /// The numbers of requests per interval to measure.
     pub loads: Vec<u64>,
     /// Intervals for each load.
     pub intervals: usize,
     /// How many keys there are.
     pub keys: usize,
-    /// How much more popular some are than others.
+    /// The skew of key popularity.
     pub zipf_exponent: f64,
 }
 
 /// A cluster that grows and shrinks, node by node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Relocation {
-    /// Q, one after another.
+    /// The values of Q to measure.
     pub partitions: Vec<u32>,
-    /// N.
+    /// N, the number of replicas.
     pub n: usize,
-    /// Into how many zones the nodes come in turn; 0: there are no zones.
+    /// The number of zones, to which nodes are assigned round-robin. 0 means no zones.
     pub zones: usize,
-    /// How many nodes there are at first, and how many after the changes that follow, one after
-    /// another.
+    /// The initial cluster size, followed by the sizes to grow or shrink to.
     pub nodes: Vec<usize>,
 }
 
 impl Experiment {
-    /// The same with at most so many requests of each kind, intervals and loads, and on small
-    /// rings: a quick look.
+    /// Shrinks the experiment for a quick run. It limits requests, intervals and loads by
+    /// `requests_max`, and keeps only small rings.
     #[must_use]
     pub fn shortened(mut self, requests_max: usize) -> Self {
         match &mut self.subject {

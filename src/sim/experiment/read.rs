@@ -1,4 +1,4 @@
-//! From an experiment file to an [`Experiment`], or everything that is wrong with the file.
+//! Parses an experiment file into an [`Experiment`], or reports all of its problems.
 
 use std::path::Path;
 
@@ -10,16 +10,16 @@ use super::plan::{
 };
 use crate::config::{ConfigError, Fault, Origin, Problem, ReadOrder};
 
-/// The most nodes: all of them run on one thread.
+/// The limit on nodes, because all of them run on one thread.
 const NODES_MAX: u64 = 64;
 
-/// The longest latency or pause, in ms: beyond it requests time out.
+/// The limit on a latency or pause, because requests time out beyond it.
 const WAIT_MAX_MS: u64 = 1_000;
 
-/// The most partitions of a ring that is only looked at.
+/// The limit on a ring's partitions.
 const PARTITIONS_MAX: u64 = 1 << 12;
 
-/// The most requests of one kind in one case.
+/// The limit on requests of one kind in one case.
 const REQUESTS_MAX: u64 = 1_000_000;
 
 /// What the panels of a plot may show.
@@ -48,11 +48,7 @@ enum ChoiceWord {
 }
 
 impl Experiment {
-    /// Reads a file.
-    ///
-    /// # Errors
-    ///
-    /// Every problem found, with its line.
+    /// Reads an experiment file. The error lists every problem with its line.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         match std::fs::read_to_string(path) {
             Ok(text) => Self::from_toml(path, &text),
@@ -64,11 +60,7 @@ impl Experiment {
         }
     }
 
-    /// Reads the text of a file that is called `path`.
-    ///
-    /// # Errors
-    ///
-    /// Every problem found, with its line.
+    /// Parses the text of an experiment file. `path` only names the file in errors.
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, ConfigError> {
         let reading = Reading::new(path, text);
         let table = reading.parse()?;
@@ -131,7 +123,7 @@ fn case(part: &Part<'_>, at: usize, base: &Setup) -> Case {
     Case { name, series, x, published, setup }
 }
 
-/// What `part` says, and `base` where it is silent.
+/// Reads a setup from `part`, with defaults from `base`.
 fn setup(part: &Part<'_>, base: &Setup) -> Setup {
     Setup {
         cluster: shape(&part.part("cluster"), base.cluster),
@@ -160,7 +152,7 @@ fn shape(part: &Part<'_>, base: Shape) -> Shape {
     shape
 }
 
-/// What goes together in a cluster.
+/// Checks that the settings of a cluster are consistent with each other.
 fn check(part: &Part<'_>, setup: &Setup) {
     let Shape { nodes, n, r, w, .. } = setup.cluster;
     let cluster = part.part("cluster");
@@ -272,7 +264,7 @@ fn key_choice(part: &Part<'_>, base: KeyChoice) -> KeyChoice {
     }
 }
 
-/// A fault goes into the cases that it names, or into all.
+/// Adds a fault to the cases that it names, or to all cases if it names none.
 fn strike(part: &Part<'_>, cases: &mut [Case]) {
     let kinds =
         [("crash", FaultKind::Crash), ("pause", FaultKind::Pause), ("cut", FaultKind::Cut), ("slow", FaultKind::Slow)];
@@ -317,7 +309,7 @@ fn plot(part: &Part<'_>) -> Plot {
     if is_lines { Plot::Lines { panels, x_label } } else { Plot::Distribution }
 }
 
-/// Rings to look at, one after another.
+/// Reads the partition counts to measure.
 fn ring_sizes(part: &Part<'_>, otherwise: &[u64]) -> Vec<u32> {
     let partitions = part.wholes("partitions", 8..=PARTITIONS_MAX, otherwise);
     if let Some(odd) = partitions.iter().find(|number| !number.is_power_of_two()) {

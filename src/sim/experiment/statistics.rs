@@ -1,25 +1,23 @@
-//! What many measured numbers say together.
+//! Summary statistics of measurements.
 
 use serde::Serialize;
 
-/// The usual figures of a set of numbers; all zero where there are none.
+/// The summary statistics of a sample. All are zero for an empty sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// How many there are.
     pub count: usize,
-    /// The mean.
     pub mean: f64,
-    /// The standard deviation of these numbers (not an estimate of a larger set's).
+    /// The population standard deviation, without Bessel's correction.
     pub deviation: f64,
-    /// The least.
+    /// The minimum.
     pub least: f64,
-    /// Half of them are no greater.
+    /// The median.
     pub p50: f64,
-    /// 99 of 100 are no greater.
+    /// The 99th percentile.
     pub p99: f64,
-    /// 999 of 1000 are no greater.
+    /// The 99.9th percentile.
     pub p999: f64,
-    /// The greatest.
+    /// The maximum.
     pub most: f64,
 }
 
@@ -28,33 +26,31 @@ pub struct Summary {
 pub struct Sample(Vec<f64>);
 
 impl Sample {
-    /// Sorts them, so that sums do not depend on the order in which they came.
+    /// Sorts the numbers, so that floating-point sums do not depend on their order of arrival.
     #[must_use]
     pub fn of(mut numbers: Vec<f64>) -> Self {
         numbers.sort_by(f64::total_cmp);
         Self(numbers)
     }
 
-    /// In ascending order.
     #[must_use]
     pub fn sorted(&self) -> &[f64] {
         &self.0
     }
 
-    /// The least of them that a share of `share` (0..=1) does not exceed; none: 0.
+    /// Returns the nearest-rank quantile for `share` (0..=1), or 0 for an empty sample.
     #[must_use]
     pub fn quantile(&self, share: f64) -> f64 {
         let rank = (share * self.0.len() as f64).ceil() as usize;
         self.0.get(rank.saturating_sub(1)).copied().unwrap_or_default()
     }
 
-    /// The mean; none: 0.
+    /// Returns the mean, or 0 for an empty sample.
     #[must_use]
     pub fn mean(&self) -> f64 {
         if self.0.is_empty() { 0.0 } else { self.0.iter().sum::<f64>() / self.0.len() as f64 }
     }
 
-    /// All figures.
     #[must_use]
     pub fn summary(&self) -> Summary {
         let mean = self.mean();

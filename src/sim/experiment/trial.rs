@@ -1,4 +1,4 @@
-//! One case of an experiment, from an empty cluster to what was measured.
+//! Runs one case of an experiment, from an empty cluster to its measurements.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -22,24 +22,19 @@ use crate::sim::world::network::Network;
 use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
 use crate::sim::world::trace::Trace;
 
-/// Before the first request, and between puts and gets, the nodes have this long to find each other
-/// and to finish what is under way.
+/// The pause before the first request and between phases, in which the nodes connect and finish
+/// pending work.
 const SETTLING: Duration = Duration::from_secs(3);
 
-/// Bound of the records that a node keeps in memory, in bytes.
+/// The size of each node's record cache.
 const CACHE_BYTES: u64 = 16 << 20;
 
-/// Bound of the hints that a node keeps, in bytes: more than any experiment makes.
+/// The limit on a node's hints, which no experiment reaches.
 const HINTS_MAX_BYTES: u64 = 1 << 30;
 
-/// The age from which a hint may be given up, in seconds: longer than any experiment.
+/// The age at which a hint may be dropped, which no experiment reaches.
 const HINTS_MAX_AGE_S: u64 = 86_400;
 
-/// Runs one case.
-///
-/// # Errors
-///
-/// The run could not be made.
 pub(super) fn run_case(seed: u64, case: &Case) -> Result<Trial, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     LocalSet::new().block_on(&runtime, story(seed, case))
@@ -104,12 +99,12 @@ async fn story(seed: u64, case: &Case) -> Result<Trial, SimError> {
     })
 }
 
-/// What all nodes have counted together, each since its last start.
+/// Sums a counter over all nodes. Each node counts from its last start.
 fn counted(cluster: &Cluster, count: impl Fn(&Metrics) -> u64) -> u64 {
     (0..cluster.count()).map(|at| count(cluster.metrics(at))).sum()
 }
 
-/// How long the phase took in which these operations were asked for.
+/// Returns the duration of the phase in which these operations were sent.
 fn seconds_of(setup: &Setup, operation: Operation, seconds: &[f64]) -> f64 {
     let is_last = operation == Operation::Get && setup.workload.order == Order::Phases;
     let phase = if is_last { seconds.last() } else { seconds.first() };
@@ -122,17 +117,17 @@ fn figures(measured: Measured, seconds: f64) -> Figures {
     Figures { sample, failed: measured.failed, per_second, floor_ms }
 }
 
-/// A cluster in which nothing happens that the file does not say.
+/// Returns a plan with no faults or costs other than those in the experiment file.
 fn plan(setup: &Setup) -> Plan {
     let (latency_min_ms, latency_max_ms) = (setup.disk.sync_least_ms, setup.disk.sync_most_ms);
-    // A group that is divided costs a sync more, which the file does not say.
+    // Splitting a commit group would cost an extra sync that the file does not specify.
     let disk = DiskHabits { latency_min_ms, latency_max_ms, divides_instants: false };
     let shape = setup.cluster;
     Plan {
         nodes: shape.nodes,
         partitions: shape.partitions,
-        // What is measured are requests, and not how long the first comparison of all replicas
-        // keeps the processors busy.
+        // The experiment measures requests, so the first anti-entropy round must not keep the
+        // processors busy.
         compared_every_s: None,
         workers: 1,
         n: shape.n,
@@ -151,7 +146,7 @@ fn plan(setup: &Setup) -> Plan {
     }
 }
 
-/// What begins and ends when.
+/// The starts (`true`) and ends (`false`) of the planned faults, in order of time.
 struct Schedule(VecDeque<(Instant, PlannedFault, bool)>);
 
 impl Schedule {
@@ -169,7 +164,7 @@ impl Schedule {
         self.0.front().map(|(due, ..)| *due)
     }
 
-    /// Lets the next one happen.
+    /// Starts or ends the next fault.
     async fn strike(&mut self, cluster: &mut Cluster, network: &Network) {
         let Some((_, PlannedFault { kind, node, .. }, begins)) = self.0.pop_front() else { return };
         let addresses = cluster.addresses();

@@ -1,4 +1,4 @@
-//! Sets of small numbers, as the bits of words.
+//! A bit set.
 
 /// A set of small numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ impl Bits {
         self.0.get(number / 64).is_some_and(|word| word >> (number % 64) & 1 == 1)
     }
 
-    /// Adds all that is in `others`.
+    /// Adds all members of `others`.
     pub(crate) fn extend(&mut self, others: &Self) {
         if self.0.len() < others.0.len() {
             self.0.resize(others.0.len(), 0);
@@ -25,7 +25,7 @@ impl Bits {
         self.0.iter_mut().zip(&others.0).for_each(|(ours, theirs)| *ours |= theirs);
     }
 
-    /// What is in this set and not in `others`, in order.
+    /// Returns the members of this set that are not in `others`, in ascending order.
     pub(crate) fn without<'a>(&'a self, others: &'a Self) -> impl Iterator<Item = usize> + 'a {
         let left = self.0.iter().enumerate().map(|(at, word)| (at, word & !others.0.get(at).unwrap_or(&0)));
         left.flat_map(|(at, word)| (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit))

@@ -1,29 +1,29 @@
-//! What clients did with one key after another. What must follow from it is in `rules`.
+//! The history of client operations on each key. The invariants that it must obey are in `rules`.
 //!
 //! ```text
-//!   a write supersedes what its context covers, and what that superseded: its past
+//!   the past of a write = the writes that its context covers, and their pasts
 //! ```
 //!
-//! Every write has a name of its own; the name of a delete is never shown. A write without an
-//! answer may be shown or not.
+//! A write supersedes its past. Every write has a unique name, and reads never return the name of a
+//! delete. A write that got no reply may or may not be visible.
 
 use std::collections::BTreeMap;
 
 use super::rules;
 use super::writes::{Intent, KeyHistory, Outcome, Promises, Reading, Shown, Write};
 
-/// Something that must not happen, and did.
+/// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The key concerned; none: the cluster as a whole.
+    /// The affected key, or `None` for the cluster as a whole.
     pub key: Option<String>,
-    /// The write concerned, if it is one.
+    /// The name of the affected write, if any.
     pub write: Option<String>,
     /// What happened.
     pub what: String,
 }
 
-/// The writes of all keys, and the violations that have shown.
+/// The writes of all keys, and the violations found so far.
 pub struct History {
     promises: Promises,
     keys: BTreeMap<String, KeyHistory>,
@@ -33,13 +33,12 @@ pub struct History {
 }
 
 impl History {
-    /// Nothing has happened.
     #[must_use]
     pub fn new(promises: Promises) -> Self {
         Self { promises, keys: BTreeMap::new(), reads: 0, most_siblings: 0, violations: Vec::new() }
     }
 
-    /// Before a write is sent: from here on it may be seen.
+    /// Records a write before it is sent. From now on reads may return it.
     pub fn begin_write(&mut self, key: &str, intent: Intent, now_ms: u64) {
         let history = self.keys.entry(key.to_owned()).or_default();
         let covered: Vec<usize> = intent.covers.iter().filter_map(|name| history.places.get(name).copied()).collect();
@@ -56,14 +55,15 @@ impl History {
         });
     }
 
-    /// The same write is sent once more.
+    /// Records that a write is sent a second time.
     pub fn resend(&mut self, key: &str, name: &str) {
         if let Some(write) = self.write_mut(key, name) {
             write.is_resent = true;
         }
     }
 
-    /// Its answer. Of a write that was sent twice it cannot be said that it was not done.
+    /// Records a write's outcome. A resent write is never known to be unapplied, because its first
+    /// attempt may have succeeded.
     pub fn end_write(&mut self, key: &str, name: &str, outcome: Outcome, now_ms: u64) {
         let Some(history) = self.keys.get_mut(key) else { return };
         let Some(at) = history.places.get(name).copied() else { return };
@@ -92,7 +92,7 @@ impl History {
         history.places.get(name).map(|at| history.writes[*at].began_ms)
     }
 
-    /// Before a read is sent.
+    /// Captures what is known before a read is sent.
     #[must_use]
     pub fn begin_read(&self, key: &str, now_ms: u64) -> Reading {
         let Some(history) = self.keys.get(key) else { return Reading { began_ms: now_ms, ..Reading::default() } };
@@ -101,7 +101,7 @@ impl History {
         Reading { began_ms: now_ms, acknowledged: history.acknowledged.clone(), deleted: history.past_of(deletes) }
     }
 
-    /// What a read has shown.
+    /// Checks the result of a read.
     pub fn read(&mut self, key: &str, shown: &[Shown], reading: &Reading, now_ms: u64) {
         self.reads += 1;
         self.most_siblings = self.most_siblings.max(shown.len());
@@ -113,8 +113,8 @@ impl History {
         self.report_all(key, found);
     }
 
-    /// What a read of all replicas has shown after everything was healed and quiet: nothing may be
-    /// missing.
+    /// Checks the final read from all replicas of the healed, idle cluster. No acknowledged write
+    /// may be missing from it.
     pub fn last_read(&mut self, key: &str, shown: &[Shown], now_ms: u64) {
         let reading = self.begin_read(key, now_ms);
         self.reads += 1;
@@ -133,13 +133,12 @@ impl History {
         self.keys.keys().cloned().collect()
     }
 
-    /// What has been found so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
 
-    /// Adds what another check has found.
+    /// Adds a violation that another checker found.
     pub fn report(&mut self, key: Option<&str>, write: Option<&str>, what: String) {
         let (key, write) = (key.map(str::to_owned), write.map(str::to_owned));
         self.violations.push(Violation { key, write, what });
@@ -158,7 +157,7 @@ impl History {
     }
 }
 
-/// Each rule is kept by an example and broken by another.
+/// Each rule has one example that satisfies it and one that violates it.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -176,8 +175,8 @@ mod tests {
         nobody_writes_blindly: false,
     };
 
-    /// Name, whether it deletes, what it covers, what became of it. A write takes from one hundred
-    /// milliseconds to the next.
+    /// For each write: its name, whether it is a delete, the writes that it covers, and its
+    /// outcome. Writes begin 100 ms apart and do not overlap.
     type Example<'a> = &'a [(&'a str, bool, &'a [&'a str], Outcome)];
 
     fn set(names: &[&str]) -> BTreeSet<String> {
@@ -201,7 +200,7 @@ mod tests {
         Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_u64(time) }
     }
 
-    /// The names are shown with dots of their own.
+    /// Returns versions with these names and distinct dots.
     fn shown(names: &[&str]) -> Vec<Shown> {
         let one = |(at, name): (usize, &&str)| Shown {
             name: (*name).to_owned(),

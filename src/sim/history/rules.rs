@@ -1,15 +1,15 @@
-//! What must follow from the writes of a key, whatever went wrong.
+//! The invariants that the reads of a key must obey under any fault.
 //!
 //! ```text
-//!   in every read       nothing is shown beside what supersedes it, twice, after its time, or
-//!                       without having been written; a value is what was written; a dot names one
-//!                       write; siblings are no more than writers that did not see each other
-//!   in the last one,    every acknowledged write is shown, or superseded by what is shown or by a
-//!   and in each where   delete, or expired; nothing is shown that an acknowledged delete has
-//!   R + W > N holds     superseded
+//!   every read          No version is returned twice, after it expired, beside a write that
+//!                       supersedes it, or without having been written. Values are unaltered.
+//!                       A dot names one write. Siblings do not outnumber concurrent writers.
+//!   the final read,     Every acknowledged write is returned, has expired, or is superseded by a
+//!   and every read      returned write or by a delete. No write is returned that an acknowledged
+//!   if R + W > N        delete has superseded.
 //! ```
 //!
-//! Each rule answers with the write that is concerned and what is wrong.
+//! Each rule returns the names of the offending writes, each with a description.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::writes::{KeyHistory, Outcome, Promises, Reading, Shown, Write};
 
 type Found = Vec<(String, String)>;
 
-/// What no read may show.
+/// Checks the invariants that hold for every read.
 pub(crate) fn contradictions(
     history: &mut KeyHistory,
     promises: &Promises,
@@ -36,8 +36,7 @@ pub(crate) fn contradictions(
             continue;
         };
         let write = &history.writes[at];
-        // The second copy of a write that was sent twice has a dot of its own, which no client has
-        // read.
+        // The second copy of a resent write has its own dot, which no client has read.
         if superseded.contains(at) && !write.is_resent {
             wrong("is shown beside what supersedes it".to_owned());
         }
@@ -63,8 +62,8 @@ pub(crate) fn contradictions(
     found
 }
 
-/// A client that hands back what it has read has one version beside those whose fate it never
-/// learned.
+/// Checks the number of siblings. A client that always sends back its context leaves one version,
+/// plus one for each write whose outcome it never learned.
 fn crowd(history: &KeyHistory, promises: &Promises, shown: &[Shown]) -> Option<(String, String)> {
     if !(promises.nobody_writes_blindly && promises.reads_see_acknowledged) {
         return None;
@@ -77,8 +76,7 @@ fn crowd(history: &KeyHistory, promises: &Promises, shown: &[Shown]) -> Option<(
         .then(|| (last.name.clone(), format!("{} siblings of {writers} writers: {:?}", shown.len(), names(shown))))
 }
 
-/// What a read has to show because it was acknowledged before, and what it must not show because it
-/// was deleted before.
+/// Checks that a read reflects all writes and deletes that were acknowledged before it began.
 pub(crate) fn staleness(
     history: &KeyHistory,
     promises: &Promises,
@@ -110,20 +108,20 @@ fn may_hide(write: &Write, promises: &Promises, now_ms: u64) -> bool {
     hides && write.outcome != Outcome::NotApplied
 }
 
-/// From when on a value that expires may be hidden.
+/// Returns the earliest time at which an expiring value may be hidden.
 fn hidden_from_ms(write: &Write, promises: &Promises) -> Option<u64> {
     let ttl_ms = write.intent.ttl_ms?;
     Some(promises.clock_error_max_ms.map_or(0, |error_ms| (write.began_ms + ttl_ms).saturating_sub(error_ms)))
 }
 
-/// Until when a value that expires may be shown. It is unknown when a write without an answer was
-/// done.
+/// Returns the latest time at which an expiring value may be visible. There is none for a write
+/// without a reply, because it may have been applied at any time.
 fn shown_until_ms(write: &Write, promises: &Promises) -> Option<u64> {
     let (ttl_ms, done_ms) = (write.intent.ttl_ms?, write.acknowledged_ms.filter(|_| !write.is_resent)?);
     promises.clock_error_max_ms.map(|error_ms| done_ms + ttl_ms + error_ms)
 }
 
-/// Sets: what was added is in one of the versions, unless a client took it out.
+/// Checks that every element added to a set is in one of its versions, unless a client removed it.
 pub(crate) fn lost_elements(history: &KeyHistory, shown: &[Shown]) -> Found {
     let kept: BTreeSet<&String> = shown.iter().flat_map(|one| &one.elements).collect();
     let removed = |write: &&Write| write.outcome != Outcome::NotApplied;

@@ -1,60 +1,58 @@
-//! What clients wrote to one key, and what they were shown.
+//! The writes that clients made to one key, and the versions that they read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::bits::Bits;
 use crate::dynamo::versions::version::Dot;
 
-/// What became of a write.
+/// The outcome of a write, as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It must never be lost.
+    /// The write must never be lost.
     Acknowledged,
-    /// It is unknown.
+    /// The write may or may not have been applied.
     Unknown,
-    /// The answer was that nothing was written.
+    /// The reply guaranteed that nothing was written.
     NotApplied,
 }
 
 /// A write as its author describes it.
 #[derive(Clone, Debug, Default)]
 pub struct Intent {
-    /// Its name.
+    /// The write's unique name.
     pub name: String,
-    /// Who writes.
+    /// The name of the client.
     pub author: String,
-    /// Whether it is a delete.
     pub deletes: bool,
-    /// The names that its context covers.
+    /// The names of the writes that its context covers.
     pub covers: BTreeSet<String>,
-    /// Hidden after so many milliseconds.
+    /// The value expires after this time.
     pub ttl_ms: Option<u64>,
-    /// What the value contains, where it is a set.
+    /// The value's elements, if it is a set.
     pub elements: BTreeSet<String>,
-    /// What its author took out of the set.
+    /// The element that the client removed from the set.
     pub removes: Option<String>,
 }
 
-/// A version that a read has shown.
+/// A version that a read returned.
 #[derive(Clone, Debug)]
 pub struct Shown {
     /// The name of the write.
     pub name: String,
-    /// Its dot.
     pub dot: Dot,
-    /// What the value contains, where it is a set.
+    /// The value's elements, if it is a set.
     pub elements: BTreeSet<String>,
 }
 
-/// What a run promises its clients.
+/// The guarantees that clients have in a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Promises {
-    /// R + W > N among primaries, and no disk forgets: a read sees every write that was
-    /// acknowledged before it began.
+    /// Whether a read sees every write that was acknowledged before it began. This needs R + W > N
+    /// among primaries, and disks that keep their writes.
     pub reads_see_acknowledged: bool,
-    /// What was acknowledged is there in the end.
+    /// Whether every acknowledged write survives until the end of the run.
     pub keeps_acknowledged: bool,
-    /// How far the clocks of two nodes may be apart, in ms; none: too far to say when a value
+    /// How far apart the clocks of two nodes may be. `None` means too far to predict when a value
     /// expires.
     pub clock_error_max_ms: Option<u64>,
     /// No client writes without having read.
@@ -67,7 +65,7 @@ pub(crate) struct Write {
     pub(crate) outcome: Outcome,
     pub(crate) began_ms: u64,
     pub(crate) acknowledged_ms: Option<u64>,
-    /// It was sent a second time, and may be there twice.
+    /// Whether the write was sent a second time, and so may be stored twice.
     pub(crate) is_resent: bool,
 }
 
@@ -76,13 +74,13 @@ pub(crate) struct Write {
 pub(crate) struct KeyHistory {
     pub(crate) writes: Vec<Write>,
     pub(crate) places: BTreeMap<String, usize>,
-    /// Whose dot each one is.
+    /// For each dot, the index of its write.
     pub(crate) dots: BTreeMap<Dot, usize>,
     pub(crate) acknowledged: Bits,
 }
 
 impl KeyHistory {
-    /// What these writes have superseded, directly or not.
+    /// Returns the writes that these writes supersede, directly or indirectly.
     pub(crate) fn past_of(&self, writes: impl IntoIterator<Item = usize>) -> Bits {
         let mut past = Bits::default();
         writes.into_iter().for_each(|at| past.extend(&self.writes[at].past));
@@ -95,6 +93,6 @@ impl KeyHistory {
 pub struct Reading {
     pub(crate) began_ms: u64,
     pub(crate) acknowledged: Bits,
-    /// What acknowledged deletes have superseded.
+    /// The writes that acknowledged deletes have superseded.
     pub(crate) deleted: Bits,
 }

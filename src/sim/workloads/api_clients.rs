@@ -29,13 +29,12 @@ const CLIENTS: usize = 3;
 /// How many items are in use at a time.
 const SLOTS: usize = 3;
 
-/// In each round all clients turn to the same item, so that their requests overlap.
+/// In each round all clients use the same item, so that their requests overlap.
 const ROUND_MS: u64 = 2_000;
 
 /// The most requests that a client sends in a round.
 const BURST_MAX: usize = 3;
 
-/// A client waits this long for an answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// An item is replaced by a new one after so many operations. That leaves room in its history for
@@ -52,7 +51,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 /// The pause before a request that must succeed is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// What has been done to one item.
+/// The operations on one item.
 #[derive(Default)]
 struct ItemHistory {
     id: String,
@@ -61,7 +60,7 @@ struct ItemHistory {
     /// Counts calls and returns, which orders them also within one virtual millisecond.
     clock: Cell<u64>,
     operations: RefCell<Vec<Operation>>,
-    /// The state after the operation that returned last. Conditions ask for it.
+    /// The state after the operation that returned last. Conditional requests expect this state.
     likely_state: Cell<State>,
 }
 
@@ -93,7 +92,8 @@ pub(crate) struct ApiClients {
     stage: Stage,
     ports: ApiPorts,
     workers: usize,
-    /// Each request is delayed by up to this, in ms, so that it meets others at any of their steps.
+    /// The longest random delay before a request, which lets it interleave with any step of the
+    /// others.
     delay_max_ms: u64,
     rng: StdRng,
     /// The first [`SLOTS`] items are in use, the others are full.
@@ -106,7 +106,7 @@ impl ApiClients {
         Self { stage, ports, workers: plan.workers, delay_max_ms, rng, items: RefCell::default() }
     }
 
-    /// Creates the table, and runs the clients until it is time to leave.
+    /// Creates the table, and runs the clients until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         let mut rng = part_of(&mut self.rng);
         // `CreateTable` would give the table a random UUID, and the run would not repeat.
@@ -116,7 +116,7 @@ impl ApiClients {
             if self.stage.over.get() {
                 return self;
             }
-            // The metadata tell whether it was done.
+            // The reply is ignored, because the metadata shows whether the table exists.
             let node = rng.random_range(0..self.stage.addresses.len());
             self.stage.ask("api-client", node, rng.random(), &create).await;
             sleep(RETRY_PAUSE).await;
@@ -162,7 +162,7 @@ impl ApiClients {
         Rc::clone(&items[slot])
     }
 
-    /// Any worker of any node, if that node runs.
+    /// Connects to a random worker of a random node, if that node is running.
     fn connect(&self, rng: &mut StdRng) -> Option<(usize, ApiPort)> {
         let node = rng.random_range(0..self.stage.addresses.len());
         Some((node, self.ports.connect(node, rng.random_range(0..self.workers))?))

@@ -30,7 +30,7 @@ pub(crate) struct ItemRequest {
     pub(crate) in_transaction: bool,
 }
 
-/// What an answer says.
+/// The meaning of a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// The request took effect, in a state that meets this precondition.
@@ -86,7 +86,7 @@ impl ItemRequest {
             Operation::TransactWriteItems => return json!({ "TransactItems": [{ self.action(): body }] }),
             Operation::GetItem => body["ConsistentRead"] = json!(true),
             Operation::UpdateItem => body["ReturnValues"] = json!("ALL_OLD"),
-            // Puts and deletes ask for nothing, because that might change the path that they take.
+            // Puts and deletes request no return values, because that might change their code path.
             _ => {}
         }
         body

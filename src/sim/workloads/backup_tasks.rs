@@ -1,4 +1,4 @@
-//! Has a node work with backups or archives, and reads what came of it.
+//! Runs backup and archive tasks on a node, and reads their results.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::messages::TraceId;
 use crate::messages::backup::{BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
 use crate::messages::client::Scan;
 
-/// A task that has not come to an end by then never will: its node is gone.
+/// A task that has not finished within this time never will, because its node is gone.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// What came of a task; `None`: that is not known.
+/// Runs a task on a node and waits for its result. Returns `None` if the outcome is unknown.
 pub(crate) async fn carry_out(
     stage: &Stage,
     rng: &mut StdRng,
@@ -29,7 +29,7 @@ pub(crate) async fn carry_out(
         sleep(Duration::from_millis(200)).await;
         match stage.ask("archivist", node, rng.random(), &DescribeBackupTask { number }).await {
             Some(Ok(Some(BackupProgress { ended: Some(outcome), .. }))) => return Some(outcome),
-            // It has begun anew, and knows nothing of it.
+            // The node has restarted and does not know the task.
             Some(Ok(None)) => return None,
             _ => {}
         }
@@ -37,7 +37,7 @@ pub(crate) async fn carry_out(
     None
 }
 
-/// The items of the table that a restore makes in a healed cluster. A failure is reported.
+/// Runs a restore in a healed cluster and returns the table's items. A failure is a violation.
 pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, table: &str) -> Option<Vec<Item>> {
     let node = stage.roster.serving().first().copied().unwrap_or_default();
     let read = async {
@@ -48,7 +48,7 @@ pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, 
             let scan =
                 Scan { trace, table, cursor: cursor.clone(), until: None, limit: 1_000, r: None, timeout_ms: None };
             let reply = stage.ask("archivist", node, rng.random(), &scan).await.ok_or("the node is gone")?;
-            // Now and then a message takes too long in a healed network, too.
+            // A request occasionally times out even in a healed network.
             if reply.is_err() && began.elapsed() < PATIENCE {
                 sleep(Duration::from_millis(200)).await;
                 continue;
@@ -66,7 +66,7 @@ pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, 
     read.await.map_err(|why| stage.report(format!("{table} cannot be restored after the healing: {why}"))).ok()
 }
 
-/// The items that a restore would put.
+/// Returns the items that a restore would write.
 pub(crate) fn items_of(mut entries: impl Entries) -> Result<Vec<Item>, FolderError> {
     let mut items = Vec::new();
     while let Some(next) = entries.next_entries()? {

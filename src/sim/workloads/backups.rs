@@ -1,11 +1,11 @@
-//! Archivists take backups through any node while things go wrong. Money moves between accounts by
-//! transactions at the same time, so a backup that is not of one instant holds another sum.
+//! Takes backups through random nodes during faults. The bank workload transfers money at the same
+//! time, so a backup that is not a consistent snapshot has the wrong total.
 //!
 //! ```text
-//!   every backup        each account that it has counts for what all began with, and a mark that
-//!                       was written before is in it
-//!                       the chronicle is as the model was
-//!   everything healed   one can be taken soon, and the cluster restores any of them
+//!   every backup        its accounts add up to their opening balances
+//!                       it contains a marker that was written before it
+//!                       its copy of the modelled table matches the `TableModel`
+//!   everything healed   a backup succeeds soon, and the cluster can restore a random one
 //! ```
 
 use std::collections::BTreeMap;
@@ -35,21 +35,21 @@ const PAUSE_MS: std::ops::Range<u64> = 1_000..15_000;
 /// After everything is healed, a backup can be taken within this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 
-/// The key of what is written before each backup.
+/// The key prefix of the marker item that is written before each backup.
 const MARK: &str = "archivists-mark";
 
-/// All who take backups.
+/// Takes backups and checks their contents.
 pub(crate) struct Archivists {
     stage: Stage,
     rng: StdRng,
     folder: PathBuf,
     chronicle: Chronicle,
-    /// A disk may be made to forget what was acknowledged.
+    /// Whether a disk may lose acknowledged writes in this run.
     may_forget: bool,
     taken: u64,
-    /// The backups that have the chronicle, and between which times their instants lie.
+    /// The backups that contain the modelled table, each with the time range of its snapshot.
     instants: Vec<(String, [u64; 2])>,
-    /// All copies of an item are damaged. Until it is written anew no backup can be taken.
+    /// Whether all copies of an item are damaged. Then backups fail until the item is rewritten.
     is_rotten: bool,
 }
 
@@ -59,7 +59,7 @@ impl Archivists {
         Self { stage, rng, folder, chronicle, instants: Vec::new(), may_forget, taken: 0, is_rotten: false }
     }
 
-    /// Works until it is time to leave.
+    /// Takes backups until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         while !self.stage.over.get() {
             sleep(Duration::from_millis(self.rng.random_range(PAUSE_MS))).await;
@@ -69,10 +69,10 @@ impl Archivists {
         self
     }
 
-    /// After everything is healed.
+    /// Checks that the healed cluster can take a backup and restore one.
     pub(crate) async fn conclude(mut self) {
         let healed = Instant::now();
-        // A member that waits for its replacement is missing at the instant.
+        // A dead member that awaits its replacement cannot take part in the snapshot.
         while !self.stage.roster.lacks_a_member() {
             let node = self.stage.roster.serving().first().copied().unwrap_or_default();
             if self.back_up(node).await || self.is_rotten {
@@ -85,7 +85,7 @@ impl Archivists {
         }
     }
 
-    /// Whether there is a backup now.
+    /// Takes a backup and checks it. Returns whether the backup was taken.
     async fn back_up(&mut self, node: usize) -> bool {
         self.taken += 1;
         let (name, mark) = (format!("backup-{}", self.taken), self.taken);
@@ -122,7 +122,7 @@ impl Archivists {
         }
     }
 
-    /// Whether it is acknowledged.
+    /// Writes a marker item. Returns whether the write was acknowledged.
     async fn mark(&mut self, node: usize, mark: u64) -> bool {
         let key = AttributeValue::S(format!("{MARK}-{mark}"));
         let item = Item::from_iter([("key", key)]).to_bytes();

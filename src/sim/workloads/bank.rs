@@ -1,9 +1,9 @@
-//! Tellers: money moves between accounts by transactions, through any node, while things go wrong,
-//! and is counted at the same time.
+//! Transfers money between accounts in transactions, through random nodes and during faults, and
+//! reads the total at the same time.
 //!
 //! ```text
-//!   every count         the sum is what it was, unless a disk has been made to forget
-//!   everything healed   it can be counted soon, and the table of transactions empties
+//!   every read          the total is unchanged, unless a disk has lost writes
+//!   everything healed   the total can be read soon, and the table of transactions empties
 //! ```
 
 use std::time::Duration;
@@ -30,19 +30,19 @@ pub(crate) const TABLE: &str = "accounts";
 const ACCOUNTS: usize = 5;
 pub(crate) const BALANCE: i64 = 100;
 
-/// After everything is healed, the money can be counted, and nothing is left of transactions,
-/// within this time: those that no request meets are aborted when their deadline is over and the
-/// recovery comes by.
+/// After everything is healed, the total can be read and all transactions are cleaned up within
+/// this time. A transaction that no request runs into is aborted only by the recovery scan after
+/// its deadline.
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
 
-/// All clients that move and count money.
+/// The client that transfers money and checks the total.
 pub(crate) struct Tellers {
     stage: Stage,
     rng: StdRng,
-    /// A disk may be made to forget what was acknowledged.
+    /// Whether a disk may lose acknowledged writes in this run.
     may_forget: bool,
-    /// Otherwise a replica that a full disk kept from deleting the record of a transaction keeps
-    /// it.
+    /// Whether anti-entropy runs. Without it, a replica keeps a transaction record that it could
+    /// not delete because its disk was full.
     are_compared: bool,
     /// Whether all accounts have been opened.
     is_open: bool,
@@ -54,7 +54,7 @@ impl Tellers {
         Self { stage, rng, may_forget, are_compared: plan.compared_every_s.is_some(), is_open: false }
     }
 
-    /// Works until it is time to leave.
+    /// Transfers money and checks the total until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         self.is_open = self.open_accounts().await;
         while self.is_open && !self.stage.over.get() {
@@ -69,7 +69,7 @@ impl Tellers {
         self
     }
 
-    /// A run in which that does not succeed has no money.
+    /// Creates the table and the accounts. If that fails, the run has no bank workload.
     async fn open_accounts(&mut self) -> bool {
         let Ok(name) = TableName::new(TABLE) else { return false };
         let schema = TableSchema { name, conflict: Conflict::Lww, ..TableSchema::kv() };
@@ -105,7 +105,7 @@ impl Tellers {
         }
     }
 
-    /// Whether it could be counted.
+    /// Reads all balances and checks their total. Returns whether the read succeeded.
     async fn count(&mut self, node: usize) -> bool {
         let keys = (0..ACCOUNTS).map(|number| (TABLE.to_owned(), key(number).to_bytes())).collect();
         let get = TransactGet { trace: TraceId(self.rng.random()), keys, timeout_ms: None };
@@ -121,7 +121,7 @@ impl Tellers {
         true
     }
 
-    /// After everything is healed.
+    /// Checks that the healed cluster can read the total and cleans up all transactions.
     pub(crate) async fn conclude(mut self) {
         let healed = Instant::now();
         while self.is_open && healed.elapsed() < RECOVERY_MAX {
@@ -138,7 +138,7 @@ impl Tellers {
         }
     }
 
-    /// How many transactions have not come to an end.
+    /// Counts the unfinished transactions.
     async fn left_over(&mut self, node: usize) -> Option<usize> {
         let (mut left, mut cursor) = (0, None);
         loop {

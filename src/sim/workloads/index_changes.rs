@@ -1,7 +1,8 @@
-//! The librarian: a second index of the scribes' pages comes and goes while they write.
+//! Repeatedly adds and drops a second index on the table of the last-write-wins workload, while
+//! that workload writes.
 //!
 //! ```text
-//!   add ──▶ each node enters the pages that it holds, while others are put ──▶ drop ──▶ entries go
+//!   add ──▶ each node indexes its pages, while writes continue ──▶ drop ──▶ entries are deleted
 //! ```
 
 use std::time::Duration;
@@ -16,13 +17,13 @@ use crate::item::{Billing, IndexSchema, KeyAttribute, KeyKind, Projected, Settin
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::metadata::TableChange;
 
-/// No write changes the entry of a page.
+/// An index on the key, so that no write changes a page's entry.
 const INDEX: &str = "by-key";
 
 /// The time between two changes, in ms.
 const PAUSE_MS: std::ops::Range<u64> = 2_000..20_000;
 
-/// Adds and drops it until everything is healed.
+/// Adds and drops the index until everything is healed.
 pub(crate) async fn arrange(stage: Stage, table: TableName, mut rng: StdRng) {
     let mut is_there = false;
     while !stage.at_rest.get() {
@@ -30,7 +31,7 @@ pub(crate) async fn arrange(stage: Stage, table: TableName, mut rng: StdRng) {
         let change = if is_there { SettingChange::DropIndex(INDEX.to_owned()) } else { addition() };
         let change = ChangeTables { change: TableChange::Configure { table: table.clone(), changes: vec![change] } };
         let node = rng.random_range(0..stage.addresses.len());
-        // What is refused has been done before: by a change whose answer was lost.
+        // A refusal means that an earlier attempt succeeded and its reply was lost.
         if let Some(Ok(_) | Err(CallError::Refused(ChangeError::Refused(_)))) =
             stage.ask("librarian", node, rng.random(), &change).await
         {

@@ -1,4 +1,4 @@
-//! What clients do.
+//! Clients that get, put and delete keys in the pattern of the plan's [`Workload`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,25 +10,24 @@ use tokio::time::sleep;
 use super::session::{Seen, Session, Value};
 use crate::sim::world::swarm::{Plan, Workload};
 
-/// The longest life of a value that expires, in ms.
+/// The longest TTL of an expiring value.
 const TTL_MAX_MS: u64 = 20_000;
 
-/// A client at work.
+/// One client of the key-value workload.
 pub struct Player {
     session: Session,
     workload: Workload,
-    /// By key, what its last put or read has left it.
+    /// For each key, the context from the client's last put or read.
     tokens: BTreeMap<String, Seen>,
 }
 
 impl Player {
-    /// A client that does what the plan says.
     #[must_use]
     pub fn new(session: Session, plan: &Plan) -> Self {
         Self { session, workload: plan.workload, tokens: BTreeMap::new() }
     }
 
-    /// Does one thing after another until it is time to leave.
+    /// Sends one request after another until the run ends.
     pub async fn play(mut self, plan: Plan) {
         while !self.session.stage.over.get() {
             sleep(Duration::from_millis(self.session.rng.random_range(1..=plan.think_max_ms))).await;
@@ -43,7 +42,7 @@ impl Player {
         }
     }
 
-    /// By Zipf's law: the key at place i is used in proportion to (i + 1)^-skew.
+    /// Draws a key by Zipf's law: key i has the weight (i + 1)^-skew.
     fn key(&mut self, keys: usize, skew: f64) -> usize {
         let weight = |at: usize| ((at + 1) as f64).powf(-skew);
         let mut left = self.session.rng.random::<f64>() * (0..keys).map(weight).sum::<f64>();

@@ -1,13 +1,13 @@
-//! Scribes: whole pages are put, and changed in turn, through any node, in a table where the last
-//! write wins; and each read of a page must find what was written last.
+//! Overwrites a few items ("pages") of a last-write-wins table through random nodes, with plain
+//! puts and through the sequencer. Each read must return the latest write.
 //!
 //! ```text
 //!   a put, acknowledged ──▶ another one through a node whose clock is behind, acknowledged
 //!                       ──▶ a read shows the second
 //! ```
 //!
-//! A write that was acknowledged before another one began is not shown once that one is
-//! acknowledged. A write without an answer may be shown at any time.
+//! If write A was acknowledged before write B began, no read may return A once B is acknowledged. A
+//! write that got no reply may become visible at any time.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -35,17 +35,16 @@ use crate::sim::world::swarm::Plan;
 pub(crate) const TABLE: &str = "pages";
 const PAGES: usize = 3;
 
-/// By the shelf on which the latest number belongs.
+/// An index on a page's `shelf`, which is derived from the number of its latest write.
 pub(crate) const INDEX: &str = "by-shelf";
 pub(crate) const SHELVES: usize = 2;
 
-/// How many write.
 const SCRIBES: usize = 2;
 
-/// One scribe does so many things at once at most, each as soon as the one before is done.
+/// The most operations that a client sends back to back.
 const BURST_MAX: u32 = 4;
 
-/// What has been done to a page, each thing at a moment of its own.
+/// The writes of each page. A logical clock gives every event its own moment.
 #[derive(Default)]
 struct Pages {
     moment: u64,
@@ -64,7 +63,7 @@ impl Pages {
         self.moment
     }
 
-    /// The number of the write: what is put on the page.
+    /// Records a new write and returns its number, which is also the value that it stores.
     fn begin(&mut self, page: usize) -> usize {
         let began = self.now();
         self.pages[page].push(Write { began, acknowledged: None, is_refused: false });
@@ -81,7 +80,8 @@ impl Pages {
         }
     }
 
-    /// What is wrong with a read that began at this moment and shows this write.
+    /// Checks a read that began at `began` and returned the write `shown`. Returns the violation,
+    /// if any.
     fn objection(&self, page: usize, began: u64, shown: Option<usize>) -> Option<String> {
         let writes = &self.pages[page];
         let known = |write: &Write| write.acknowledged.is_some_and(|moment| moment < began);
@@ -103,7 +103,7 @@ impl Pages {
     }
 }
 
-/// One who writes and reads.
+/// A client that writes and reads pages.
 struct Scribe {
     stage: Stage,
     rng: StdRng,
@@ -111,9 +111,9 @@ struct Scribe {
     pages: Rc<RefCell<Pages>>,
 }
 
-/// All of them, until it is time to leave. Where reads need not see what was acknowledged there are
-/// none, nor where a disk may forget: then a majority that has a write and one that is asked for it
-/// may have no node in common that remembers.
+/// Runs all clients until the run ends. Does nothing if reads need not see acknowledged writes, or
+/// if a disk may lose writes. In the latter case a write quorum and a read quorum may share no node
+/// that still has the write.
 pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
     let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
     let is_promised = plan.promises().reads_see_acknowledged && plan.n >= 3 && !may_forget;
@@ -183,7 +183,7 @@ impl Scribe {
         self.end(node, page, number, outcome, "put");
     }
 
-    /// The same by a change that is put in order.
+    /// Overwrites a page through its sequencer.
     async fn change(&mut self, node: usize, page: usize) {
         let number = self.pages.borrow_mut().begin(page);
         let (trace, table, key) = (TraceId(self.rng.random()), TABLE.to_owned(), key(page).to_bytes());
@@ -221,7 +221,6 @@ impl Scribe {
     }
 }
 
-/// The keys of all pages.
 pub(crate) fn page_keys() -> impl Iterator<Item = Key> {
     (0..PAGES).map(key)
 }

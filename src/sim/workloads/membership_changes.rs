@@ -1,5 +1,5 @@
-//! Operators who change the members while things go wrong: they join, replace and let go of nodes
-//! through whichever node answers, and hold the cluster to what it has answered.
+//! Joins, replaces and removes nodes during faults, through random members. Checks that every
+//! acknowledged change stays in effect.
 //!
 //! ```text
 //!   stage (join, leave, replace, weight) ──▶ look at the plan ──▶ commit
@@ -32,53 +32,53 @@ use crate::sim::world::roster::described;
 use crate::sim::world::swarm::Plan;
 use crate::wire::operation::BridgeRequest;
 
-/// After everything is healed nothing moves any more within this time: a leader is elected (5 s),
-/// copies are compared (each partition anew every 5 s, and once more after each step that a node
-/// has not heard of yet), steps are agreed on one after the other.
+/// After everything is healed, all moves finish within this time. A leader is elected (5 s).
+/// Replicas are compared (each partition every 5 s, and again after each step that a node has
+/// missed). The steps are committed one after another.
 const REST_MAX: Duration = Duration::from_secs(120);
 
-/// How often is looked.
+/// How often the cluster's state is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A process that shall be shut down is gone within this time.
+/// A process that is told to shut down exits within this time.
 const SHUT_DOWN: Duration = Duration::from_secs(2);
 
-/// So long after a dead node has been replaced no other one dies for good: the log of metadata may
-/// still count its vote.
+/// After a dead node is replaced, no other node is killed permanently for this long, because the
+/// metadata log may still count the dead node as a voter.
 const VOTE_GOES: Duration = Duration::from_secs(10);
 
 /// The greatest weight that is given.
 const WEIGHT_MAX: u32 = 3;
 
-/// What an answered commit has promised, from its revision on.
+/// The effect of an acknowledged commit, which must hold from its revision on.
 struct Committed {
     revision: u64,
     joined: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
 }
 
-/// The operators.
+/// The operator that changes the membership.
 pub(crate) struct Movers {
     stage: Stage,
     rng: StdRng,
-    /// As many members stay.
+    /// The fewest members that must remain.
     fewest: usize,
-    /// The longest time between two changes; `None`: they do nothing.
+    /// The longest time between two changes. `None` disables the workload.
     every_max_ms: Option<u64>,
-    /// Without one node for good nothing that was acknowledged is lost, and the others serve.
+    /// Whether the cluster can lose a node permanently and still serve all acknowledged writes.
     may_kill: bool,
-    /// So many of the first nodes are those that all nodes know by their configuration. A node that
-    /// loses its disk asks them who it is: one besides it has to stay.
+    /// The number of founders, which are the first nodes and are in every node's configuration. A
+    /// node that loses its disk asks them for its identity, so another founder must remain.
     asked: usize,
-    /// A disk may be made to forget: then what was agreed on may be forgotten.
+    /// Whether a disk may lose writes in this run, including committed metadata.
     may_forget: bool,
     /// Nodes that have left may come back under their names.
     reuses_names: bool,
-    /// A defect: what has to be fetched is said to be there at once.
+    /// Whether to inject [`Defect::ReadsFromIncompleteOwner`].
     hastens: bool,
     /// The member that has been shut down for good and has to be replaced.
     dead: Option<usize>,
-    /// Since when there is none that was not replaced.
+    /// When the last dead member was replaced.
     whole_since: Instant,
     /// All nodes that have been members since they began with an empty disk.
     were_members: BTreeSet<usize>,
@@ -91,10 +91,10 @@ impl Movers {
             were_members: stage.roster.serving().into_iter().collect(),
             stage,
             rng,
-            // Of two deciding nodes neither can be spared, nor its disk.
+            // With two voters, the cluster can lose neither a node nor a disk.
             fewest: usize::from(plan.n).max(if plan.loses_disks() { 3 } else { 2 }),
             every_max_ms: plan.moves_every_max_ms,
-            // Of three deciding nodes one may be gone for good, or lose its disk.
+            // Three voters tolerate a dead node or a lost disk, but not both.
             may_kill: plan.w > 1 && (plan.sloppy || plan.r.max(plan.w) < plan.n) && !plan.loses_disks(),
             asked: if plan.loses_disks() { plan.nodes } else { 0 },
             may_forget: plan.faults.iter().any(|fault| fault.makes_forget()),
@@ -106,7 +106,7 @@ impl Movers {
         }
     }
 
-    /// Change the members until they shall change no more.
+    /// Changes the membership until the faults are healed.
     pub(crate) async fn work(mut self) -> Self {
         let Some(most_ms) = self.every_max_ms else { return self };
         while !self.stage.at_rest.get() {
@@ -132,8 +132,8 @@ impl Movers {
         if known.staged().is_empty() {
             self.stage_something(&known, true).await;
             if self.rng.random_ratio(1, 4) {
-                // Two nodes that go at once may be most of those that decide, and none is left to
-                // say so.
+                // Stage no second departure. Two nodes may be a majority of the voters, and then no
+                // quorum is left to commit their removal.
                 self.stage_something(&known, false).await;
             }
         }
@@ -155,12 +155,13 @@ impl Movers {
         }
         let is_asked = |at: &usize| *at < self.asked;
         let can_spare_it = !is_asked(&member) || members.iter().filter(|at| is_asked(at)).count() > 2;
-        // One that leaves is a member until it owns nothing any more.
+        // Count the ring's members, because a leaving node stays in the metadata until it owns
+        // nothing.
         let staying = known.topology().ring().members().len();
         let can_spare_one = may_go && staying > self.fewest && self.dead.is_none() && can_spare_it;
         match (self.rng.random_range(0..8), spare) {
             (0..4, Some(spare)) => self.stage_node(spare, None).await,
-            // One of two is half of those that decide: it could not be replaced.
+            // A dead node out of two could not be replaced, because it is half of the voters.
             (4, Some(spare)) if may_go && self.may_kill && staying > 2 && self.votes_suffice_without(member).await => {
                 self.stage.trace.tell(None, format!("movers: n{member} will not come back"));
                 self.dead = Some(member);
@@ -179,7 +180,7 @@ impl Movers {
         }
     }
 
-    /// Whether most of those who decide on metadata are left if this member will not come back.
+    /// Whether a majority of the metadata voters remains if this member dies permanently.
     async fn votes_suffice_without(&mut self, member: usize) -> bool {
         if self.dead.is_some() || self.whole_since.elapsed() < VOTE_GOES {
             return false;
@@ -213,7 +214,7 @@ impl Movers {
         matches!(answer, Some(Ok(_)))
     }
 
-    /// Nodes that came or went with the move may be where they were before.
+    /// Cancels a move. That may undo the joins and leaves that were part of it.
     async fn cancel(&mut self, to: &Ring, moving: &Transition) {
         let nodes = |ring: &Ring| ring.members().iter().map(|member| member.id.clone()).collect::<BTreeSet<NodeId>>();
         self.promise_nothing_of(&nodes(to) ^ &nodes(moving.from()));
@@ -237,7 +238,7 @@ impl Movers {
         }
     }
 
-    /// A defect: all nodes that have to fetch partitions are said to hold them.
+    /// Injects a defect: reports all pending partition transfers as complete.
     async fn hasten(&mut self) {
         let known = self.stage.roster.newest();
         let topology = known.topology();
@@ -254,7 +255,7 @@ impl Movers {
         }
     }
 
-    /// Shuts down some of those who have left, and lets some of those who are shut down begin anew.
+    /// Shuts down some nodes that have left, and turns some stopped nodes into empty spares.
     fn see_off(&mut self) {
         let roster = self.stage.roster.clone();
         self.were_members.extend(roster.places().filter(|at| roster.is_member(*at)));
@@ -274,7 +275,7 @@ impl Movers {
         }
     }
 
-    /// From here on something else may become of these nodes.
+    /// Stops checking earlier commits for these nodes, because their membership may change again.
     fn promise_nothing_of(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
         for node in nodes {
             for committed in &mut self.committed {
@@ -284,7 +285,7 @@ impl Movers {
         }
     }
 
-    /// What was answered with "done" stays done, whichever node is asked.
+    /// Checks that every acknowledged commit is still in effect on every node.
     fn hold_to_what_was_answered(&mut self) {
         if self.may_forget {
             return;
@@ -307,14 +308,14 @@ impl Movers {
         wrong.into_iter().for_each(|what| self.stage.report(what));
     }
 
-    /// After everything is healed: nothing moves any more, all members say the same, and the ring
-    /// is balanced.
+    /// Checks that in the healed cluster all moves finish, all members agree, and the ring is
+    /// balanced.
     pub(crate) async fn conclude(mut self) {
         if self.every_max_ms.is_none() {
             return;
         }
         let begun = Instant::now();
-        // What is staged is forgotten, so that it is not committed any more.
+        // Abort the staged changes, so that they cannot be committed later.
         while !self.abort().await {
             if begun.elapsed() > REST_MAX {
                 return self.report_restlessness("nobody forgets what is staged");
@@ -352,7 +353,8 @@ impl Movers {
         self.stage.report(format!("{after_s} s after the healing {what}: {}", described(known.topology())));
     }
 
-    /// A member that says other than what the newest metadata say of members and owners.
+    /// Describes a member that disagrees with the newest metadata about members or owners, if any
+    /// does.
     async fn who_says_otherwise(&mut self) -> Option<String> {
         let known = self.stage.roster.newest();
         let topology = known.topology();
@@ -387,7 +389,7 @@ impl Movers {
         }
     }
 
-    /// Any member that should answer.
+    /// Sends a request to a random serving member, and logs the reply in the timeline.
     async fn ask<M: BridgeRequest>(&mut self, what: &str, request: &M) -> Option<Result<M::Reply, CallError<M::Error>>>
     where
         M::Error: std::error::Error + 'static,

@@ -1,9 +1,9 @@
-//! Historians have the chronicle and the accounts archived while things go wrong, and look back in
-//! the end.
+//! Archives the modelled table and the bank's accounts during faults, and tests point-in-time
+//! recovery at the end.
 //!
 //! ```text
-//!   any time that an archive holds    the chronicle is as the model was, and all the money is
-//!                                     there
+//!   any time that an archive holds    the modelled table matches the `TableModel`, and the
+//!                                     accounts have the right total
 //!   everything healed                 the archives reach the present soon, and the cluster
 //!                                     restores from them
 //! ```
@@ -27,24 +27,24 @@ use crate::messages::backup::BackupTask;
 use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::swarm::Plan;
 
-/// So many times of each span of an archive are looked at.
+/// How many random times are checked in each span of an archive.
 const TIMES: usize = 10;
 
-/// Clocks that are not broken are no further from the true time, in ms.
+/// The largest error of a clock that is not broken.
 const CLOCK_ERROR_MS: u64 = 300;
 
 /// After everything is healed, an archive reaches the present within this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 
-/// All who look back.
+/// Turns archiving on and checks the archives.
 pub(crate) struct Historians {
     stage: Stage,
     rng: StdRng,
     folder: PathBuf,
     chronicle: Chronicle,
-    /// A disk may be made to forget what was acknowledged.
+    /// Whether a disk may lose acknowledged writes in this run.
     may_forget: bool,
-    /// Clocks may be so wrong that a time of an archive is no time of the model.
+    /// Whether clocks may be so wrong that an archive's times cannot be matched with the model's.
     breaks_clocks: bool,
 }
 
@@ -55,7 +55,7 @@ impl Historians {
         Self { stage, rng, folder, chronicle, may_forget, breaks_clocks }
     }
 
-    /// Works until it is time to leave.
+    /// Writes the modelled table and turns archiving on, until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         let writing =
             self.chronicle.clone().write(self.stage.clone(), crate::sim::world::cluster::part_of(&mut self.rng));
@@ -80,7 +80,7 @@ impl Historians {
         self.stage.roster.newest().tables().iter().find(|table| table.name.as_str() == name).cloned()
     }
 
-    /// After everything is healed.
+    /// Checks the archives of the healed cluster, and restores the modelled table from its archive.
     pub(crate) async fn conclude(mut self) {
         sleep(Duration::from_millis(2 * CLOCK_ERROR_MS)).await;
         for name in [table_model::TABLE, bank::TABLE] {
@@ -104,7 +104,7 @@ impl Historians {
         }
     }
 
-    /// The span that has the present in it.
+    /// Waits until the table's archive reaches the present, and returns that span.
     async fn reach_the_present(&mut self, name: &str) -> Option<[u64; 2]> {
         let healed = Instant::now();
         while !self.stage.roster.lacks_a_member() {

@@ -1,5 +1,5 @@
-//! One client: speaks the bridge protocol to one node at a time, writes values that no other client
-//! writes, and notes what it saw.
+//! A client that speaks the bridge protocol to one node at a time. It writes unique values and
+//! records its operations in the history.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,40 +20,38 @@ use crate::sim::history::writes::{Intent, Outcome, Reading, Shown};
 use crate::sim::world::cluster::record_key;
 use crate::sim::world::frames::READ_TRACE;
 
-/// A client waits this long for a connection, and for an answer.
+/// The timeout for connecting and for each request.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-/// One write in this many whose answer did not come is sent a second time.
+/// One in this many writes without a reply is resent.
 const RESENT_ONE_IN: u32 = 4;
 
 /// What a client has seen of a key.
 #[derive(Clone, Default)]
 pub struct Seen {
-    /// The values that its context covers, as far as they are not superseded by each other.
+    /// The names of the writes that the context covers, except those superseded by another one.
     pub covers: BTreeSet<String>,
-    /// The context.
     pub context: Option<Context>,
-    /// All that those values contain, where they are sets.
+    /// The union of those writes' elements, if they are sets.
     pub elements: BTreeSet<String>,
 }
 
-/// What is put, beside its name.
+/// The contents of a put, other than its name.
 #[derive(Clone, Default)]
 pub(crate) struct Value {
     pub(crate) elements: BTreeSet<String>,
-    /// Whether it contains its own name, too.
+    /// Whether the write adds its own name to the set.
     pub(crate) adds_its_name: bool,
     pub(crate) removes: Option<String>,
     pub(crate) ttl_ms: Option<u64>,
 }
 
-/// One client.
 pub struct Session {
     pub(crate) stage: Stage,
     name: String,
     pub(crate) rng: StdRng,
     connected: Option<(usize, Client)>,
-    /// How many writes it has begun: names them.
+    /// The number of writes so far, which makes their names unique.
     writes: u64,
 }
 
@@ -64,7 +62,7 @@ impl Session {
         Self { stage, name, rng, connected: None, writes: 0 }
     }
 
-    /// The connection that there is, or one to this node.
+    /// Returns the open connection to any node, or else connects to `node`.
     pub async fn connect(&mut self, node: usize) -> Option<&Client> {
         if self.connected.as_ref().is_none_or(|(_, client)| client.is_closed()) {
             self.connected = None;
@@ -80,12 +78,12 @@ impl Session {
         self.connected.as_ref().map(|(_, client)| client)
     }
 
-    /// Breaks the connection, if there is one.
+    /// Closes the connection, if there is one.
     pub fn leave(&mut self) {
         self.connected = None;
     }
 
-    /// Reads a key and notes what is shown.
+    /// Reads a key and checks the result against the history.
     pub async fn get(&mut self, key: &str, r: Option<u8>) -> Option<Seen> {
         let (reading, reply) = self.ask(key, r).await?;
         let shown = shown(&reply);
@@ -120,7 +118,7 @@ impl Session {
         answer.ok().map(|reply| (reading, reply))
     }
 
-    /// A context covers what is shown with it.
+    /// Checks that a read's context covers all versions that the read returned.
     fn check_context(&self, key: &str, reply: &GetReply) {
         let Some(seen) = self.vector(key, Some(&reply.context)) else { return };
         if let Some(outside) = reply.versions.iter().find(|version| !seen.contains(&version.dot)) {
@@ -134,7 +132,8 @@ impl Session {
         context?.for_key(record.as_bytes()).ok().cloned()
     }
 
-    /// Writes a new value over what has been seen. What the reply covers, if it was acknowledged.
+    /// Writes a new value that supersedes `seen`. Returns the new context if the write was
+    /// acknowledged.
     pub(crate) async fn put(&mut self, key: &str, seen: &Seen, value: Value) -> Option<Seen> {
         let name = self.next_name("");
         let mut elements = value.elements;
@@ -170,7 +169,7 @@ impl Session {
         self.end(key, name, seen, client.request(put).await)
     }
 
-    /// Deletes what has been seen.
+    /// Deletes the versions in `seen`.
     pub(crate) async fn delete(&mut self, key: &str, seen: &Seen) -> Option<()> {
         let encoded = TableSchema::kv().key_from_text(key, None).ok()?;
         let name = self.next_name("delete-");
@@ -229,12 +228,12 @@ impl Session {
     }
 }
 
-/// The answer will not come: this connection has to be given up.
+/// Whether no reply will come, so that the connection must be dropped.
 fn is_hopeless<E>(error: &CallError<E>) -> bool {
     !matches!(error, CallError::Refused(_))
 }
 
-/// What an error promises.
+/// Returns what an error guarantees about the write.
 pub(crate) fn outcome(error: &CallError<PutError>) -> Outcome {
     match error {
         CallError::Refused(PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. })

@@ -1,4 +1,4 @@
-//! What all who work with a cluster from outside share.
+//! The state that all workloads of a run share.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,32 +16,30 @@ use crate::sim::world::trace::Trace;
 use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;
 
-/// An operator waits this long for a connection, and for an answer.
+/// The timeout for connecting and for each admin request.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What all clients share.
+/// A workload's handle on the cluster, the history and the trace.
 #[derive(Clone)]
 pub struct Stage {
-    /// The network.
     pub network: Network,
-    /// The nodes' addresses.
     pub addresses: Vec<String>,
-    /// Where keys lie.
+    /// Maps keys to partitions.
     pub ring: Arc<Ring>,
-    /// Who belongs to the cluster.
+    /// The current membership.
     pub roster: Roster,
-    /// What is done and seen.
+    /// The clients' operations, and the violations found.
     pub history: Rc<RefCell<History>>,
-    /// Where it is told.
+    /// The timeline.
     pub trace: Trace,
-    /// Set when no node shall join or leave any more.
+    /// Set when membership changes must stop.
     pub at_rest: Rc<Cell<bool>>,
-    /// Set when it is time to leave.
+    /// Set when all workloads must stop.
     pub over: Rc<Cell<bool>>,
 }
 
 impl Stage {
-    /// Asks a node as its administrator does. `None`: nothing was sent.
+    /// Sends a request to a node in the admin role. Returns `None` if nothing was sent.
     pub(crate) async fn ask<M: BridgeRequest>(
         &self,
         who: &str,
@@ -62,7 +60,7 @@ impl Stage {
         Some(client.request(request).await)
     }
 
-    /// Something must not happen, and did; it is not about a key.
+    /// Reports a violation that concerns no particular key.
     pub(crate) fn report(&self, what: String) {
         self.trace.tell(None, what.clone());
         self.history.borrow_mut().report(None, None, what);

@@ -1,12 +1,12 @@
-//! One operator: creates, alters and drops tables through any node while things go wrong, and holds
-//! the nodes to what they have answered.
+//! Creates, alters and drops tables through random nodes during faults, and checks that the nodes
+//! keep to their replies.
 //!
 //! ```text
-//!   answered "done"       it stays done, unless the operator undoes it or a disk was set back
-//!   answered "not done"   it is not there later
-//!   one revision          one content, whichever node tells it, whenever
-//!   everything healed     all nodes say the same soon, and tables can be changed through each of
-//!                         them, unless a disk was set back
+//!   acknowledged change   stays in effect until the next change, unless a disk was rolled back
+//!   refused change        never takes effect
+//!   one revision          has the same content on every node, at every time
+//!   everything healed     all nodes agree soon, and tables can be changed through each of
+//!                         them, unless a disk was rolled back
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,30 +27,30 @@ use crate::sim::world::fault::Fault;
 use crate::sim::world::swarm::Plan;
 use crate::wire::operation::BridgeRequest;
 
-/// After everything is healed, all nodes say the same of the tables, and change them, within this
-/// time: an election or two, and a member whose disk is a new one has to be taken in.
+/// After everything is healed, all nodes agree on the tables and accept changes within this time.
+/// It allows for an election or two, and for readmitting a member with a new disk.
 const RECOVERY_MAX: Duration = Duration::from_secs(40);
 
-/// What is known of a table.
+/// Whether a table is expected to exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     Present,
     Absent,
-    /// An answer has not come, or said that the outcome is unknown.
+    /// The last change got no reply, or its outcome was reported as unknown.
     Unknown,
 }
 
-/// The operator.
+/// The operator that changes tables.
 pub(crate) struct Operator {
     stage: Stage,
     rng: StdRng,
     tables: BTreeMap<String, Standing>,
-    /// What each revision holds, and which node was the first to tell it.
+    /// For each revision, its digest and the first node that reported it.
     revisions: BTreeMap<u64, (u64, usize)>,
-    /// A disk may be made to forget: then what was agreed on may be forgotten.
+    /// Whether a disk may lose writes in this run, including committed metadata.
     may_forget: bool,
-    /// A voter may come back with an old disk: it has forgotten whom it voted for, and no majority
-    /// means anything. Nothing is promised then.
+    /// Whether a voter may return with an old disk. It has then forgotten its votes, so majorities
+    /// prove nothing and there are no guarantees.
     may_be_set_back: bool,
     created: u32,
 }
@@ -63,7 +63,7 @@ impl Operator {
         Self { stage, rng, tables, revisions, may_forget, may_be_set_back, created: 0 }
     }
 
-    /// Works until it is time to leave.
+    /// Changes tables until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         while !self.stage.over.get() {
             sleep(Duration::from_millis(self.rng.random_range(500..8_000))).await;
@@ -116,7 +116,7 @@ impl Operator {
         matches!(outcome, Some(Ok(_)))
     }
 
-    /// Asks a node for its revision, and what it holds.
+    /// Returns a node's revision and digest, and checks them against earlier replies.
     async fn look(&mut self, node: usize) -> Option<(u64, u64)> {
         let status = self.ask(node, &DescribeMetadata).await?.ok()?;
         let (digest, first) = *self.revisions.entry(status.epoch).or_insert((status.digest, node));
@@ -126,8 +126,8 @@ impl Operator {
         Some((status.epoch, status.digest))
     }
 
-    /// After everything is healed: all nodes agree, change tables, and still hold what they have
-    /// promised.
+    /// Checks that in the healed cluster all nodes agree, accept changes, and reflect all
+    /// acknowledged changes.
     pub(crate) async fn conclude(mut self) {
         if self.may_be_set_back {
             return;
@@ -159,7 +159,7 @@ impl Operator {
             sleep(Duration::from_millis(200)).await;
         }
         for node in nodes {
-            // A node that came with a move that was cancelled may be gone by now.
+            // A node whose join was cancelled may be gone by now.
             if self.stage.roster.serves(node) {
                 self.compare(node).await;
             }

@@ -1,7 +1,7 @@
-//! A table of which it is known what it held at each moment: the model for all that is restored.
+//! A table whose contents are known at every moment. Backups and restores are compared with it.
 //!
-//! One writer puts and deletes its items while things go wrong. A key is left out of a comparison
-//! where one of its writes was on its way at the instant, or has got no answer.
+//! One client puts and deletes its items during faults. A comparison skips a key if one of its
+//! writes was in flight at the compared instant or got no reply.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ use crate::metadata::TableChange;
 
 pub(crate) const TABLE: &str = "chronicle";
 
-/// So many keys are written at a time.
+/// How many keys are in use at a time.
 const KEYS: usize = 12;
 
 /// A write. Times are in ms since the run began.
@@ -34,12 +34,12 @@ struct Written {
     item: Option<Bytes>,
 }
 
-/// All writes of each key, in order. Clones are the same one.
+/// All writes of each key, in order. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Chronicle(Rc<RefCell<BTreeMap<Bytes, Vec<Written>>>>);
 
 impl Chronicle {
-    /// Writes until it is time to leave.
+    /// Writes to the table until the run ends.
     pub(crate) async fn write(self, stage: Stage, mut rng: StdRng) {
         let Ok(name) = TableName::new(TABLE) else { return };
         let create = ChangeTables { change: TableChange::Create(TableSchema { name, ..TableSchema::kv() }) };
@@ -65,7 +65,7 @@ impl Chronicle {
                         writes.pop();
                         *slot = context.map(|seen| (name, seen));
                     }
-                    // It may happen at any later time, so another key takes its place.
+                    // The write may take effect at any later time, so a new key replaces this one.
                     _ => {}
                 }
             }
@@ -73,7 +73,8 @@ impl Chronicle {
         }
     }
 
-    /// Whether all these items had been written by then. That holds also where disks forget.
+    /// Whether all these items had been written by `until_ms`. This holds even if disks lose
+    /// writes.
     pub(crate) fn had_written(&self, found: &[Item], until_ms: u64) -> bool {
         let keys = self.0.borrow();
         let earlier = || keys.values().flatten().filter(|write| write.began_ms <= until_ms);
@@ -119,7 +120,8 @@ fn digest(table: &BTreeMap<Bytes, Vec<Bytes>>) -> ContentDigest {
     digest
 }
 
-/// The context of a write that is acknowledged; `None`: nothing was sent.
+/// Sends a put or a delete. Returns `None` if nothing was sent, and `Some(None)` if the write was
+/// not acknowledged.
 async fn send(
     stage: &Stage,
     node: usize,

@@ -26,7 +26,7 @@ use crate::messages::cluster::View;
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct ApiPorts {
-    /// By node and worker. A port stays here after its process has ended, and is closed then.
+    /// By node and worker. A port stays in the map, closed, after its process has exited.
     ports: Rc<RefCell<BTreeMap<(usize, usize), ApiPort>>>,
     defect: Option<Defect>,
 }
@@ -72,7 +72,7 @@ struct Call {
 }
 
 impl ApiPort {
-    /// Whether the worker has heard of this table.
+    /// Whether the worker knows this table.
     ///
     /// Clients ask this first. Requests for an unknown table wait on a `watch` channel, which wakes
     /// them in a random order, and then the seed would no longer decide the run.

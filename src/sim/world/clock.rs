@@ -1,4 +1,4 @@
-//! A node's wall clock: virtual time, set wrong, running wrong, or standing still.
+//! A node's wall clock in virtual time. It can be offset, drift, or stop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -8,26 +8,26 @@ use tokio::time::Instant;
 use crate::actors::node::WallClock;
 use crate::calendar::millis;
 
-/// What every true clock shows when a run begins, in ms since the Unix epoch.
+/// The true time at the start of every run, in ms since the Unix epoch.
 pub(crate) const BEGINNING_MS: i64 = 1_700_000_000_000;
 
-/// A clock that runs.
+/// The value of `stands_at_ms` while the clock is running.
 const RUNS: i64 = -1;
 
-/// What a true clock shows now, in ms since the Unix epoch, where the run began at this instant.
+/// Returns the true time in ms since the Unix epoch, for a run that started at `began`.
 pub(crate) fn true_ms(began: Instant) -> u64 {
     BEGINNING_MS.unsigned_abs() + millis(began.elapsed())
 }
 
-/// The clock of one node. Clones are the same one.
+/// The clock of one node. Clones share it.
 #[derive(Clone)]
 pub struct NodeClock {
     began: Instant,
-    /// How far it is ahead, in ms.
+    /// The offset from the true time.
     ahead_ms: Arc<AtomicI64>,
-    /// What it has shown since it stopped, in ms, or [`RUNS`].
+    /// The time at which the clock stopped, or [`RUNS`].
     stands_at_ms: Arc<AtomicI64>,
-    /// How much too fast it runs, in millionths.
+    /// How much too fast the clock runs, in parts per million.
     drift_ppm: i64,
 }
 
@@ -43,12 +43,12 @@ impl NodeClock {
         }
     }
 
-    /// Lets it jump, forwards or backwards, so that it is `ahead_ms` ahead.
+    /// Makes the clock jump, forwards or backwards, to the offset `ahead_ms`.
     pub fn jump(&self, ahead_ms: i64) {
         self.ahead_ms.store(ahead_ms, Ordering::Relaxed);
     }
 
-    /// Lets it stand still, or go on from the time that it would show by now.
+    /// Stops the clock, or resumes it at the time that it would show had it never stopped.
     pub fn stop(&self, stopped: bool) {
         let at = if stopped { self.running_ms() } else { RUNS };
         self.stands_at_ms.store(at, Ordering::Relaxed);
@@ -60,7 +60,7 @@ impl NodeClock {
         BEGINNING_MS + elapsed_ms + drifted_ms + self.ahead_ms.load(Ordering::Relaxed)
     }
 
-    /// What it shows.
+    /// Returns the clock's time in ms since the Unix epoch.
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         let shown_ms = match self.stands_at_ms.load(Ordering::Relaxed) {
@@ -70,7 +70,7 @@ impl NodeClock {
         u64::try_from(shown_ms).unwrap_or_default()
     }
 
-    /// As an actor reads it.
+    /// Returns the clock in the form that actors use.
     #[must_use]
     pub fn wall(&self) -> WallClock {
         let clock = self.clone();

@@ -1,25 +1,24 @@
-//! Mistakes that a database could make, built into a simulated cluster to see whether the simulator
-//! finds them.
+//! Deliberate bugs that are injected into a simulated cluster to test that the simulator finds
+//! them.
 //!
-//! None of them is a switch in the product: each is put in at a seam that a simulation replaces
-//! anyway (the disk, the network, the configuration, the identity of a process).
+//! None of them is a switch in the database's code. Each is injected at a seam that the simulation
+//! replaces anyway: the disk, the network, the configuration or the identity of a process.
 
 use tokio::time::Instant;
 
 use super::frames::Forger;
 
-/// A mistake.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
     /// A write is acknowledged before it is synced.
     AcknowledgedBeforeSync,
-    /// The generation is not durable: every life of a data directory mints under the same id.
+    /// The generation is not durable, so a data directory mints under the same id after every
+    /// restart.
     EpochNotDurable,
-    /// Hints leave the disk when they are read to be handed over, before their owner has
-    /// acknowledged them.
+    /// A hint is deleted when it is read for handoff, before its target has acknowledged it.
     HintGoneBeforeItsAcknowledgement,
-    /// Tombstones are dropped once they have a certain age, even where a replica still holds what
-    /// they delete.
+    /// A tombstone is dropped at a certain age, even if a replica still holds the deleted value.
     TombstoneDroppedByAge,
     /// Read repair writes the newest value, and not the merge of all.
     ReadRepairWithoutMerge,
@@ -27,31 +26,28 @@ pub enum Defect {
     ClockNotPersisted,
     /// Fallbacks count toward W although the quorum is strict.
     FallbacksCountInStrictMode,
-    /// The trees of digests are written after the records that they stand for, in a batch of their
-    /// own.
+    /// Merkle trees are written in a separate batch, after the records that they cover.
     TreeOutsideTheBatch,
     /// A node that takes over a partition counts as a complete replica of it at once: reads are
     /// answered by nodes that have not fetched it.
     ReadsFromIncompleteOwner,
-    /// No request is refused for what it does not know of the ring: an old owner acknowledges
-    /// writes that the new ones will not hear of.
+    /// Replicas do not refuse requests with an old ring epoch. So an old owner acknowledges writes
+    /// that the new owners never receive.
     OldOwnerAcknowledges,
-    /// A replica takes a write to a table in which the last one wins also where what it holds wins
-    /// over it: it is acknowledged, and no client sees it.
+    /// In a last-write-wins table, a replica accepts a write that loses against its stored version.
+    /// The write is acknowledged, but no client sees it.
     OutrankedIsAcknowledged,
-    /// Replicas refuse what is stamped by a clock that is ahead of theirs: once clocks were wrong,
-    /// items stay blocked until that time has come.
+    /// Replicas refuse timestamps that are ahead of their own clock. After a clock error, items
+    /// stay blocked until that time is reached.
     FutureIsRefused,
     /// A disk that was full once refuses writes for as long as its process lives.
     FullForGood,
-    /// Entries of indexes are written after the records that they stand for, in a batch of their
-    /// own.
+    /// Index entries are written in a separate batch, after their records.
     IndexOutsideTheBatch,
-    /// For a backup no node keeps what it holds: each partition is as it is when it is read, and
-    /// not all of them are of the same instant.
+    /// Nodes take no snapshot for a backup. Each partition is read live, so the partitions are from
+    /// different instants.
     InstantOfEachNode,
-    /// The logs of changes lack those of every other partition, so that these stay at an earlier
-    /// instant in an archive.
+    /// The change logs omit every second partition, so those partitions lag behind in an archive.
     PartitionsNotArchived,
     /// A `PutItem` without a condition goes straight to the replicas, so the sequencer can
     /// overwrite it with a change that it decided before.
@@ -61,7 +57,6 @@ pub enum Defect {
 }
 
 impl Defect {
-    /// All of them.
     pub const ALL: [Self; 18] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
@@ -83,7 +78,7 @@ impl Defect {
         Self::EmptyReplicaVotes,
     ];
 
-    /// As it is called on the command line.
+    /// Returns the defect's name on the command line.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -108,29 +103,28 @@ impl Defect {
         }
     }
 
-    /// Whether comparing replicas would make up for the mistake: it must be found where they are
-    /// not compared.
+    /// Whether anti-entropy would mask the defect, so that it must be turned off to find it.
     pub(crate) const fn is_made_up_for_by_comparing(self) -> bool {
         !matches!(self, Self::TreeOutsideTheBatch | Self::ReadsFromIncompleteOwner | Self::OldOwnerAcknowledges)
             && !self.concerns_linearizability()
     }
 
-    /// Whether it shows in the histories of the DynamoDB API.
+    /// Whether the defect shows in the histories of the DynamoDB API.
     pub(crate) const fn concerns_linearizability(self) -> bool {
         matches!(self, Self::PlainPutBypassesSequencer | Self::EmptyReplicaVotes)
     }
 
-    /// Whether it shows in what is restored.
+    /// Whether the defect shows in restored data.
     pub(crate) const fn concerns_backups(self) -> bool {
         matches!(self, Self::InstantOfEachNode | Self::PartitionsNotArchived)
     }
 
-    /// Whether it shows where partitions move.
+    /// Whether the defect shows when partitions move.
     pub(crate) const fn concerns_moves(self) -> bool {
         matches!(self, Self::ReadsFromIncompleteOwner | Self::OldOwnerAcknowledges)
     }
 
-    /// What it does to what nodes send each other.
+    /// Returns how the defect alters the frames between nodes, if it does.
     pub(crate) fn forger(self) -> Option<Forger> {
         match self {
             Self::ReadRepairWithoutMerge => Some(Forger::Repair),

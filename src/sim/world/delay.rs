@@ -1,4 +1,4 @@
-//! How long bytes take from one address to another.
+//! Network latency.
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -6,33 +6,31 @@ use rand::rngs::StdRng;
 /// No delay is longer than the upper bound times this.
 const LONGEST_TIMES: f64 = 50.0;
 
-/// How long bytes take, one way, in milliseconds: mostly something between the bounds.
+/// The usual range of one-way latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
-    /// The shortest.
     pub min_ms: u64,
-    /// The longest, but for the stragglers.
+    /// The upper bound, except for outliers.
     pub max_ms: u64,
 }
 
-/// How delays are spread.
+/// The distribution of delays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spread {
-    /// Evenly between the bounds; one in fifty takes ten times as long.
+    /// Uniform between the bounds. One delay in fifty is ten times as long.
     Even,
     /// The time above the lower bound is exponential, with a mean in the middle of the bounds.
     Exponential,
     /// Most are short, few are very long (Pareto, with a shape of 1.5).
     HeavyTail,
-    /// One in five goes another way that takes three times the upper bound.
+    /// One message in five takes a second route, with three times the upper bound.
     TwoWays,
 }
 
 impl Spread {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Even, Self::Exponential, Self::HeavyTail, Self::TwoWays];
 
-    /// One delay, in ms.
+    /// Draws one delay, in ms.
     pub(crate) fn draw(self, Delay { min_ms, max_ms }: Delay, rng: &mut StdRng) -> u64 {
         let (usual_ms, width_ms) = (rng.random_range(min_ms..=max_ms), (max_ms - min_ms) as f64);
         // In 0..1, and never 0.
@@ -56,7 +54,7 @@ mod tests {
 
     use super::{Delay, Spread};
 
-    /// The median and the longest of ten thousand.
+    /// Returns the median and the maximum of ten thousand delays.
     fn drawn(spread: Spread) -> (u64, u64) {
         let (rng, delay) = (&mut StdRng::seed_from_u64(1), Delay { min_ms: 2, max_ms: 22 });
         let mut all: Vec<u64> = (0..10_000).map(|_| spread.draw(delay, rng)).collect();

@@ -1,5 +1,4 @@
-//! A disk as a process reads it: with errors while it ails, and with the defects that a run has
-//! built in.
+//! The read side of a simulated disk, with injected read errors and defects.
 
 use std::io;
 use std::sync::Arc;
@@ -28,11 +27,11 @@ impl Device {
         Ok(())
     }
 
-    /// A hint that has been read is gone.
+    /// Injects a defect: deletes a hint that has just been read.
     fn forget(&self, key: &[u8]) {
         let mut forgotten = Batch::default();
         forgotten.delete(Space::Hints, Bytes::copy_from_slice(key));
-        // A disk that refuses this keeps the hint, which is no harm.
+        // If the disk refuses the delete, it keeps the hint, which is harmless.
         let _ = self.storage.commit(&forgotten, Persist::Sync);
     }
 }
@@ -91,7 +90,7 @@ impl Storage for Device {
     }
 }
 
-/// What is wrong with a disk for a while.
+/// The temporary faults of a disk.
 #[derive(Default)]
 pub(crate) struct Ailments {
     pub(crate) slow: AtomicBool,

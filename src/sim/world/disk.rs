@@ -1,5 +1,4 @@
-//! A disk in memory behind a committer that takes its time, and the crash that forgets what it had
-//! not finished.
+//! An in-memory disk with a simulated group commit. A crash may lose the unfinished writes.
 //!
 //! ```text
 //!   submit ──▶ queue ──▶ group (what waits) ──▶ write latency ──▶ commit and sync ──▶ report
@@ -26,24 +25,23 @@ use crate::storage::{
 /// How many times longer a slow disk takes.
 const SLOWNESS: u64 = 100;
 
-/// How a disk writes.
+/// The write behaviour of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskHabits {
-    /// The shortest that a group takes to be written, in milliseconds.
+    /// The shortest time to write a group.
     pub latency_min_ms: u64,
-    /// The longest, in milliseconds.
+    /// The longest time to write a group.
     pub latency_max_ms: u64,
-    /// Whether a group may begin to be written between two batches that are submitted at the same
-    /// instant, as with a thread that runs beside those who submit.
+    /// Whether two batches that are submitted at the same instant may land in different groups, as
+    /// they can with a real commit thread.
     pub divides_instants: bool,
 }
 
-/// Where instants are divided, one in this many batches comes too late for its group.
+/// With `divides_instants`, one in this many batches misses its group.
 const LATE_ONE_IN: u32 = 4;
 
 /// One node's disk. It outlives the processes that write to it.
 pub struct Disk {
-    /// What is on it.
     pub storage: MemoryStorage,
     /// The group that is being written.
     writing: Arc<Mutex<Option<Batch>>>,
@@ -53,13 +51,12 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// An empty disk.
     #[must_use]
     pub fn empty(habits: DiskHabits, defect: Option<Defect>) -> Self {
         Self { storage: MemoryStorage::new(), writing: Arc::default(), ailments: Arc::default(), habits, defect }
     }
 
-    /// The committer of a process that starts, and its writer, which has to be run in that process.
+    /// Returns the committer for a new process, and the writer that must run in that process.
     pub(crate) fn open(&self, seed: u64) -> (SimulatedCommit, DiskWriter) {
         let (queue, waiting) = unbounded_channel();
         let writer = DiskWriter {
@@ -77,32 +74,32 @@ impl Disk {
         (SimulatedCommit { queue }, writer)
     }
 
-    /// As a process reads it.
+    /// Returns the disk as a process reads it.
     pub(crate) fn reader(&self) -> Arc<dyn Storage> {
         Arc::new(Device { storage: self.storage.clone(), ailments: Arc::clone(&self.ailments), defect: self.defect })
     }
 
-    /// Writes take a hundred times as long, or no more.
+    /// While `slow` is set, writes take a hundred times as long.
     pub fn set_slow(&self, slow: bool) {
         self.ailments.slow.store(slow, Ordering::Relaxed);
     }
 
-    /// Reads fail, or no more.
+    /// While `unreadable` is set, reads fail.
     pub fn set_unreadable(&self, unreadable: bool) {
         self.ailments.unreadable.store(unreadable, Ordering::Relaxed);
     }
 
-    /// Puts another disk's contents in the place of its own.
+    /// Replaces the disk's contents.
     pub fn replace(&mut self, storage: MemoryStorage) {
         self.storage = storage;
     }
 
-    /// The power fails. What was being written may be there, whole; what was reported before a sync
-    /// may not.
+    /// Simulates a power failure. The group in flight survives entirely or not at all. Writes that
+    /// were reported before their sync may be lost.
     pub fn crash(&self, rng: &mut StdRng) {
         let writing = lock(&self.writing).take();
         if let Some(batch) = writing {
-            // A full or failing disk refuses it: then it is not there.
+            // A full or failing disk refuses the batch, which is then lost.
             let _ = self.storage.commit(&batch, Persist::Buffer);
         }
         self.storage.crash(rng.random(), true);
@@ -140,7 +137,7 @@ struct SimulatedCommitter {
 impl Committer for SimulatedCommitter {
     fn submit(&self, ticket: u64, batch: Batch) {
         self.submitter.backlog_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
-        // The writer is gone only when its process is: then the outcome is not waited for either.
+        // The writer is gone only if its process is, and then nothing waits for the outcome.
         let _ = self.queue.send(Waiting { submitter: Arc::clone(&self.submitter), ticket, batch });
     }
 
@@ -149,16 +146,16 @@ impl Committer for SimulatedCommitter {
     }
 }
 
-/// Writes what waits, group by group.
+/// Writes the queued batches, group by group.
 pub(crate) struct DiskWriter {
     storage: MemoryStorage,
     writing: Arc<Mutex<Option<Batch>>>,
     ailments: Arc<Ailments>,
     habits: DiskHabits,
     defect: Option<Defect>,
-    /// It has met a full disk, and a mistake keeps it from going on.
+    /// Whether [`Defect::FullForGood`] has taken effect.
     is_stuck: bool,
-    /// The last put was refused for want of room.
+    /// Whether the last put was refused for lack of disk space.
     is_full: bool,
     /// The first batch of the next group.
     held_back: Option<Waiting>,
@@ -167,7 +164,7 @@ pub(crate) struct DiskWriter {
 }
 
 impl DiskWriter {
-    /// Runs as long as its process.
+    /// Runs until the process ends.
     pub(crate) async fn run(mut self) {
         while let Some(group) = self.next_group().await {
             let mut batch = Batch::default();
@@ -187,7 +184,8 @@ impl DiskWriter {
         }
     }
 
-    /// Like the real committer, it keeps batches that a full disk takes apart from the others.
+    /// Like the real committer, this never groups batches that a full disk accepts with batches
+    /// that it refuses.
     async fn next_group(&mut self) -> Option<Vec<Waiting>> {
         let first = match self.held_back.take() {
             Some(first) => first,
@@ -257,7 +255,7 @@ fn batch_of(writes: Vec<Write>) -> Batch {
     batch
 }
 
-/// Each submitter hears once of all that it has in the group.
+/// Sends each submitter one outcome for all of its batches in the group.
 fn report(group: Vec<Waiting>, result: &Result<(), CommitError>) {
     let mut parts: Vec<(Arc<Submitter>, u64, u64, usize)> = Vec::new();
     for Waiting { submitter, ticket, batch } in group {

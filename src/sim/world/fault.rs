@@ -1,33 +1,33 @@
-//! The ways in which things go wrong.
+//! The kinds of fault that the nemesis injects.
 
-/// A way in which things go wrong.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// A process dies; its connections close.
     Crash,
-    /// A machine dies; its connections say nothing any more.
+    /// A machine dies; its connections stay open and go silent.
     SilentCrash,
     /// All machines die at once.
     PowerFailure,
     /// All processes are started again, one after the other, in any order.
     RestartStorm,
-    /// Some nodes and the others cannot hear each other.
+    /// The network splits the nodes into two groups.
     Partition,
-    /// Some nodes do not hear the others, who hear them.
+    /// The network splits the nodes into two groups, but blocks only one direction.
     OneSidedPartition,
-    /// One node and all others cannot hear each other.
+    /// One node is partitioned from all others.
     Isolation,
-    /// One node does not hear another.
+    /// The link from one node to another is cut in one direction.
     OneWay,
-    /// The link between two nodes comes and goes, every 0.2 to 2 s.
+    /// A link goes down and up every 0.2 to 2 s.
     Flapping,
     /// The connections between two nodes break, perhaps in the middle of a frame.
     Reset,
-    /// Frames from one node to another are lost, doubled and late.
+    /// Frames from one node to another are lost, duplicated and delayed.
     Garbled,
     /// A link takes a hundred times as long.
     SlowLink,
-    /// All that a node says takes a hundred times as long.
+    /// All messages from a node take a hundred times as long.
     SlowNode,
     /// A disk takes a hundred times as long.
     SlowDisk,
@@ -41,30 +41,29 @@ pub enum Fault {
     ClockStops,
     /// The clocks of several nodes, or of all, are wrong together, for a while.
     ClocksTogether,
-    /// A disk has no room for a while.
+    /// A disk is full for a while.
     FullDisk,
-    /// A write fails, and with it the process.
+    /// A disk write fails, which ends the process.
     FailingDisk,
     /// A disk cannot be read for a while.
     UnreadableDisk,
-    /// A bit of what is stored flips.
+    /// A stored bit flips.
     BitRot,
-    /// A stored value lies in the place of another.
+    /// A stored value is overwritten with that of another key.
     Misdirected,
     /// A node comes back with a copy of its disk that was made a while ago.
     StaleDisk,
     /// A node comes back without its disk.
     LostDisk,
-    /// A node comes back late and with a full disk, and the others die while what it has missed of
-    /// the metadata waits for room there.
+    /// A node returns after a long time with a full disk. The other nodes crash before it has the
+    /// disk space to store the metadata that it missed.
     LateReturn,
     /// One node misses writes, because it is down or cut off. Then another node loses its disk, and
-    /// the two hear each other before the first has caught up.
+    /// the two reconnect before the first has caught up.
     LostDiskWhileBehind,
 }
 
 impl Fault {
-    /// All kinds.
     pub const ALL: [Self; 28] = [
         Self::Crash,
         Self::SilentCrash,
@@ -96,14 +95,14 @@ impl Fault {
         Self::LostDiskWhileBehind,
     ];
 
-    /// Whether a node forgets by it what it has acknowledged. Only one node of a run is struck by
-    /// these, and only where W promises a second copy.
+    /// Whether the fault makes a node lose acknowledged writes. Such faults hit only one node of a
+    /// run, and only if W guarantees a second copy.
     #[must_use]
     pub const fn makes_forget(self) -> bool {
         matches!(self, Self::BitRot | Self::Misdirected | Self::StaleDisk) || self.empties_a_disk()
     }
 
-    /// Whether a node comes back with an empty disk. Such a node can tell that it has forgotten.
+    /// Whether a node comes back with an empty disk. Such a node knows that it has lost data.
     pub(crate) const fn empties_a_disk(self) -> bool {
         matches!(self, Self::LostDisk | Self::LostDiskWhileBehind)
     }

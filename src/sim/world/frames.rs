@@ -1,4 +1,4 @@
-//! Whole frames between two nodes that get lost, arrive twice, or arrive late.
+//! Drops, duplicates and delays whole frames between two nodes.
 //!
 //! ```text
 //!   preamble, two handshake messages   pass
@@ -6,11 +6,10 @@
 //!                                      front of a later one
 //! ```
 //!
-//! A byte stream cannot do that to its bytes. But requests are lost with a connection, are answered
-//! after their sender has given up, and answers come in any order: whatever may happen to a request
-//! must be harmless for each kind of it. The exceptions are the request to mint a dot and the
-//! request to a sequencer. The product repeats them only when it is certain that they had no
-//! effect, so they are not doubled here.
+//! A real byte stream cannot do this. But requests are lost with their connection, replies arrive
+//! after a timeout, and they arrive in any order. So every kind of request must tolerate these
+//! faults. The exceptions are the request to mint a dot and the request to a sequencer. A node
+//! retries those only if they certainly had no effect, so they are not duplicated here.
 
 use std::time::Duration;
 
@@ -35,34 +34,30 @@ const LATE_MAX_MS: u64 = 3_000;
 /// No frame of a simulated node is longer, in bytes.
 const FRAME_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// With the defect, a time stamp that is further ahead than this lies in the future, in ms.
+/// How far ahead a timestamp must be for [`Forger::Future`] to drop its write.
 const FUTURE_MS: u64 = 500;
 
-/// Set in the trace of each get of a simulated client, and so in the writes that repair what it
-/// found.
+/// A bit that is set in the trace id of every simulated get, and therefore of its read repairs.
 pub(crate) const READ_TRACE: u64 = 1 << 63;
 
-/// How often something happens to a frame, per thousand.
+/// The rates of frame faults, per thousand frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FrameFaults {
-    /// It is lost.
     pub lost: u32,
-    /// It arrives twice.
     pub doubled: u32,
-    /// It arrives late.
     pub late: u32,
 }
 
 /// A defect that is built into the frames between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Forger {
-    /// What repairs a replica after a read is the newest value alone.
+    /// A read repair carries only the newest value.
     Repair,
-    /// Each request to a replica seems to know the newest ring: none is refused.
+    /// Every request to a replica claims the newest ring epoch, so none is refused.
     Epoch,
-    /// No write insists on its rank.
+    /// Writes lose their [`Insistence`], so replicas accept them even if they are outranked.
     Insistence,
-    /// Copies are lost whose time stamps lie in the future, in a run that began then.
+    /// Writes with a future timestamp are dropped. The instant is the start of the run.
     Future(Instant),
 }
 
@@ -87,18 +82,18 @@ impl FrameFaults {
     }
 }
 
-/// What is known of the bytes that go one way.
+/// Splits one direction of a connection into frames.
 #[derive(Default)]
 pub(crate) struct Framer {
-    /// Of a frame that has not been written to its end yet.
+    /// The bytes of an incomplete frame.
     rest: BytesMut,
-    /// How far the handshake is: its preamble, and its two messages.
+    /// How many parts have passed. The first three are the preamble and the two handshake messages.
     parts: usize,
     late: Vec<(Instant, BytesMut)>,
 }
 
 impl Framer {
-    /// The bytes that go out for those that are written.
+    /// Takes written bytes, and returns the bytes to send after faults are applied.
     pub(crate) fn pass(
         &mut self,
         written: &[u8],
@@ -168,8 +163,7 @@ fn may_be_doubled(frame: &[u8]) -> bool {
     !sent_once.iter().any(|once| operation(frame) == (FrameKind::Request as u8, once.number()))
 }
 
-/// A defect: what repairs a replica after a read is the newest value, as if nothing beside it had
-/// been found.
+/// Injects a defect: a read repair carries only the newest value and none of its siblings.
 fn with_bad_repair(frame: BytesMut) -> BytesMut {
     forged(frame, Operation::WriteReplica, |write: &mut WriteReplica| {
         let repairs = write.trace.0 & READ_TRACE != 0;
@@ -180,21 +174,21 @@ fn with_bad_repair(frame: BytesMut) -> BytesMut {
     })
 }
 
-/// A defect: replicas believe that each sender knows what they know.
+/// Injects a defect: every sender seems to know the newest ring.
 fn with_newest_epoch(frame: BytesMut) -> BytesMut {
     let frame = forged(frame, Operation::WriteReplica, |write: &mut WriteReplica| is_raised(&mut write.epoch));
     let frame = forged(frame, Operation::ReadReplica, |read: &mut ReadReplica| is_raised(&mut read.epoch));
     forged(frame, Operation::CoordinateWrite, |write: &mut CoordinateWrite| is_raised(&mut write.epoch))
 }
 
-/// A defect: replicas take a write whatever they hold.
+/// Injects a defect: replicas accept a write regardless of their stored version.
 fn without_insistence(frame: BytesMut) -> BytesMut {
     forged(frame, Operation::WriteReplica, |write: &mut WriteReplica| {
         std::mem::take(&mut write.insists) != Insistence::Nothing
     })
 }
 
-/// A defect: replicas take no copy from the future.
+/// Whether the frame is a write with a future timestamp, which [`Forger::Future`] drops.
 fn is_from_the_future(frame: &BytesMut, began: Instant) -> bool {
     request::<WriteReplica>(frame, Operation::WriteReplica).is_some_and(|(_, write)| {
         let latest = write.siblings.latest().unwrap_or_default();
@@ -206,8 +200,8 @@ fn is_raised(epoch: &mut u64) -> bool {
     std::mem::replace(epoch, u64::MAX) != u64::MAX
 }
 
-/// The frame with another request in it, if it is a request of this operation and `change` says
-/// that it has changed.
+/// Applies `change` to the frame's request if it is of this operation. `change` returns whether it
+/// altered the request.
 fn forged<M: BridgeRequest>(frame: BytesMut, operation: Operation, change: impl FnOnce(&mut M) -> bool) -> BytesMut {
     let Some((parsed, mut request)) = request::<M>(&frame, operation) else { return frame };
     let mut changed = BytesMut::new();

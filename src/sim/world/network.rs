@@ -1,12 +1,12 @@
-//! Links between named addresses, whose bytes arrive late, or not while a link is cut, or never
-//! once a connection is reset.
+//! A simulated network between named addresses. Bytes arrive after a delay, stall while a link is
+//! cut, and are lost when a connection is reset.
 //!
 //! ```text
 //!   write ──▶ chunk, due after a delay ──▶ (link cut? wait for the healing) ──▶ read
 //! ```
 //!
-//! A connection keeps the order of its bytes, as TCP does, and a write may arrive in pieces. All
-//! chance comes from one seeded source.
+//! Like TCP, a connection keeps its bytes in order, and a write may arrive in pieces. All
+//! randomness comes from one seeded generator.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future as _;
@@ -27,11 +27,10 @@ use super::delay::{Delay, Spread};
 use super::frames::{Forger, FrameFaults, Framer};
 use super::trace::Trace;
 
-/// Who dials over a cut link hears nothing for this long, as with TCP.
+/// Connecting over a cut link times out after this long, as with TCP.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(60);
 
-/// What is lost is sent again after this time, and after twice as long each time that it is lost
-/// again, as with TCP.
+/// The first retransmission timeout. It doubles with each further loss, as with TCP.
 const RETRANSMISSION_MIN: Duration = Duration::from_millis(200);
 
 /// How many times longer the delays of a slow link are.
@@ -40,12 +39,12 @@ const SLOWNESS: u32 = 100;
 /// One write in this many arrives in two pieces.
 const PIECES_ONE_IN: u32 = 8;
 
-/// What links and machines cost, where a run does not draw it from a [`Delay`].
+/// A cost model of links and machines, which replaces the random [`Delay`].
 pub(crate) trait Physics: Send {
     /// How long bytes take from one address to another.
     fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str) -> Duration;
 
-    /// When the machine at `at` is done with bytes that arrived there at `arrived`.
+    /// Returns when the machine at `at` finishes processing bytes that arrived at `arrived`.
     fn done(&mut self, at: &str, arrived: Instant, bytes: &[u8]) -> Instant;
 }
 
@@ -61,20 +60,19 @@ struct Link {
 /// One direction of a connection.
 #[derive(Default)]
 struct Pipe {
-    /// With the instant at which each is due.
+    /// Each chunk has the instant at which it is due.
     chunks: VecDeque<(Instant, Bytes)>,
     last_due: Option<Instant>,
-    /// The machine that reads has been told of the front chunk, which is due when it is done with
-    /// it.
+    /// Whether the front chunk's due time already includes the reader's processing time.
     front_is_known: bool,
-    /// The writer has closed it; the reader learns so at this instant.
+    /// If the writer has closed the pipe, the instant at which the reader sees that.
     closed: Option<Instant>,
     reader: Option<Waker>,
     framer: Framer,
 }
 
 struct Connection {
-    /// Who dialled, and who was dialled.
+    /// The addresses of the connecting end and the accepting end.
     ends: [String; 2],
     /// From each end to the other.
     pipes: [Pipe; 2],
@@ -82,14 +80,14 @@ struct Connection {
     reset: bool,
 }
 
-/// A connection that has come in, and from whom.
+/// An incoming connection and its peer's address.
 pub(crate) type Incoming = (VirtualStream, String);
 
 struct State {
     rng: StdRng,
     delay: Delay,
     spread: Spread,
-    /// A defect in what nodes send each other.
+    /// A defect that alters the frames between nodes.
     forger: Option<Forger>,
     physics: Option<Box<dyn Physics>>,
     loss_percent: u32,
@@ -99,7 +97,7 @@ struct State {
     next_id: u64,
 }
 
-/// What a reader finds.
+/// The result of a read.
 enum Found {
     Bytes(Bytes),
     /// Nothing before this instant.
@@ -110,7 +108,7 @@ enum Found {
     Reset,
 }
 
-/// The network. Clones are the same one.
+/// The network. Clones share it.
 #[derive(Clone)]
 pub struct Network {
     state: Arc<Mutex<State>>,
@@ -136,17 +134,17 @@ impl Network {
         Self { state: Arc::new(Mutex::new(state)), trace }
     }
 
-    /// How the delays are spread between their bounds, and beyond.
+    /// Sets the distribution of delays.
     pub fn spread(&self, spread: Spread) {
         self.lock().spread = spread;
     }
 
-    /// Builds a defect into what nodes send each other.
+    /// Injects a defect into the frames between nodes.
     pub(crate) fn forge(&self, forger: Option<Forger>) {
         self.lock().forger = forger;
     }
 
-    /// From now on links and machines behave like this, and no write arrives in pieces.
+    /// Sets the cost model of links and machines. From now on no write arrives in pieces.
     pub(crate) fn obey(&self, physics: impl Physics + 'static) {
         self.lock().physics = Some(Box::new(physics));
     }
@@ -158,11 +156,8 @@ impl Network {
         incoming
     }
 
-    /// Connects.
-    ///
-    /// # Errors
-    ///
-    /// There is no listener, or the link is cut and patience ends.
+    /// Opens a connection. Fails if nothing listens at `to` or the link refuses it, and times out
+    /// if the link is cut.
     pub async fn connect(&self, from: &str, to: &str) -> io::Result<VirtualStream> {
         let round_trip = {
             let mut state = self.lock();
@@ -214,7 +209,7 @@ impl Network {
         self.lock().link(from, to).slow = true;
     }
 
-    /// Frames from `from` to `to` get lost, doubled and late until the link is healed.
+    /// Drops, duplicates and delays frames from `from` to `to` until the link is healed.
     pub fn garble(&self, from: &str, to: &str, faults: FrameFaults) {
         self.lock().link(from, to).frames = faults;
     }
@@ -226,13 +221,12 @@ impl Network {
         self.reset_where(|ends| ends == [from, to]);
     }
 
-    /// From now on this share of all that is sent is lost, and arrives later, when it has been sent
-    /// again.
+    /// Sets the packet loss. Lost bytes arrive later, after a retransmission.
     pub fn lose(&self, percent: u32) {
         self.lock().loss_percent = percent.min(99);
     }
 
-    /// The link from `from` to `to` works again; what has stalled arrives.
+    /// Heals the link from `from` to `to`, and delivers the stalled bytes.
     pub fn heal(&self, from: &str, to: &str) {
         let mut state = self.lock();
         *state.link(from, to) = Link::default();
@@ -241,7 +235,7 @@ impl Network {
         wake(state, readers);
     }
 
-    /// All links work.
+    /// Heals all links.
     pub fn heal_all(&self) {
         let mut state = self.lock();
         state.links.clear();
@@ -249,14 +243,13 @@ impl Network {
         wake(state, readers);
     }
 
-    /// Both ends of every connection between these two see an error. Of what was under way a front
-    /// part arrives, perhaps, which may end within a frame.
+    /// Resets every connection between these two addresses. A prefix of the bytes in flight may
+    /// still arrive, and it may end within a frame.
     pub fn reset(&self, one: &str, other: &str) {
         self.reset_where(|ends| ends == [one, other] || ends == [other, one]);
     }
 
-    /// The machine at this address is gone without a word: nothing arrives from it any more on the
-    /// connections that it has, and the others are not told.
+    /// Makes the machine at this address disappear. Its connections go silent without being closed.
     pub fn vanish(&self, address: &str) {
         let mut state = self.lock();
         for connection in state.connections.values_mut() {
@@ -299,7 +292,7 @@ impl Network {
         reader.map(|reader| wake(state, reader))
     }
 
-    /// What the end `side` of a connection may read now, at most `limit` bytes.
+    /// Reads at most `limit` bytes at the end `side` of a connection.
     fn read(&self, id: u64, side: usize, limit: usize, waker: &Waker) -> Found {
         let mut state = self.lock();
         let found = state.read(id, side, limit, waker);
@@ -309,14 +302,14 @@ impl Network {
         found
     }
 
-    /// The end `side` writes no more.
+    /// Closes the end `side` for writing.
     pub(crate) fn close(&self, id: u64, side: usize) {
         let mut state = self.lock();
         let readers = state.close(id, side);
         wake(state, readers);
     }
 
-    /// The end `side` is gone.
+    /// Drops the end `side`.
     pub(crate) fn leave(&self, id: u64, side: usize) {
         let mut state = self.lock();
         let readers = state.close(id, side);
@@ -335,7 +328,7 @@ impl Network {
     }
 }
 
-/// Outside of the lock: a task that is woken may drop a stream, which takes it.
+/// Releases the lock before waking, because a woken task may drop a stream, which takes the lock.
 fn wake(state: MutexGuard<'_, State>, readers: impl IntoIterator<Item = Waker>) {
     drop(state);
     readers.into_iter().for_each(Waker::wake);
@@ -366,7 +359,7 @@ impl State {
         Duration::from_millis(self.spread.draw(self.delay, &mut self.rng) * u64::from(slowness)) + lost
     }
 
-    /// What goes out instead of what is written, where both ends are nodes.
+    /// Applies frame faults to written bytes. Returns `None` unless both ends are nodes.
     fn framed(&mut self, id: u64, side: usize, bytes: &[u8]) -> Option<Bytes> {
         let connection = self.connections.get_mut(&id)?;
         let [from, to] = connection.direction(side);
@@ -399,7 +392,7 @@ impl State {
         readers
     }
 
-    /// When the next bytes of this pipe are due: never before those that went ahead.
+    /// Returns when the next bytes of this pipe are due, which is never before earlier bytes.
     fn due(&mut self, id: u64, side: usize) -> Option<Instant> {
         let [from, to] = self.connections.get(&id)?.direction(side);
         let due = Instant::now() + self.delay(&from, &to);
@@ -474,7 +467,7 @@ impl State {
 }
 
 impl Connection {
-    /// From whom to whom the pipe of this side leads.
+    /// Returns the sender and the receiver of this side's pipe.
     fn direction(&self, side: usize) -> [String; 2] {
         [self.ends[side].clone(), self.ends[1 - side].clone()]
     }
@@ -485,7 +478,7 @@ pub struct VirtualStream {
     network: Network,
     id: u64,
     side: usize,
-    /// Until the next bytes are due.
+    /// The timer for the next bytes that are due.
     waiting: Option<Pin<Box<Sleep>>>,
 }
 

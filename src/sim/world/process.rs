@@ -33,12 +33,12 @@ use crate::messages::storage::StorageFailed;
 use crate::storage::Storage;
 use crate::wire::transport::Connector;
 
-/// What steers a process from outside.
+/// Controls a process from outside.
 #[derive(Default)]
 struct Steering {
     paused: Cell<bool>,
     killed: Cell<bool>,
-    /// The process has ended by itself, for this reason.
+    /// Why the process exited by itself, if it did.
     failed: RefCell<Option<String>>,
     waker: RefCell<Option<Waker>>,
 }
@@ -63,17 +63,17 @@ impl Steering {
 /// A node's CLUSTER file: which cluster it belongs to, once it does. It outlives the process.
 pub(crate) type ClusterFile = Rc<RefCell<Option<FoundedCluster>>>;
 
-/// What a process begins with.
+/// The parameters with which a process starts.
 pub(crate) struct Birth {
     pub(crate) at: usize,
-    /// The address of its machine. A copy of a node has another one than it advertises.
+    /// The address of the machine. For a clone it differs from the advertised address.
     pub(crate) runs_at: String,
     pub(crate) local: LocalIdentity,
     pub(crate) cluster_file: ClusterFile,
     pub(crate) network: Network,
-    /// Told what the node hears of the cluster; nothing is told of a copy.
+    /// Receives the node's metadata updates. `None` for a clone.
     pub(crate) roster: Option<Roster>,
-    /// Where clients reach its DynamoDB API. They do not reach a copy.
+    /// Where clients reach the node's DynamoDB API. `None` for a clone.
     pub(crate) api_ports: Option<ApiPorts>,
     pub(crate) seed: u64,
 }
@@ -84,7 +84,7 @@ impl Birth {
     }
 }
 
-/// Told of what ends a process.
+/// The recipients of the events that end a process.
 pub(crate) struct EndRecipients {
     pub(crate) storage_failed: actix::Recipient<StorageFailed>,
     pub(crate) left: actix::Recipient<LeftCluster>,
@@ -95,13 +95,14 @@ pub(crate) struct EndRecipients {
 pub(crate) struct Process {
     steering: Rc<Steering>,
     ended: JoinHandle<()>,
-    /// Held by actors only: if it is still held when the process has ended, it has leaked.
+    /// Only actors hold the storage. If it is still held after the process has ended, an actor
+    /// leaked.
     storage: Weak<dyn Storage>,
 }
 
 impl Process {
-    /// Starts all actors of a node. `blueprint` makes the plan of this life; it is told where to
-    /// report a failed storage.
+    /// Starts all actors of a node. `blueprint` builds the process's [`Blueprint`] from its cluster
+    /// and the recipients of fatal events.
     pub(crate) fn start(
         birth: Birth,
         blueprint: impl FnOnce(FoundedCluster, EndRecipients) -> Blueprint + 'static,
@@ -136,26 +137,26 @@ impl Process {
         Self { steering, ended, storage: Arc::downgrade(storage) }
     }
 
-    /// It stops without having ended, or goes on.
-    /// Whether that is a change.
+    /// Suspends or resumes the process. Returns whether its state changed.
     pub(crate) fn pause(&self, paused: bool) -> bool {
         let changed = self.steering.paused.replace(paused) != paused;
         self.steering.wake();
         changed
     }
 
-    /// Why it has ended by itself, if it has.
+    /// Returns why the process exited by itself, if it did.
     pub(crate) fn failure(&self) -> Option<String> {
         self.steering.failed.borrow().clone()
     }
 
-    /// Ends it between two polls of its actors; [`gone`](Self::gone) must follow.
+    /// Kills the process between two polls of its actors. The caller must then await
+    /// [`gone`](Self::gone).
     pub(crate) fn kill(&self) {
         self.steering.killed.set(true);
         self.steering.wake();
     }
 
-    /// Waits until it has ended, and says whether any of its actors is still there.
+    /// Waits until the process has ended. Fails if it panicked or leaked an actor.
     pub(crate) async fn gone(self) -> Result<(), String> {
         self.ended.await.map_err(|error| format!("a process has panicked: {error}"))?;
         match self.storage.strong_count() {
@@ -177,7 +178,7 @@ impl std::future::Future for Running {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         *self.steering.waker.borrow_mut() = Some(cx.waker().clone());
         if !self.steering.is_over() && !self.steering.paused.get() {
-            // The set is idle when it is ready; something may wake it again.
+            // A ready set is only idle, and may be woken again.
             if let Some(set) = &mut self.set {
                 let _ = Pin::new(set).poll(cx);
             }
@@ -190,12 +191,13 @@ impl std::future::Future for Running {
     }
 }
 
-/// The cluster of the CLUSTER file, or one that lets the node in now, which is kept there.
+/// Returns the cluster from the CLUSTER file. Without that file, founds or joins a cluster and
+/// records it there.
 async fn belong(birth: &Birth, acceptor: &VirtualAcceptor) -> Result<FoundedCluster, FoundingError> {
     if let Some(founded) = birth.cluster_file.borrow().clone() {
         return Ok(founded);
     }
-    // Not the numbers that the actors draw.
+    // Invert the seed to get other random numbers than the actors do.
     let mut rng = StdRng::seed_from_u64(!birth.seed);
     let nonces = Nonces::drawn_from(&mut rng);
     let founding = found_or_join(&birth.local, birth.connector(), None, rng, |_| {});
@@ -230,7 +232,7 @@ fn start_actors(blueprint: &Blueprint, birth: &Birth, acceptor: &VirtualAcceptor
     Ok(())
 }
 
-/// Passes on what the node knows of the cluster.
+/// Forwards the node's metadata updates to the roster.
 struct Informant {
     at: usize,
     roster: Roster,
@@ -248,7 +250,7 @@ impl Handler<MetadataChanged> for Informant {
     }
 }
 
-/// Hears of what ends a process, and ends it.
+/// Ends the process when it receives a fatal event.
 struct StorageGuard(Rc<Steering>);
 
 impl Actor for StorageGuard {

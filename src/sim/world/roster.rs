@@ -1,5 +1,5 @@
-//! Who belongs to the cluster, who waits to be joined, who is shut down for good: what the nodes
-//! say, and what the movers want.
+//! Tracks which nodes are members, spares or permanently shut down. It combines the nodes' metadata
+//! with the decisions of the membership workload.
 //!
 //! ```text
 //!   spare ──▶ member ──▶ has left ──▶ retired (shut down) ──▶ renewed: an empty disk, a spare
@@ -16,7 +16,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::metadata::Metadata;
 
-/// What a cluster, its nemesis and its movers share. Clones are the same one.
+/// The membership as the cluster, the nemesis and the workloads share it. Clones share it too.
 #[derive(Clone)]
 pub struct Roster {
     shared: Rc<RefCell<Shared>>,
@@ -25,15 +25,15 @@ pub struct Roster {
 
 struct Shared {
     names: Vec<NodeId>,
-    /// As the cluster was founded.
+    /// The metadata at the founding of the cluster.
     founding: Arc<Metadata>,
-    /// What each node has applied last.
+    /// The metadata that each node applied last.
     told: Vec<Option<Arc<Metadata>>>,
-    /// Shut down, or about to be.
+    /// Nodes that are shut down, or about to be.
     retired: BTreeSet<usize>,
-    /// Of these, those whose disks are lost with all that was on them.
+    /// Retired nodes whose disks are lost.
     lost: BTreeSet<usize>,
-    /// Waiting for an empty disk.
+    /// Nodes that wait to be restarted with an empty disk.
     renewed: BTreeSet<usize>,
 }
 
@@ -50,7 +50,7 @@ impl Roster {
         Self { shared: Rc::new(RefCell::new(shared)), trace }
     }
 
-    /// A node has applied these.
+    /// Records that a node has applied this metadata.
     pub(crate) fn hears(&self, at: usize, metadata: Arc<Metadata>) {
         let before = self.newest();
         if metadata.revision() > before.revision() && metadata.topology().epoch() > before.topology().epoch() {
@@ -59,19 +59,19 @@ impl Roster {
         self.shared.borrow_mut().told[at] = Some(metadata);
     }
 
-    /// Its disk is another one.
+    /// Forgets a node's metadata, because its disk was replaced.
     pub(crate) fn forgets(&self, at: usize) {
         self.shared.borrow_mut().told[at] = None;
     }
 
-    /// The newest that any node has applied.
+    /// Returns the newest metadata that any node has applied.
     pub(crate) fn newest(&self) -> Arc<Metadata> {
         let shared = self.shared.borrow();
         let told = shared.told.iter().flatten().max_by_key(|metadata| metadata.revision());
         Arc::clone(told.unwrap_or(&shared.founding))
     }
 
-    /// What each node has applied last.
+    /// Returns the metadata that each node applied last.
     pub(crate) fn told(&self) -> Vec<(usize, Arc<Metadata>)> {
         let told = self.shared.borrow().told.clone();
         told.into_iter().enumerate().filter_map(|(at, told)| Some((at, told?))).collect()
@@ -85,7 +85,7 @@ impl Roster {
         self.shared.borrow().names.iter().position(|name| name == node)
     }
 
-    /// All places.
+    /// Returns the indexes of all nodes.
     pub(crate) fn places(&self) -> std::ops::Range<usize> {
         0..self.shared.borrow().names.len()
     }
@@ -99,7 +99,7 @@ impl Roster {
         self.is_member(at) && !self.is_retired(at)
     }
 
-    /// Those who have to.
+    /// Returns the nodes that have to serve.
     pub(crate) fn serving(&self) -> Vec<usize> {
         self.places().filter(|at| self.serves(*at)).collect()
     }
@@ -109,7 +109,7 @@ impl Roster {
         self.places().any(|at| self.is_member(at) && self.is_retired(at))
     }
 
-    /// It shall be shut down for good; `lost`: with all that it holds.
+    /// Marks a node to be shut down permanently. With `lost` its data is lost too.
     pub(crate) fn retire(&self, at: usize, lost: bool) {
         let mut shared = self.shared.borrow_mut();
         shared.retired.insert(at);
@@ -126,26 +126,26 @@ impl Roster {
         self.shared.borrow().lost.contains(&at)
     }
 
-    /// It may come back after all, with what it holds.
+    /// Lets a retired node return with its data.
     pub(crate) fn revive(&self, at: usize) {
         let mut shared = self.shared.borrow_mut();
         shared.retired.remove(&at);
         shared.lost.remove(&at);
     }
 
-    /// It shall begin anew, as a spare with an empty disk.
+    /// Marks a node to be restarted as a spare with an empty disk.
     pub(crate) fn renew(&self, at: usize) {
         self.revive(at);
         self.shared.borrow_mut().renewed.insert(at);
     }
 
-    /// Those who shall.
+    /// Takes the nodes that [`renew`](Self::renew) has marked.
     pub(crate) fn take_renewed(&self) -> BTreeSet<usize> {
         std::mem::take(&mut self.shared.borrow_mut().renewed)
     }
 }
 
-/// For the timeline.
+/// Formats a topology for the timeline.
 pub(crate) fn described(topology: &Topology) -> String {
     let (epoch, members) = (topology.epoch(), topology.ring().members());
     let Some(moving) = topology.transition() else {

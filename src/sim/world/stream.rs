@@ -9,11 +9,9 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use super::network::{Incoming, Network};
 use crate::wire::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector};
 
-/// Dials in the name of one address.
+/// Opens connections from one address.
 pub struct VirtualConnector {
-    /// The network.
     pub network: Network,
-    /// Who dials.
     pub from: String,
 }
 
@@ -27,7 +25,7 @@ impl Connector for VirtualConnector {
     }
 }
 
-/// Accepts what arrives at one address. Clones share it, as the workers of a node do.
+/// Accepts connections at one address. Clones share the listener, as the workers of a node do.
 #[derive(Clone)]
 pub struct VirtualAcceptor(Rc<Mutex<UnboundedReceiver<Incoming>>>);
 

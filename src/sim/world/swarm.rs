@@ -1,8 +1,8 @@
-//! What a seed decides before a run begins: the cluster, the quorum, the faults and how often they
-//! strike, what clients do.
+//! The plan that a seed determines before a run: the cluster, the quorum, the faults and their
+//! frequency, and the workload.
 //!
-//! Every seed leaves most kinds of fault out. A run with all of them would hardly ever acknowledge
-//! anything, and find little.
+//! Every seed leaves most kinds of fault out (swarm testing). A run with all of them would hardly
+//! acknowledge any write, and so would find few bugs.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -14,95 +14,90 @@ use super::disk::DiskHabits;
 use super::fault::Fault;
 use crate::sim::history::writes::Promises;
 
-/// The ring's partitions: few, so that every one is met.
+/// The ring has few partitions, so that a run touches all of them.
 const PARTITIONS: u32 = 64;
 
-/// The shapes of quorum that are drawn: N, R, W.
+/// The values of (N, R, W) to draw from.
 const QUORUMS: &[(u8, u8, u8)] =
     &[(3, 2, 2), (3, 2, 2), (3, 2, 2), (3, 1, 1), (3, 1, 2), (3, 1, 3), (3, 3, 1), (3, 2, 3), (2, 1, 2), (1, 1, 1)];
 
-/// As good as for ever, in seconds.
+/// A tombstone age that no run reaches.
 pub(crate) const TOMBSTONES_KEPT_S: u64 = 86_400;
 
 /// How long faults strike in a run, in ms.
 const FAULTY_MS: u64 = 240_000;
 
-/// What all clients of a run may do in a second, roughly. More would not find more: what finds is
-/// the number of faults.
+/// The approximate request rate of all clients together. A higher rate would find no more bugs,
+/// because that depends on the number of faults.
 const OPERATIONS_PER_SECOND: std::ops::RangeInclusive<u64> = 4..=20;
 
-/// The longest time between two faults where a mistake needs two kinds of them to meet, in ms.
+/// The longest time between two faults, for a defect that needs two kinds of fault to coincide.
 const EPOCH_STRIKE_INTERVAL_MAX_MS: u64 = 2_000;
 
-/// The longest time between two changes of the members where a mistake is one of moving partitions,
-/// in ms.
+/// The longest time between two membership changes, for defects in moving partitions.
 const MOVES_EVERY_MAX_MS: u64 = 10_000;
 
-/// How wrong a clock may be where a mistake is one of trusting it, in ms.
+/// The clock error for a defect that trusts clocks.
 const CLOCK_ERROR_MAX_MS: i64 = 150;
 
 /// Everything that is fixed for a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// How many nodes there are.
+    /// The number of founding nodes.
     pub nodes: usize,
-    /// How many more wait to be joined to them.
+    /// The number of additional nodes that may join.
     pub spares: usize,
-    /// The longest time between two changes of the members, in ms; `None`: they stay.
+    /// The longest time between two membership changes. `None` keeps the membership fixed.
     pub moves_every_max_ms: Option<u64>,
     /// Whether a node that has left may come back under its name with an empty disk.
     pub reuses_names: bool,
-    /// The ring's partitions.
     pub partitions: u32,
-    /// Replicas compare each partition once in this time; `None`: never.
+    /// The anti-entropy interval. `None` turns anti-entropy off.
     pub compared_every_s: Option<u64>,
     /// Workers of each node.
     pub workers: usize,
-    /// N.
+    /// N, the number of replicas.
     pub n: u8,
-    /// R.
+    /// R, the read quorum.
     pub r: u8,
-    /// W.
+    /// W, the write quorum.
     pub w: u8,
-    /// Whether fallbacks count.
+    /// Whether fallbacks count toward a quorum.
     pub sloppy: bool,
-    /// How long bytes take.
+    /// The network latency.
     pub delay: Delay,
-    /// How that is spread.
+    /// The distribution of that latency.
     pub spread: Spread,
-    /// How disks write.
     pub disk: DiskHabits,
-    /// Bound of the records that a node keeps in memory, in bytes.
+    /// The size of each node's record cache.
     pub cache_bytes: u64,
-    /// Bound of the hints for one node, in bytes.
+    /// The limit on the hints for one target node.
     pub hints_max_bytes: u64,
-    /// How wrong a clock may be, in ms.
+    /// The largest error of a healthy clock.
     pub clock_error_max_ms: i64,
-    /// How wrong a clock is that is wrong by more than that, in ms.
+    /// The smallest error of a clock that is set beyond the allowed skew.
     pub clock_excess_ms: i64,
-    /// What goes wrong in this run. What is there several times strikes more often.
+    /// The faults of this run. A fault that is listed several times is injected more often.
     pub faults: Vec<Fault>,
     /// The longest time between two faults, in ms.
     pub strike_interval_max_ms: u64,
     /// The longest time until a fault is over, in ms.
     pub fault_max_ms: u64,
-    /// What clients do.
     pub workload: Workload,
-    /// How many clients there are.
     pub clients: usize,
-    /// How many keys they share.
+    /// How many keys the clients share.
     pub keys: usize,
-    /// How much more often the first of them are used: the exponent of Zipf's law.
+    /// The skew of key popularity, as the exponent of Zipf's law.
     pub skew: f64,
     /// The longest time that a client waits between two operations, in ms.
     pub think_max_ms: u64,
     /// How long faults strike, in ms.
     pub faulty_ms: u64,
-    /// The age from which a hint may be given up, in seconds.
+    /// The age at which a hint may be dropped.
     pub hints_max_age_s: u64,
-    /// The age from which a tombstone may go, in seconds.
+    /// The age at which a tombstone may be collected.
     pub tombstones_min_age_s: u64,
-    /// What is built in, to see whether it is found.
+    /// The injected defect that the run should find.
     pub defect: Option<Defect>,
 }
 
@@ -121,7 +116,7 @@ impl Plan {
             moves_every_max_ms: None,
             reuses_names: false,
             partitions: PARTITIONS,
-            // Often, for a run is short.
+            // The interval is short because a run is short.
             compared_every_s: Some(5),
             workers: rng.random_range(1..=2),
             n,
@@ -143,24 +138,24 @@ impl Plan {
             clients: clients as usize,
             keys: rng.random_range(1..=8),
             skew: if rng.random_bool(0.3) { rng.random_range(0.8..1.5) } else { 0.0 },
-            // Each time a client mostly reads and writes.
+            // A client's step is usually two operations, a read and a write.
             think_max_ms: 4_000 * clients / per_second,
             faulty_ms: FAULTY_MS,
             tombstones_min_age_s: TOMBSTONES_KEPT_S,
             defect: None,
         };
-        // Tombstones go only after a while without a failure.
+        // Tombstones are collected only after a period without faults, so some runs need long gaps.
         if rng.random_bool(0.3) {
             plan.strike_interval_max_ms = rng.random_range(20_000..=80_000);
         }
-        // A copy of a disk that is older than a tombstone does not know what was deleted.
+        // A disk copy that is older than a collected tombstone would resurrect the deleted value.
         let min_age_s = rng.random_range(1..=20);
         if !plan.faults.contains(&Fault::StaleDisk) {
             plan.tombstones_min_age_s = min_age_s;
         }
         plan.draw_moves(rng);
-        // Drawn last, and seldom: most seeds mean what they meant before there was such a day, and
-        // it keeps a cluster busy for a minute.
+        // Drawn after the rest, so that it does not change the rest of a seed's plan. It is rare
+        // because it keeps a cluster busy for a minute.
         if rng.random_bool(0.2) {
             plan.faults.push(Fault::LateReturn);
         }
@@ -171,8 +166,9 @@ impl Plan {
         plan
     }
 
-    /// In about half of the runs members come and go. Where a node forgets as well, less can be
-    /// held against the cluster; and where a voter may be set back, nothing that it has agreed on.
+    /// Enables membership changes in about half of the runs. They are rarer if a node may lose
+    /// writes, because fewer guarantees can be checked then. They are off if a voter's disk may be
+    /// rolled back, because then no commit is guaranteed.
     fn draw_moves(&mut self, rng: &mut StdRng) {
         let (drawn, spares, every_max_ms) =
             (rng.random_range(0..10), rng.random_range(0..=3), rng.random_range(5_000..=40_000));
@@ -186,7 +182,7 @@ impl Plan {
         }
     }
 
-    /// The same run with the members that it begins with.
+    /// Returns this plan without membership changes.
     #[must_use]
     pub fn without_moves(self) -> Self {
         Self { spares: 0, moves_every_max_ms: None, ..self }
@@ -201,27 +197,27 @@ impl Plan {
         self.faults.iter().any(|fault| fault.empties_a_disk())
     }
 
-    /// Whether clients use the DynamoDB API, and hold each item to linearizability.
+    /// Whether the run has clients of the DynamoDB API and checks each item for linearizability.
     ///
-    /// A lost disk is no excuse: it is always the same node's, so another disk holds every
-    /// acknowledged write. A disk that is damaged or set back is one, because its node still votes.
+    /// The check applies even with lost disks. It is always the same node that loses its disk, so
+    /// another disk holds every acknowledged write. It does not apply with a corrupted or
+    /// rolled-back disk, because that node still counts in quorums.
     pub(crate) fn checks_linearizability(&self) -> bool {
         let forgets_unawares = self.faults.iter().any(|fault| fault.makes_forget() && !fault.empties_a_disk());
-        // The clients would slow down the search for mistakes that do not concern them.
+        // The clients would slow down the search for defects that do not concern them.
         !forgets_unawares && self.defect.is_none_or(Defect::concerns_linearizability)
     }
 
-    /// What clients may rely on.
+    /// Returns the guarantees that clients have under this plan.
     #[must_use]
     pub fn promises(&self) -> Promises {
         let one_forgets = self.one_forgets();
         let in_both = (self.r + self.w).saturating_sub(self.n);
-        // A node that takes over asks as many as must have what was acknowledged, if none of them
-        // has forgotten it.
+        // A new owner fetches from just enough replicas to get every acknowledged write, which
+        // assumes that none of them has lost one.
         let keeps_acknowledged = !(one_forgets && self.moves_every_max_ms.is_some());
         let clocks_break = self.faults.iter().any(|fault| fault.breaks_clocks());
-        // Two clocks, each with its error and what it has drifted in the whole run; and a
-        // millisecond for rounding.
+        // Two clocks, each with its error and its drift over the whole run, plus 1 ms for rounding.
         let clock_error_max_ms = 2 * self.clock_error_max_ms.unsigned_abs() + self.faulty_ms / 2_000 + 1;
         Promises {
             reads_see_acknowledged: !self.sloppy && in_both > u8::from(one_forgets) && keeps_acknowledged,
@@ -232,7 +228,7 @@ impl Plan {
     }
 }
 
-/// A few kinds, some more often than others.
+/// Draws a few kinds of fault, with different weights.
 fn faults(rng: &mut StdRng, w: u8) -> Vec<Fault> {
     let chance = rng.random_range(0.05..0.4);
     let possible =
@@ -245,22 +241,22 @@ fn faults(rng: &mut StdRng, w: u8) -> Vec<Fault> {
 /// What the clients of a run do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
-    /// They read, put over what they have read, put blindly, go on from their last put, and delete.
+    /// Clients read, overwrite what they read, put blindly, reuse their last put's context, and
+    /// delete.
     Mixed,
     /// A register: they write with the context of what they last read or wrote, and never blindly.
     Register,
-    /// A set: they read, unite the siblings, add an element, and write with the context.
+    /// A set: they read, merge the siblings, add an element, and write with the context.
     Set,
-    /// A shopping cart: the same, and they also take elements out.
+    /// A shopping cart: like a set, but they also remove elements.
     Cart,
-    /// They delete a key and write it anew, over and over.
+    /// They repeatedly delete and recreate a key.
     Recreate,
-    /// Values that expire, among others.
+    /// They write both expiring and permanent values.
     Expiring,
 }
 
 impl Workload {
-    /// All of them.
     pub const ALL: [Self; 6] = [Self::Mixed, Self::Register, Self::Set, Self::Cart, Self::Recreate, Self::Expiring];
 
     /// Whether clients write only after having read.
@@ -271,23 +267,24 @@ impl Workload {
 }
 
 impl Defect {
-    /// Makes room for the mistake in a plan: what a cache would hide is read from the disk, and the
-    /// faults that bring the mistake to light are among those that strike.
+    /// Adjusts a plan so that it can expose the defect. For example, it turns off a cache that
+    /// would hide the defect, and adds the faults that trigger it.
     pub(crate) fn prepare(self, plan: &mut Plan) {
         match self {
             Self::HintGoneBeforeItsAcknowledgement | Self::TombstoneDroppedByAge => plan.cache_bytes = 0,
-            // A disk and all clocks that go backwards together, which is rare unless both do so
-            // often. One clock alone is corrected.
+            // A disk and all clocks must go backwards together, which is rare unless both faults
+            // are frequent. A single wrong clock would be corrected.
             Self::EpochNotDurable if plan.w > 1 => {
                 plan.faults.extend([Fault::StaleDisk, Fault::ClocksTogether].repeat(4));
                 plan.strike_interval_max_ms = plan.strike_interval_max_ms.min(EPOCH_STRIKE_INTERVAL_MAX_MS);
             }
-            // The order in which a clock mints says nothing where its disk is set back.
+            // The order of a clock's dots cannot be checked if its disk may be rolled back.
             Self::ClockNotPersisted => {
                 plan.faults.retain(|fault| !fault.makes_forget());
                 plan.faults.extend([Fault::PowerFailure, Fault::ClocksTogether].repeat(2));
             }
-            // What a read misses must be promised to it, and many must be late to hear of the ring.
+            // Reads must be guaranteed to see acknowledged writes, and many nodes must learn of a
+            // new ring late.
             Self::ReadsFromIncompleteOwner | Self::OldOwnerAcknowledges => {
                 (plan.n, plan.r, plan.w, plan.sloppy) = (2, 1, 2, false);
                 (plan.spares, plan.moves_every_max_ms) = (3, Some(MOVES_EVERY_MAX_MS));
@@ -295,8 +292,8 @@ impl Defect {
                 plan.faults.extend([Fault::Pause, Fault::Garbled].repeat(2));
                 plan.strike_interval_max_ms = plan.strike_interval_max_ms.min(MOVES_EVERY_MAX_MS);
             }
-            // Clocks that are further apart than one write is from the next, and reads that are
-            // promised to see what was acknowledged.
+            // Clock skew must exceed the time between two writes, and reads must be guaranteed to
+            // see acknowledged writes.
             Self::OutrankedIsAcknowledged => {
                 (plan.n, plan.r, plan.w, plan.sloppy) = (3, 2, 2, false);
                 plan.clock_error_max_ms = CLOCK_ERROR_MAX_MS;
@@ -304,15 +301,15 @@ impl Defect {
                 plan.disk.latency_max_ms = 1;
                 plan.faults.retain(|fault| !fault.makes_forget());
             }
-            // What one node shows too late must not be made up for by another replica, and the
-            // money has to be counted.
+            // No other replica may mask one node's late read, and the bank's total must be checked.
             Self::InstantOfEachNode => {
                 (plan.n, plan.r, plan.w, plan.sloppy) = (1, 1, 1, false);
                 plan.faults.retain(|fault| !fault.makes_forget());
             }
             Self::PartitionsNotArchived => plan.faults.retain(|fault| !fault.makes_forget() && !fault.breaks_clocks()),
             Self::FutureIsRefused => plan.faults.extend([Fault::ClocksTogether].repeat(4)),
-            // Others stand in for one such disk, and a restart heals it.
+            // Use no other faults, because fallbacks mask a single stuck disk and a restart heals
+            // it.
             Self::FullForGood => plan.faults = vec![Fault::FullDisk],
             Self::PlainPutBypassesSequencer => plan.faults.retain(|fault| !fault.makes_forget()),
             // Of three nodes, the empty one and the one that is behind are a quorum for every item.
@@ -328,7 +325,7 @@ impl Defect {
         if !self.concerns_moves() {
             (plan.spares, plan.moves_every_max_ms) = (0, None);
         }
-        // A disk that is set back does not know the deletes that came after its copy was made.
+        // A rolled-back disk does not know of the deletes that came after its copy was made.
         if plan.faults.contains(&Fault::StaleDisk) {
             plan.tombstones_min_age_s = TOMBSTONES_KEPT_S;
         }

@@ -1,4 +1,4 @@
-//! What happened, in order: a hash of all of it, and lines that help to understand a failure.
+//! The events of a run, in order: a hash of all of them, and a timeline for debugging.
 
 use std::fmt;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::calendar::millis;
 pub struct Line {
     /// Virtual milliseconds since the run began.
     pub at_ms: u64,
-    /// The key that it is about; none: it is about the whole cluster.
+    /// The affected key, or `None` for the cluster as a whole.
     pub key: Option<String>,
     /// What happened.
     pub what: String,
@@ -26,7 +26,7 @@ impl fmt::Display for Line {
     }
 }
 
-/// The record of one run. Clones write into the same one.
+/// The record of one run. Clones share it.
 #[derive(Clone)]
 pub struct Trace(Arc<Mutex<Record>>);
 
@@ -47,12 +47,13 @@ impl Trace {
         Self(Arc::new(Mutex::new(record)))
     }
 
-    /// Leaves the path of the run's temporary folder out of the hash. Nodes tell it to each other.
+    /// Leaves the path of the run's temporary folder out of the hash, because nodes send it to each
+    /// other.
     pub(crate) fn ignore(&self, folder: &Path) {
         self.lock().ignored = Some(folder.display().to_string());
     }
 
-    /// Bytes have arrived.
+    /// Records that bytes have arrived.
     pub fn delivered(&self, from: &str, to: &str, bytes: &[u8]) {
         let mut record = self.lock();
         record.stamp();
@@ -61,7 +62,7 @@ impl Trace {
         record.hasher.update(&bytes.len().to_le_bytes());
     }
 
-    /// Bytes are sent. Their content is hashed here, because they may arrive in pieces.
+    /// Records that bytes are sent. They are hashed here, because they may arrive in pieces.
     pub(crate) fn sent(&self, bytes: &[u8]) {
         let mut record = self.lock();
         let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
@@ -70,7 +71,7 @@ impl Trace {
         }
     }
 
-    /// Something has happened that a reader of the timeline wants to know.
+    /// Adds a line to the timeline.
     pub fn tell(&self, key: Option<&str>, what: impl Into<String>) {
         let (mut record, what) = (self.lock(), what.into());
         let at_ms = record.stamp();
@@ -84,13 +85,13 @@ impl Trace {
         self.lock().now_ms()
     }
 
-    /// Stands for everything that has happened so far, in order.
+    /// Returns a hash of all events so far, in order.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.lock().hasher.digest()
     }
 
-    /// How much has happened so far.
+    /// Returns the number of events so far.
     #[must_use]
     pub fn events(&self) -> u64 {
         self.lock().events

@@ -1,5 +1,5 @@
-//! Looks at a disk from outside, as the next life will find it: the trees of digests that it will
-//! believe say what the records say.
+//! Checks that the Merkle trees that a node will load at its next start match the records on its
+//! disk.
 //!
 //! ```text
 //!   metadata ── as a starting node reads it ──▶ trusted trees ─┐
@@ -16,16 +16,16 @@ use crate::dynamo::ring::PartitionId;
 use crate::messages::replica::StoredRecord;
 use crate::storage::{MemoryStorage, ReadError, ScanRange, Space, Storage as _};
 
-/// The digests of the buckets of each partition, as far as there are records.
+/// The bucket digests of each partition that has records.
 type Sums = BTreeMap<PartitionId, [Digest; LEAVES]>;
 
-/// Those of `partitions` whose tree is trusted, and wrong. A partition with a damaged record proves
-/// nothing: it does not belong to them.
+/// Returns those of `partitions` whose tree is trusted but wrong. The caller must leave out
+/// partitions with a damaged record, because they prove nothing.
 pub(crate) fn misfits(
     disk: &MemoryStorage,
     partitions: impl Iterator<Item = PartitionId>,
 ) -> Result<BTreeSet<PartitionId>, ReadError> {
-    // One shard that owns everything reads what several would.
+    // Reading as a single shard that owns everything gives the same trees as several shards would.
     let log = TreeLog::new(u64::MAX, 0, recover_from(disk, 0, 1)?);
     let sums = sums_of_records(disk)?;
     let is_wrong = |at: &PartitionId| log.leaves(*at) != *sums.get(at).unwrap_or(&[Digest::EMPTY; LEAVES]);

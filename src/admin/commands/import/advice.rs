@@ -1,13 +1,13 @@
-//! What to type when the records of a file do not fit the table.
+//! Suggests what to type when the records of a file do not fit the table.
 
 use serde_json::{Map, Value};
 
 use crate::item::{AttributeValue, Item, KeyAttribute};
 
-/// How many attributes are named.
+/// The most attributes that a suggestion lists.
 const NAMED_MAX: usize = 5;
 
-/// For a record without the attribute that is to be its key.
+/// Returns advice for a record that lacks the key attribute.
 pub(super) fn for_names(record: &Map<String, Value>) -> Option<String> {
     let may_be_key = |value: &Value| !matches!(value, Value::Null | Value::Bool(_) | Value::Array(_));
     let names = record.iter().filter(|(_, value)| may_be_key(value)).map(|(name, _)| format!("{name:?}"));
@@ -15,7 +15,7 @@ pub(super) fn for_names(record: &Map<String, Value>) -> Option<String> {
     (!names.is_empty()).then(|| format!("`--key ATTRIBUTE` says which is the key: the record has {}", names.join(", ")))
 }
 
-/// For an item whose `key` has another type than the table's. The file calls it `name`.
+/// Returns advice for an item whose `key` has the wrong type. `name` is the key's name in the file.
 pub(super) fn for_type(item: &Item, key: &KeyAttribute, name: &str) -> Option<String> {
     match item.get(&key.name)? {
         value @ (AttributeValue::S(_) | AttributeValue::N(_) | AttributeValue::B(_)) => {

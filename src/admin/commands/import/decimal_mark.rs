@@ -12,7 +12,7 @@ const GROUP_MARKS: [char; 4] = [' ', '\u{a0}', '\u{202f}', '\''];
 /// What is known about the numbers of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DecimalMark {
-    /// Nothing speaks against a point. Thousands are not grouped.
+    /// The mark is assumed to be a point, and thousands are not grouped.
     Assumed,
     /// The file has semicolons between its cells.
     Doubtful,
@@ -41,7 +41,7 @@ impl DecimalMark {
         }
     }
 
-    /// Completes "which is not".
+    /// Returns the end of the error message that begins with "which is not".
     pub(super) fn expectation(self) -> &'static str {
         match self {
             Self::Assumed => "a number such as -1234.5: `--decimal-mark` reads other notations",

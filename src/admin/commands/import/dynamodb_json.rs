@@ -1,4 +1,4 @@
-//! Records as AWS's tools write them: in DynamoDB JSON, where each value stands behind its type.
+//! Records in DynamoDB JSON, as AWS's tools write them. Each value is tagged with its type.
 //!
 //! ```text
 //!   {"id": {"S": "a"}, "n": {"N": "1"}}                 items of `aws dynamodb scan` and `query`
@@ -6,12 +6,13 @@
 //!   {"PutRequest": {"Item": {"id": {"S": "a"}, ...}}}   requests of `batch-write-item`
 //! ```
 //!
-//! A key is a text, a number or bytes. So a record whose key attribute is an object with one of
-//! these types as its only member is typed, and no plain record is taken for one.
+//! A key is a string, a number or bytes, but never an object. So a record is in DynamoDB JSON if
+//! its key attribute is an object with one of these three types as its only member. No valid plain
+//! record matches that.
 
 use serde_json::{Map, Value};
 
-/// The attributes of a record in DynamoDB JSON; or the record as it was.
+/// Returns the attributes of a record in DynamoDB JSON, or any other record unchanged as the error.
 pub(super) fn typed(mut record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {
     if is_typed(&record, key) {
         return Ok(record);
@@ -31,7 +32,7 @@ fn enclosed(record: &Map<String, Value>) -> Option<&Map<String, Value>> {
     record.get("Item").or_else(in_request)?.as_object()
 }
 
-/// Where the attributes of a record are, one of which may be its key.
+/// Returns the record's attributes, unwrapping an `Item` or a `PutRequest`.
 pub(super) fn attributes(record: &Map<String, Value>) -> &Map<String, Value> {
     enclosed(record).filter(|_| record.len() == 1).unwrap_or(record)
 }

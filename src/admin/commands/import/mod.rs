@@ -1,9 +1,9 @@
-//! `import`: the records of a file into a table, so that a second time changes nothing.
+//! `import`: loads the records of a file into a table. Repeating an import changes nothing.
 //!
 //! ```text
 //!   source     unpack, decode, and split into records      ┐ on a thread of its own,
 //!   prepare    rename, convert, check, each key once       ┘ one record at a time
-//!   store      many at a time, and again while nodes are down:
+//!   store      concurrently, with retries while nodes are down:
 //!              get, and unless it is equal, put with the context of the get
 //! ```
 
@@ -50,22 +50,14 @@ use crate::admin::files::formulas::Formulas;
 /// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
 
-/// Finds out what a file is, and reads the records whose attribute `key` becomes the partition key.
-///
-/// # Errors
-///
-/// The file cannot be read, or is nothing that is known here.
+/// Detects a file's format and reads its records. The attribute `key` becomes the partition key.
 pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Result<Contents, FileError> {
     let options = Options { encoding: declared, key: key.to_owned(), formulas: Formulas::Escaped };
     Ok(Source::read(input, &options)?.contents)
 }
 
-/// Imports a file.
-///
-/// # Errors
-///
-/// There is no such table, or the file cannot be read at all. What happens to single records is in
-/// the answer.
+/// Imports a file. Fails if the table does not exist or the file cannot be read at all. Failures of
+/// single records are reported in the answer.
 pub async fn run(session: &Session, arguments: &ImportArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
     let binding = session.bind(&table).await?;
@@ -84,7 +76,7 @@ pub async fn run(session: &Session, arguments: &ImportArguments, format: Format)
     }
     store.settle().await;
     let (view, exit) = store.finish();
-    // After a stop the thread may still wait for its input, so it is not waited for.
+    // Do not wait for the thread, because after a stop it may still be blocked on its input.
     let preparer = preparer.try_recv().ok();
     let answer = Answer::of(&view, format).exit(exit);
     let answer = preparer.iter().filter_map(Preparer::note_on_types).fold(answer, Answer::note);
@@ -139,8 +131,8 @@ fn file_failure(path: String, error: FileError) -> Failure {
     }
 }
 
-/// Reads and prepares in a thread of its own, because a slow input must not hold up the answers of
-/// the node. The preparer comes back before the channel of candidates closes.
+/// Reads and prepares records on a separate thread, because a slow input must not delay the node's
+/// replies. The thread returns the preparer before it closes the channel of candidates.
 fn read_ahead(contents: Contents, mut preparer: Preparer) -> (mpsc::Receiver<Candidate>, oneshot::Receiver<Preparer>) {
     let ((sender, candidates), (give_back, returned)) = (mpsc::channel(READ_AHEAD), oneshot::channel());
     std::thread::spawn(move || {

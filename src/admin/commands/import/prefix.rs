@@ -1,10 +1,10 @@
-//! The beginning of a file, which is read ahead to find out what kind of file it is.
+//! The beginning of a file, which is read ahead to detect the file's format.
 
 use std::io::{self, BufRead, Read as _};
 
 use crate::record_reader::{BYTE_ORDER_MARK, RECORD_MAX_BYTES};
 
-/// How far the file is read beyond its first lines where they do not decide.
+/// How much more is read if the first lines do not determine the format.
 const LOOKAHEAD_BYTES: u64 = 1 << 20;
 
 pub(super) struct Prefix<R> {

@@ -1,5 +1,5 @@
-//! How far a long command is: a bar on a terminal, a line now and then elsewhere. Always on the
-//! standard error.
+//! Shows the progress of a long command on standard error: a bar on a terminal, and otherwise a
+//! periodic line.
 
 use std::cell::Cell;
 use std::io::{self, IsTerminal as _};
@@ -11,10 +11,9 @@ use crate::admin::answer::say;
 use crate::admin::view::units::{count, duration, grouped};
 use crate::calendar::millis;
 
-/// How often a line is written where there is no terminal.
+/// How often a line is written without a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
-/// A bar, or lines.
 pub struct Progress {
     bar: Option<ProgressBar>,
     verb: &'static str,
@@ -24,7 +23,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Progress of something that is `verb`ed, over a file of `total_bytes` where there is one.
+    /// Starts a display. `verb` describes finished records, and `total_bytes` is the file's size if
+    /// known.
     pub fn new(verb: &'static str, total_bytes: Option<u64>) -> Self {
         let now = Instant::now();
         let bar = io::stderr().is_terminal().then(|| {
@@ -33,7 +33,7 @@ impl Progress {
                 Some(_) => "{bar:30} {percent:>3} %  {msg}  ETA {eta}",
                 None => "{spinner} {msg}",
             };
-            // The templates are fixed and valid; were one not, the default style still shows the
+            // The templates are fixed and valid. Otherwise the default style would still show
             // progress.
             bar.set_style(ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_spinner()));
             bar.enable_steady_tick(Duration::from_millis(200));
@@ -42,7 +42,6 @@ impl Progress {
         Self { bar, verb, total_bytes, started: now, last_line: Cell::new(now) }
     }
 
-    /// Shows where it is.
     pub fn advance(&self, done_bytes: u64, records: u64) {
         match &self.bar {
             Some(bar) => {
@@ -73,7 +72,7 @@ impl Progress {
         }
     }
 
-    /// Takes the bar away.
+    /// Removes the bar.
     pub fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();

@@ -10,25 +10,23 @@ use crate::admin::cli::json_text::JsonTextError;
 use crate::admin::files::encoding::NotText;
 use crate::record_reader::RECORD_MAX_BYTES;
 
-/// One record, or why it is none.
+/// One record of a file, or the error in its place.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
-    /// Where it stands.
     pub place: Place,
-    /// Its attributes.
     pub object: Result<Map<String, Value>, RecordError>,
-    /// How many bytes of the file have been read up to its end.
+    /// The offset in the file at which the record ends.
     pub read_bytes: u64,
-    /// Whether its file has only texts: keys become what the table says that they are.
+    /// Whether all values are strings, as in CSV, and must be converted to their columns' types.
     pub is_text: bool,
 }
 
-/// Where a record stands in its file, counted from 1.
+/// The position of a record in its file, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A line of JSON Lines.
+    /// A line of JSON Lines or CSV.
     Line(u64),
-    /// A place in an array.
+    /// The record's number in a JSON document.
     Index(u64),
 }
 
@@ -41,7 +39,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// Why something is not a record. The others are read all the same.
+/// Why a record is invalid. The other records are still read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {
     /// A line that is not in the encoding of the file.
@@ -53,15 +51,14 @@ pub enum RecordError {
     /// JSON that is not an object.
     #[error("is {found}, not an object")]
     NotAnObject {
-        /// What it is.
         found: &'static str,
     },
-    /// A line of a table with fewer or more fields than the first line.
+    /// A CSV row with fewer or more fields than the header.
     #[error("has {found} fields, and the first line names {named} columns")]
     OtherColumns {
-        /// The fields of this line.
+        /// The number of fields in this row.
         found: usize,
-        /// The columns.
+        /// The number of named columns.
         named: usize,
     },
     /// A row with a value in a column that the header does not name.
@@ -84,34 +81,32 @@ pub enum RecordError {
 /// Why a file as a whole cannot be read.
 #[derive(Debug, Error)]
 pub enum FileError {
-    /// The system says so.
+    /// Reading the file failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It has none of the three shapes.
+    /// The file has none of the three JSON shapes.
     #[error("{0}")]
     NotRecords(JsonTextError),
-    /// It looks like a table of text, and no column has the name of the key.
+    /// The file looks like CSV, but no column has the key's name.
     #[error(
         "it looks like a table with the columns {names}: `--key COLUMN` says which of them is the key, instead of {key}"
     )]
     NoKeyColumn {
         /// The name that was looked for.
         key: String,
-        /// The columns.
+        /// The names of the columns.
         names: String,
     },
-    /// A table of text with two columns of one name.
+    /// A CSV file has two columns with the same name.
     #[error("two columns are called {name:?}")]
     ColumnTwice {
-        /// The name.
         name: String,
     },
-    /// It is a single JSON document, and is not in its encoding.
+    /// A JSON document or a CSV header is not valid in the file's encoding.
     #[error("line {line} {reason}")]
     NotText {
-        /// The first line that is not.
+        /// The first invalid line.
         line: u64,
-        /// What it is instead.
         reason: NotText,
     },
 }

@@ -29,21 +29,13 @@ enum Shape<R> {
 }
 
 impl<R: BufRead> Records<R> {
-    /// Finds out the shape. A single object with one array is a record of its own if that array is
-    /// what `key` names.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, or its beginning has none of the shapes.
+    /// Detects the shape of the JSON. A single object that holds one array is itself a record if
+    /// `key` names that array.
     pub fn open(reader: R, key: &str) -> Result<Self, FileError> {
         Self::decoded(reader, key, None)
     }
 
-    /// Like [`open`](Self::open), for a file that was decoded from another encoding than UTF-8.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, or its beginning has none of the shapes.
+    /// Like [`open`](Self::open), for a file that was decoded from an encoding other than UTF-8.
     pub fn decoded(reader: R, key: &str, from: Option<&'static Encoding>) -> Result<Self, FileError> {
         Self::after(Prefix::read(reader)?, key, from)
     }
@@ -98,7 +90,7 @@ impl<R: BufRead> Iterator for Records<R> {
 /// lines of a slow pipe are imported as they come.
 fn begins_with_a_line<R: BufRead>(prefix: &mut Prefix<R>, key: &str) -> io::Result<bool> {
     let first = prefix.first_line();
-    // An object that is not text spoils only itself.
+    // An object with invalid UTF-8 spoils only its own line.
     if first.is_empty() || (str::from_utf8(first).is_err() && first.starts_with(b"{") && first.ends_with(b"}")) {
         return Ok(true);
     }
@@ -132,7 +124,7 @@ fn has_damaged_first_line<R: BufRead>(
     }
 }
 
-/// The next line that is not blank. Of a line that is too long, the rest is skipped.
+/// Returns the next non-blank line. The rest of an overlong line is skipped.
 fn next_line<R: BufRead>(scanner: &mut JsonScanner<R>) -> io::Result<Option<JsonText>> {
     loop {
         let line = scanner.line()?;

@@ -17,9 +17,9 @@ pub(super) type Input = Box<dyn BufRead + Send>;
 
 /// The records of a file, in order.
 pub struct Contents {
-    /// Each record, or why the rest of the file cannot be read.
+    /// Each record, or the error that makes the rest of the file unreadable.
     pub records: Box<dyn Iterator<Item = io::Result<Record>> + Send>,
-    /// Whether the file is read as it is stored: neither unpacked nor decoded.
+    /// Whether the file is read as it is stored: neither decompressed nor decoded.
     pub is_as_stored: bool,
 }
 

@@ -1,8 +1,8 @@
-//! Storing one record, through connections that break and nodes that restart.
+//! Stores records, retrying through broken connections and node restarts.
 //!
-//! A write whose outcome is unknown is repeated with the context of what is there by then, so that
-//! it supersedes the first try if that has arrived. One that arrives later still would stay beside
-//! it: such records are looked at again at the end.
+//! A write with an unknown outcome is retried with the context of a fresh read, so that it
+//! supersedes the first attempt if that has arrived. An attempt that arrives even later would
+//! become a sibling. So such records are checked again at the end.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -20,10 +20,10 @@ use crate::item::TableName;
 use crate::messages::admin::DescribeStatus;
 use crate::messages::client::{Get, GetReply, Put, PutReply};
 
-/// How many failures are spelt out on the standard error.
+/// How many failures are reported individually on standard error.
 const REPORTED_MAX: u64 = 20;
 
-/// How often a record is written again because another client's write stays beside it.
+/// How often a record is written again because a concurrent write left a sibling.
 const MERGES_MAX: usize = 4;
 
 /// An import under way.
@@ -33,7 +33,7 @@ pub(super) struct Store<'a> {
     retry_for: Duration,
     progress: Progress,
     summary: RefCell<ImportView>,
-    /// Records of which an earlier try may arrive yet.
+    /// Records for which an earlier attempt may still arrive.
     uncertain: RefCell<Vec<Prepared>>,
     last_success: Cell<Instant>,
     stopped: Cell<bool>,
@@ -42,9 +42,10 @@ pub(super) struct Store<'a> {
     read_bytes: Cell<u64>,
 }
 
-/// What has become of a record before anything is sent.
+/// A record after preparation, before anything is sent.
 pub(super) enum Candidate {
-    /// The file has been read up to `read_bytes`. An item that came before is `None`.
+    /// The file has been read up to `read_bytes`. `item` is `None` for a duplicate of an earlier
+    /// record.
     Read {
         read_bytes: u64,
         item: Result<Option<Prepared>, FailureRow>,
@@ -66,7 +67,7 @@ impl Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Written,
-    /// Written after a try whose outcome is unknown.
+    /// Written after an attempt whose outcome is unknown.
     WrittenAgain,
     Unchanged,
 }
@@ -92,12 +93,12 @@ impl<'a> Store<'a> {
         Self { table, ..self }
     }
 
-    /// Whether it is no use to go on.
+    /// Whether the import has given up.
     pub fn has_stopped(&self) -> bool {
         self.stopped.get()
     }
 
-    /// Takes a record in, in the order of the file. The future stores it.
+    /// Accepts the next record in file order, and returns the future that stores it.
     pub fn take(&self, candidate: Candidate) -> impl Future<Output = ()> {
         let prepared = match candidate {
             Candidate::Read { read_bytes, item } => {
@@ -132,8 +133,8 @@ impl<'a> Store<'a> {
                 }
             }
             Err(failure) => {
-                // One key range may be out of reach while others are not; but when nothing succeeds
-                // any more, stop.
+                // One key range may be unavailable while others work. So stop only when nothing
+                // succeeds any more.
                 if failure.is_transient() && self.last_success.get().elapsed() >= self.retry_for {
                     self.stopped.set(true);
                 }
@@ -159,8 +160,9 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// An equal item is left alone, unless it may be our own write that too few replicas hold.
-    /// `r` replicas are asked, or as many as the table says.
+    /// Writes the record unless the stored item is equal. With `may_be_own` it writes anyway,
+    /// because that item may be an earlier attempt that too few replicas hold. `r` overrides the
+    /// table's read quorum.
     async fn attempt(&self, record: &Prepared, may_be_own: bool, r: Option<u8>) -> Result<Outcome, Failure> {
         let mut found = self.get(record, r).await?;
         if holds_exactly(&found.versions, record) && !may_be_own {
@@ -207,9 +209,9 @@ impl<'a> Store<'a> {
         summary.fail(place, reason);
     }
 
-    /// Looks again at the records of which an earlier try may have arrived late, and merges it
-    /// away. All replicas are asked, where they can be: the earlier try may be only on the disk of
-    /// the node that took it, which was killed and has come back.
+    /// Rechecks the records for which an earlier attempt may have arrived late, and supersedes that
+    /// sibling. Reads from all replicas if possible, because the earlier attempt may be only on the
+    /// disk of a node that was killed and has restarted.
     pub async fn settle(&self) {
         if self.has_stopped() {
             return;
@@ -245,7 +247,7 @@ impl<'a> Store<'a> {
     }
 }
 
-/// Whether this item is all there is, and there to stay.
+/// Whether the record's item is the only version and does not expire.
 fn holds_exactly(versions: &[Version], record: &Prepared) -> bool {
     match versions {
         [version] => version.value.as_ref() == Some(&record.item) && version.expires_at_ms.is_none(),

@@ -1,4 +1,4 @@
-//! What becomes of a record before it is sent, and what an import tells at its end.
+//! Prepares records for storing, and summarizes an import.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -23,36 +23,35 @@ use crate::item::{ItemError, JsonError, KeyError, TableSchema, item_from_dynamod
 /// A record that can be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepared {
-    /// Where it stood.
     pub place: Place,
-    /// Its key's bytes.
+    /// The encoded key.
     pub key: Bytes,
-    /// The item's bytes.
+    /// The encoded item.
     pub item: Bytes,
 }
 
 /// Why a record is not stored.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
-    /// It is not an object.
+    /// The file does not hold a valid record at this position.
     #[error(transparent)]
     Record(#[from] RecordError),
     /// The key attribute is missing, or its new name is taken.
     #[error(transparent)]
     Rename(#[from] RenameError),
-    /// It is not an item.
+    /// The JSON is not an item.
     #[error("is not an item: {0}")]
     Json(#[from] JsonError),
     /// A cell of CSV does not have the type of its column.
     #[error(transparent)]
     Cell(#[from] CellError),
-    /// It breaks a limit.
+    /// The item exceeds a limit.
     #[error("is not a valid item: {0}")]
     Item(#[from] ItemError),
     /// Its key does not fit the table.
     #[error("{0}")]
     Key(#[from] KeyError),
-    /// An earlier record of the file has its key.
+    /// An earlier record of the file has the same key and different contents.
     #[error("has the key of {first} and another content")]
     Repeated {
         /// The earlier record.
@@ -60,19 +59,18 @@ pub enum Refused {
     },
 }
 
-/// Turns records into items, each key once.
+/// Turns records into items, and detects repeated keys.
 pub struct Preparer {
-    /// The table they are for.
     pub table: TableSchema,
     attribute: String,
-    /// Of each key (its hash) the item's hash and the record's place.
+    /// For the hash of each key, the hash of its item and the record's position.
     seen: HashMap<u128, (u64, Place)>,
     advice: Option<String>,
     types: ColumnTypes,
 }
 
 impl Preparer {
-    /// For records whose `attribute` becomes the partition key.
+    /// Creates a preparer for records whose `attribute` becomes the partition key.
     pub fn new(table: TableSchema, attribute: String) -> Self {
         Self { types: ColumnTypes::of(&table), table, attribute, seen: HashMap::new(), advice: None }
     }
@@ -88,11 +86,7 @@ impl Preparer {
         self.types.note()
     }
 
-    /// The item to store; none where an equal record has come before.
-    ///
-    /// # Errors
-    ///
-    /// [`Refused`] says why there is none.
+    /// Returns the item to store, or `None` if an equal record came earlier.
     pub fn prepare(&mut self, record: Record) -> Result<Option<Prepared>, Refused> {
         let (object, is_typed) = match typed(record.object?, &self.attribute) {
             Ok(typed) => (typed, true),
@@ -123,20 +117,20 @@ impl Preparer {
         }
     }
 
-    /// What to type where the records do not fit the table, by the first that did not.
+    /// Returns advice based on the first record that did not fit the table.
     pub fn advice(&self) -> Option<&str> {
         self.advice.as_deref()
     }
 }
 
-/// What an import has done.
+/// The summary of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ImportView {
     /// Records written.
     pub written: u64,
     /// Records that were there already.
     pub unchanged: u64,
-    /// Records that were not written, or perhaps not.
+    /// Records that were not written, or whose outcome is unknown.
     pub failed: u64,
     /// Whether it stopped before the end of the file, because nothing succeeded any more or the
     /// rest cannot be read.
@@ -148,9 +142,8 @@ pub struct ImportView {
 /// A record that failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FailureRow {
-    /// Where it stands, such as `line 3`.
+    /// The record's position, such as `line 3`.
     pub place: String,
-    /// What is wrong with it, or what happened.
     pub reason: String,
 }
 
@@ -171,7 +164,6 @@ impl ImportView {
         self.written + self.unchanged
     }
 
-    /// How it went.
     pub fn exit(&self) -> Exit {
         match self.failed {
             0 => Exit::Ok,

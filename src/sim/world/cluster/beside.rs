@@ -1,4 +1,4 @@
-//! A copy of a node's machine, started beside it.
+//! Clones of a node's machine that run beside the original.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,15 +11,15 @@ use crate::dynamo::versions::version::ReplicaId;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::process::{Birth, Process};
 
-/// A copy that has been started.
+/// A running clone.
 pub(super) struct Beside {
     process: Process,
     disk: Disk,
 }
 
 impl Cluster {
-    /// Starts a copy of a node's machine as it is now: the same disk, name and advertised address,
-    /// at an address of its own, which is returned.
+    /// Starts a clone with the node's current disk, name and advertised address. Returns the
+    /// separate address at which the clone listens.
     pub fn start_beside(&mut self, at: usize) -> String {
         let mut disk = Disk::empty(self.plan.disk, self.plan.defect);
         let node = &self.nodes[at];
@@ -46,13 +46,13 @@ impl Cluster {
         address
     }
 
-    /// Why the copy with this number has ended by itself, if it has.
+    /// Returns why the clone with this number exited by itself, if it did.
     #[must_use]
     pub fn end_of_beside(&self, number: usize) -> Option<String> {
         self.beside.get(number).and_then(|copy| copy.process.failure())
     }
 
-    /// Ends all copies.
+    /// Kills all clones.
     pub(super) async fn end_beside(&mut self) {
         for Beside { process, disk } in std::mem::take(&mut self.beside) {
             process.kill();

@@ -1,4 +1,4 @@
-//! What makes a node forget what it has acknowledged: its disk is lost, set back, damaged.
+//! Faults that make a node lose acknowledged writes: its disk is wiped, rolled back or corrupted.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -16,17 +16,17 @@ use crate::sim::world::disk::Disk;
 use crate::sim::world::process::ClusterFile;
 use crate::storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage as _};
 
-/// A disk as it was at an instant.
+/// A snapshot of a disk.
 pub(super) struct DiskCopy {
     storage: MemoryStorage,
     cluster_file: Option<FoundedCluster>,
-    /// The life in which it was made.
+    /// The node's generation when the copy was made.
     life: u64,
     damaged: BTreeSet<PartitionId>,
 }
 
 impl Cluster {
-    /// Gives a node that does not run an empty disk under a new id.
+    /// Gives a stopped node an empty disk with a new id.
     pub fn wipe(&mut self, at: usize) {
         self.trace.tell(None, format!("n{at} has lost its disk"));
         let node = &mut self.nodes[at];
@@ -40,7 +40,7 @@ impl Cluster {
         self.roster.forgets(at);
     }
 
-    /// Whether a copy of this node's disk has been made and not been used.
+    /// Whether there is an unused copy of this node's disk.
     #[must_use]
     pub fn has_copy(&self, at: usize) -> bool {
         self.nodes[at].copy.is_some()
@@ -58,8 +58,8 @@ impl Cluster {
         });
     }
 
-    /// Sets the disk of a node that does not run back to its copy. Its generation goes back, too,
-    /// but for the part that is drawn.
+    /// Rolls a stopped node's disk back to its copy. The generation goes back too, except for its
+    /// random part.
     pub fn set_back(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         if let Some(DiskCopy { storage, cluster_file, life, damaged }) = node.copy.take() {
@@ -73,8 +73,8 @@ impl Cluster {
         }
     }
 
-    /// Damages one of the values that a node stores: a bit flips, or another value lies in its
-    /// place.
+    /// Corrupts one stored value by flipping a bit, or with `misdirected` by overwriting it with
+    /// another value.
     pub fn rot(&mut self, at: usize, misdirected: bool) {
         let node = &mut self.nodes[at];
         let disk = &node.disk.storage;
@@ -111,12 +111,12 @@ impl Cluster {
         }
     }
 
-    /// A node's copy of a key is gone from its disk.
+    /// Deletes a node's copy of a key from its disk.
     pub fn forget(&mut self, at: usize, key: &str) {
         let Some(record) = self.record_key(key) else { return };
         let mut gone = Batch::default();
         gone.delete(Space::Records, record.as_bytes().clone());
-        // A disk that refuses this keeps it: nothing was forgotten then.
+        // If the disk refuses the delete, nothing was lost.
         if self.nodes[at].disk.storage.commit(&gone, Persist::Sync).is_ok() {
             self.trace.tell(Some(key), format!("n{at}'s copy is gone"));
             self.nodes[at].forgettings += 1;
@@ -124,20 +124,20 @@ impl Cluster {
         }
     }
 
-    /// How often a node has forgotten something that it had acknowledged.
+    /// Returns how often the node has lost acknowledged writes.
     #[must_use]
     pub fn forgettings(&self, at: usize) -> u64 {
         self.nodes[at].forgettings
     }
 }
 
-/// Whose tree stands for this value. Hints are in none.
+/// Returns the partition whose Merkle tree covers this value. No tree covers hints.
 fn partition_of(space: Space, key: &Bytes) -> Option<PartitionId> {
     let record = RecordKey::try_from(key.clone()).ok();
     record.filter(|_| space == Space::Records).map(|record| record.partition())
 }
 
-/// A stored value, for the timeline.
+/// Formats a stored key for the timeline.
 fn describe(space: Space, key: &Bytes) -> String {
     let text: String = key.iter().map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { ' ' }).collect();
     format!("{space:?} {}", text.split_whitespace().collect::<Vec<_>>().join(" "))

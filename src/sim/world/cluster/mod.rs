@@ -1,4 +1,4 @@
-//! The nodes of a run: started, crashed, paused, started again, on disks and clocks of their own.
+//! Starts, crashes, pauses and restarts the nodes of a run. Each has its own disk and clock.
 
 mod beside;
 mod damage;
@@ -41,19 +41,17 @@ use crate::messages::replica::StoredRecord;
 use crate::metrics::Metrics;
 use crate::storage::{CommitterSource, ScanRange, Space, Storage};
 
-/// The cluster's name.
 const NAME: &str = "simulated";
 
-/// Often, for a run is short.
+/// The interval between garbage collection passes. It is short because a run is short.
 const WALK_INTERVAL_S: u64 = 5;
 
-/// Why a run could not be made. Says nothing about the product.
+/// Why a run could not be set up. This does not indicate a bug in the database.
 #[derive(Debug, thiserror::Error)]
 pub enum SimError {
     /// The plan does not describe a cluster.
     #[error("the plan is not one of a cluster: {0}")]
     Plan(String),
-    /// The runtime refused.
     #[error("the runtime did not start: {0}")]
     Runtime(#[from] std::io::Error),
 }
@@ -70,21 +68,21 @@ struct SimNode {
     directory: u64,
     clock: NodeClock,
     life: u64,
-    /// The dots that each earlier life had minted and left on the disk.
+    /// The dots that earlier generations minted and left on the disk.
     left_dots: BTreeSet<Dot>,
-    /// What the process of this life has counted.
+    /// The metrics of the current process.
     metrics: Metrics,
     process: Option<Process>,
-    /// Which cluster it belongs to. Lost with the disk.
+    /// The node's CLUSTER file, which is lost with the disk.
     cluster_file: ClusterFile,
-    /// It is joined, or has been; the others have founded the cluster.
+    /// Whether the node enters the cluster by joining, rather than as a founder.
     is_spare: bool,
-    /// How often it has forgotten something that it had acknowledged.
+    /// How often the node has lost acknowledged writes.
     forgettings: u64,
-    /// Where a record was changed behind its back: what the trees of these partitions say is true
-    /// again after an audit.
+    /// Partitions in which a record was altered without the node's knowledge. Their Merkle trees
+    /// are wrong until the next audit.
     damaged: BTreeSet<PartitionId>,
-    /// A copy of its disk.
+    /// The copy that the disk can be rolled back to.
     copy: Option<DiskCopy>,
 }
 
@@ -108,37 +106,33 @@ impl SimNode {
     }
 }
 
-/// All nodes.
+/// All nodes of a run.
 pub struct Cluster {
     config: Config,
     network: Network,
     trace: Trace,
     rng: StdRng,
     plan: Plan,
-    /// As the cluster was founded. Which partition a key lies in never changes.
+    /// The founding ring. The mapping of keys to partitions never changes.
     ring: Ring,
     roster: Roster,
     api_ports: ApiPorts,
     nodes: Vec<SimNode>,
-    /// Copies of nodes that run beside them.
+    /// Clones that run beside their original nodes.
     beside: Vec<Beside>,
-    /// What must never happen to a process.
+    /// Violations that concern a process, such as panics and leaks.
     broken: Vec<String>,
 }
 
 impl Cluster {
-    /// A cluster that is founded, with no process running yet.
-    ///
-    /// # Errors
-    ///
-    /// The plan's numbers contradict each other.
+    /// Founds a cluster without starting any process. Fails if the plan is inconsistent.
     pub fn found(plan: &Plan, network: &Network, trace: &Trace, mut rng: StdRng) -> Result<Self, SimError> {
         let member = |at: usize| -> Result<MemberAddress, SimError> {
             let id = NodeId::new(&format!("n{at}")).map_err(SimError::plan)?;
             Ok(MemberAddress { member: Member { id, zone: None, weight: 1 }, address: format!("n{at}:7400") })
         };
         let everybody: Vec<MemberAddress> = (0..plan.nodes + plan.spares).map(member).collect::<Result<_, _>>()?;
-        // A ring has its members in the order of their names: n10 comes before n2.
+        // A ring sorts its members by name, so n10 comes before n2.
         let mut sorted = everybody[..plan.nodes].to_vec();
         sorted.sort_by(|a, b| a.member.id.cmp(&b.member.id));
         let plain: Vec<Member> = sorted.iter().map(|known| known.member.clone()).collect();
@@ -193,13 +187,11 @@ impl Cluster {
         change(&mut self.config);
     }
 
-    /// How many nodes there are.
     #[must_use]
     pub fn count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// The addresses of all nodes.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.member.address.clone()).collect()
@@ -210,19 +202,19 @@ impl Cluster {
         self.api_ports.clone()
     }
 
-    /// Whether the process of this node has ended by itself.
+    /// Whether this node's process has exited by itself.
     #[must_use]
     pub fn has_failed(&self, at: usize) -> bool {
         self.nodes[at].process.as_ref().is_some_and(|process| process.failure().is_some())
     }
 
-    /// Starts a node on the disk that it has, unless it runs, or is shut down for good.
+    /// Starts a node on its current disk, unless it is running or permanently shut down.
     pub fn start(&mut self, at: usize) {
         if self.nodes[at].process.is_some() || self.roster.is_retired(at) {
             return;
         }
         let node = &mut self.nodes[at];
-        // The engine is opened again: a device that was to fail, or has failed, is taken as it is.
+        // Reopening the engine clears a pending or past device failure.
         node.disk.crash(&mut self.rng);
         node.begin_life();
         self.trace.tell(None, format!("n{at} starts, life {}", node.life));
@@ -251,7 +243,7 @@ impl Cluster {
         self.nodes[at].process = Some(process);
     }
 
-    /// Founders know each other from the beginning, a node that is joined asks all of them.
+    /// Founders are configured with each other's addresses. A joining node has all nodes as seeds.
     fn identity(&self, at: usize) -> LocalIdentity {
         let SimNode { member, directory, is_spare, .. } = &self.nodes[at];
         let mut others = self.addresses();
@@ -307,9 +299,8 @@ impl Cluster {
         }
     }
 
-    /// Crashes these nodes at the same instant; those that do not run have their ends cleared away.
-    /// With `silently` the others are not told: their connections stay open and say nothing any
-    /// more.
+    /// Crashes these nodes at the same instant, and cleans up those that have already exited. With
+    /// `silently` their connections stay open and go silent.
     pub async fn crash(&mut self, all: &[usize], silently: bool) {
         for at in all {
             let node = &self.nodes[*at];
@@ -334,7 +325,7 @@ impl Cluster {
         }
     }
 
-    /// Does what is wanted of nodes: some are shut down for good, some begin anew.
+    /// Applies the roster's requests: shuts down retired nodes, and restarts renewed ones empty.
     pub async fn obey(&mut self) {
         for at in 0..self.nodes.len() {
             if self.roster.is_retired(at) && self.nodes[at].process.is_some() {
@@ -351,7 +342,7 @@ impl Cluster {
         }
     }
 
-    /// What waits on the disk of a node that has left the cluster, and goes with it.
+    /// Logs the hints that remain on the disk of a node that has left the cluster.
     fn look_at_what_is_left(&self, at: usize) {
         if self.roster.is_lost(at) || self.roster.is_member(at) {
             return;
@@ -361,7 +352,7 @@ impl Cluster {
         }
     }
 
-    /// Crashes all nodes for good, and looks at what they leave.
+    /// Crashes all nodes and checks their disks.
     pub async fn end(&mut self) {
         self.end_beside().await;
         let nodes: Vec<usize> = (0..self.nodes.len()).collect();
@@ -369,7 +360,7 @@ impl Cluster {
         nodes.into_iter().for_each(|at| self.check_trees(at));
     }
 
-    /// The trees that the next life of a node will believe say what the records on its disk say.
+    /// Checks that the Merkle trees that the node will load at its next start match its records.
     fn check_trees(&mut self, at: usize) {
         let node = &self.nodes[at];
         let intact = self.ring.partition_ids().filter(|partition| !node.damaged.contains(partition));
@@ -382,44 +373,41 @@ impl Cluster {
         self.broken.push(what);
     }
 
-    /// Stops a node without ending it, or lets it go on.
+    /// Suspends or resumes a node's process.
     pub fn pause(&self, at: usize, paused: bool) {
         if self.nodes[at].process.as_ref().is_some_and(|process| process.pause(paused)) {
             self.trace.tell(None, format!("n{at} {}", if paused { "is paused" } else { "goes on" }));
         }
     }
 
-    /// The clock of a node.
     #[must_use]
     pub fn clock(&self, at: usize) -> &NodeClock {
         &self.nodes[at].clock
     }
 
-    /// The disk of a node.
     #[must_use]
     pub fn disk(&self, at: usize) -> &Disk {
         &self.nodes[at].disk
     }
 
-    /// What the node has counted since its process started.
+    /// Returns the metrics of the node's current process.
     #[must_use]
     pub fn metrics(&self, at: usize) -> &Metrics {
         &self.nodes[at].metrics
     }
 
-    /// What must never happen to a process and did.
+    /// Returns the violations that concern a process, such as panics and leaks.
     #[must_use]
     pub fn broken(&self) -> &[String] {
         &self.broken
     }
 
-    /// Whether a dot on a node's disk was stored there by the life that minted it.
+    /// Whether a dot on a node's disk was stored there by the generation that minted it.
     pub(crate) fn is_stored_by_its_minter(&self, at: usize, dot: Dot) -> bool {
         let node = &self.nodes[at];
         node.has_minted_in_this_life(dot) || node.left_dots.contains(&dot)
     }
 
-    /// The ring.
     #[must_use]
     pub fn ring(&self) -> &Ring {
         &self.ring
@@ -431,18 +419,17 @@ impl Cluster {
         record_key(&self.ring, key)
     }
 
-    /// Where an item with this key lies.
     pub(crate) fn partition_of(&self, key: &Key) -> PartitionId {
         self.ring.partition_of(&key.partition_bytes())
     }
 
-    /// Who belongs to the cluster.
     #[must_use]
     pub fn roster(&self) -> &Roster {
         &self.roster
     }
 
-    /// The places of the nodes that answer reads of a partition: those that must hold all of it.
+    /// Returns the indexes of the nodes that serve reads of a partition, and so must hold all of
+    /// it.
     #[must_use]
     pub fn primaries(&self, partition: PartitionId) -> BTreeSet<usize> {
         let known = self.roster.newest();
@@ -450,8 +437,8 @@ impl Cluster {
         primaries.filter_map(|node| self.roster.place(node)).collect()
     }
 
-    /// The places of all nodes that may hold a partition: those who answer reads, and while it
-    /// moves those who take writes, too.
+    /// Returns the indexes of all nodes that may hold a partition: those that serve reads and,
+    /// during a move, those that only take writes.
     #[must_use]
     pub fn holders(&self, partition: PartitionId) -> BTreeSet<usize> {
         let known = self.roster.newest();
@@ -479,7 +466,7 @@ pub(crate) fn record_key(ring: &Ring, key: &str) -> Option<RecordKey> {
     Some(RecordKey::new(partition, &table.storage_name(), &key.to_bytes()))
 }
 
-/// Seeds a source of its own for a part of the run.
+/// Derives an independent random number generator for one part of the run.
 pub(crate) fn part_of(rng: &mut StdRng) -> StdRng {
     StdRng::from_seed(rng.random())
 }
@@ -502,7 +489,7 @@ fn config(plan: &Plan) -> Config {
     config
 }
 
-/// The bytes that a node keeps for each other one.
+/// Returns the bytes of hints that a node holds, by target node.
 pub(crate) fn hints(cluster: &Cluster, at: usize) -> BTreeMap<String, u64> {
     let mut bytes = BTreeMap::new();
     let Ok(page) = cluster.disk(at).storage.scan(Space::Hints, ScanRange::all(), usize::MAX) else { return bytes };
