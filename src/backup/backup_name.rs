@@ -1,11 +1,11 @@
-//! What people call a backup. It is a part of a file's name, and nothing else: no path.
+//! The name of a backup. It becomes part of a file name, so it must never be a path.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The most characters of a name.
+/// The maximum length of a name.
 const MAX_CHARACTERS: usize = 64;
 
 /// Lower-case letters, digits and hyphens.
@@ -13,7 +13,7 @@ const MAX_CHARACTERS: usize = 64;
 #[serde(try_from = "String", into = "String")]
 pub struct BackupName(String);
 
-/// Why a text is no name of a backup.
+/// The text is not a valid backup name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name:?} cannot be the name of a backup: it takes 1 to {MAX_CHARACTERS} of a-z, 0-9 and -")]
 pub struct BackupNameError {
@@ -21,7 +21,6 @@ pub struct BackupNameError {
 }
 
 impl BackupName {
-    /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

@@ -1,4 +1,4 @@
-//! The earlier backup that a new one adds to, and which parts of it are fit for that.
+//! The earlier backup that an incremental one builds on, and which parts of it can be reused.
 //!
 //! A partition is written anew if one of its layers is damaged. The writer finds most damage
 //! itself, because it compares the hashes of the sections that it reuses. The exception is a large
@@ -32,7 +32,7 @@ pub(super) struct Base {
 }
 
 impl Base {
-    /// Finds the base for the backup `new`. One that lacks a pack is passed over.
+    /// Finds the base for the backup `new`. A candidate that lacks a pack is skipped.
     pub(super) fn find(folder: &Folder, catalog: &Catalog, new: &Manifest) -> Result<Option<Self>, FolderError> {
         let checkpoints = checkpoint::all(folder);
         let latest = (checkpoints.iter().map(|found| (found, true)))
@@ -65,7 +65,7 @@ impl Base {
         partitions
     }
 
-    /// What these layers hold; `None` if the partition has to be written anew.
+    /// Returns the keys in these layers, or `None` if the partition has to be written anew.
     pub(super) fn known(&mut self, folder: &Folder, layers: &[Layer]) -> Result<Option<Known>, FolderError> {
         let sections = || layers.iter().flat_map(|layer| &layer.sections);
         if sections().flat_map(Section::packs).any(|pack| self.damaged.contains(&pack)) {

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::files::{FileError, Files};
 use super::s3_client::{BucketAccess, BucketSettings, Request, S3Client};
 
-/// A page of a listing has up to 1,000 keys of 1 KiB, so a longer body is something else.
+/// A page of a listing has up to 1,000 keys of 1 KiB, so a longer body is not a listing.
 const PAGE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// The objects of a bucket whose keys begin with a prefix.
@@ -106,7 +106,7 @@ impl Files for Bucket {
         Ok(Box::new(Self { client: Arc::clone(&self.client), prefix }))
     }
 
-    /// A folder of a bucket goes with its last file.
+    /// Does nothing, because a folder in a bucket disappears with its last file.
     fn delete_folder(&self, _: &str) -> Result<(), FileError> {
         Ok(())
     }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_refuses_is_told_in_its_words() {
+    fn an_error_reply_keeps_the_message_of_the_server() {
         let mock = MockBucket::start();
         mock.fail(|_| Some(Fault::Error(403, "InvalidAccessKeyId")));
         let bucket = open(&mock);

@@ -12,7 +12,7 @@ use super::folder::{Finding, Folder, FolderError};
 use super::manifest::Manifest;
 use super::piece::PackName;
 
-/// The bits of a pack's id that are drawn at random. The others come from the cluster.
+/// The random bits of a pack's id. The others come from the cluster.
 const RANDOM_BITS: u64 = (1 << 40) - 1;
 
 /// The backups and packs of a folder.

@@ -1,19 +1,19 @@
-//! What a backup leaves for the next one, in case it does not come to its end.
+//! Checkpoints, which save the work of a backup that does not finish.
 //!
-//! A checkpoint is a manifest of the partitions that are done. It is never listed or restored. The
-//! next backup takes an instant of its own and adds to the checkpoint as to any earlier backup.
+//! A checkpoint is a manifest of the finished partitions. It is never listed or restored. The next
+//! backup takes its own snapshot, and builds on the checkpoint as on any earlier backup.
 
 use super::backup_name::BackupName;
 use super::folder::{CHECKPOINTS, Folder, FolderError};
 use super::manifest::Manifest;
 
-/// A backup writes at least so many bytes between two checkpoints.
+/// A backup writes at least this many bytes between two checkpoints.
 pub(super) const BYTES_BETWEEN: u64 = 8 * 1024 * 1024;
 
-/// A backup writes at most so many, because each lists all that is done.
+/// The most checkpoints of one backup. Each is costly, because it lists all finished partitions.
 pub(super) const COUNT_MAX: u32 = 32;
 
-/// Those that can be read. A backup does without the others.
+/// Returns the readable checkpoints, and ignores the others.
 pub(super) fn all(folder: &Folder) -> Vec<Manifest> {
     let Ok(folder) = folder.within(CHECKPOINTS) else { return Vec::new() };
     let names = folder.contents().unwrap_or_default().backups;
@@ -24,7 +24,7 @@ pub(super) fn put(folder: &Folder, checkpoint: &Manifest) -> Result<(), FolderEr
     folder.create_within(CHECKPOINTS)?.put_manifest(checkpoint)
 }
 
-/// One that cannot be deleted does no harm, and goes once its packs have gone.
+/// Ignores errors, because a leftover checkpoint is harmless and is deleted after its packs.
 pub(super) fn delete(folder: &Folder, name: &BackupName) {
     let _ = folder.within(CHECKPOINTS).and_then(|folder| folder.delete_manifest(name));
 }

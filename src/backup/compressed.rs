@@ -1,4 +1,4 @@
-//! A piece that is packed, and never unpacks to more than it says.
+//! A compressed piece, which never expands beyond its declared size.
 
 use std::io::{Read as _, Write as _};
 
@@ -9,12 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::piece::{MAX_PIECE_BYTES, PackWriter, Piece, PieceError};
 
-/// A packed piece.
+/// A piece compressed with deflate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compressed {
-    /// Where it is.
     pub piece: Piece,
-    /// How many bytes it has unpacked.
+    /// The size after decompression.
     pub unpacked_bytes: u32,
 }
 
@@ -26,11 +25,7 @@ impl Compressed {
         Self { piece: packs.add(&packed), unpacked_bytes: u32::try_from(bytes.len()).unwrap_or(u32::MAX) }
     }
 
-    /// Looks whether it may be read at all.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError::TooLarge`].
+    /// Checks both sizes against the limit, before anything is read.
     pub fn check_size(&self) -> Result<(), PieceError> {
         if self.unpacked_bytes > MAX_PIECE_BYTES {
             return Err(PieceError::TooLarge { pack: self.piece.pack, bytes: self.unpacked_bytes.into() });
@@ -38,11 +33,7 @@ impl Compressed {
         self.piece.check_size()
     }
 
-    /// What is in it. `found` is what lies at its place.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError`] where that is not what was written.
+    /// Verifies and decompresses `found`, the bytes that were read for this piece.
     pub fn unpack(&self, found: &[u8]) -> Result<Vec<u8>, PieceError> {
         self.check_size()?;
         self.piece.check(found)?;
@@ -64,7 +55,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_packed_comes_back_and_nothing_else(bytes in prop::collection::vec(0_u8..4, 0..2000), at in any::<prop::sample::Index>(), flip in 1..=255_u8) {
+        fn compression_round_trips_and_detects_corruption(bytes in prop::collection::vec(0_u8..4, 0..2000), at in any::<prop::sample::Index>(), flip in 1..=255_u8) {
             let mut packs = PackWriter::new(1);
             let compressed = Compressed::add(&bytes, &mut packs);
             let (_, mut pack) = packs.rest().expect("a pack");
@@ -76,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_that_is_a_lie_is_refused() {
+    fn a_wrong_declared_length_is_refused() {
         let mut packs = PackWriter::new(1);
         let honest = Compressed::add(&[0; 1_000_000], &mut packs);
         let (_, pack) = packs.rest().expect("a pack");

@@ -4,7 +4,7 @@
 //! of the nodes that may have taken it. With a strict quorum those are the partition's replicas, in
 //! both rings while it moves. With a sloppy quorum any member may have stood in for a replica.
 //!
-//! A replica that has lost its disk counts as missing until it has the partition again.
+//! A replica that has lost its disk counts as missing until it has refilled the partition.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

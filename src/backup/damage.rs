@@ -1,6 +1,6 @@
-//! Remembers in which packs damage was found, so that no later backup builds on them.
+//! Records the packs in which damage was found, so that no later backup builds on them.
 //!
-//! The notes lie in the folder itself, because any node may take the next backup.
+//! The notes are stored in the backup folder, because any node may take the next backup.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use super::piece::PackName;
 
 const SUFFIX: &str = ".txt";
 
-/// Notes that a pack is damaged. A folder that is read-only can still be checked, so this only
-/// warns if it fails.
+/// Notes that a pack is damaged. A failure only logs a warning, so that backups in a read-only
+/// folder can still be verified.
 pub(super) fn note(folder: &Folder, pack: PackName) {
     let text = b"Damage was found in this pack, so further backups do not build on it.\n";
     let noted = folder.create_within(DAMAGED).and_then(|notes| notes.put(&format!("{pack}{SUFFIX}"), text));

@@ -1,8 +1,8 @@
 //! Deletes backups, and the packs that no backup needs any more.
 //!
-//! A manifest that cannot be read may be repaired from a copy, so the packs that it may list stay.
-//! Those are the packs that were written before it. Younger ones go as usual, or else one damaged
-//! file would fill the disk.
+//! An unreadable manifest may be repaired from a copy, so the packs that it may list are kept.
+//! Those are the packs written before it. Newer packs are deleted as usual, because otherwise one
+//! damaged file would fill the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,18 +14,18 @@ use super::manifest::Manifest;
 use super::piece::PackName;
 use super::{checkpoint, damage};
 
-/// A backup that is under way writes a pack more often.
+/// The age at which packs count as abandoned. A running backup writes packs more often than this.
 pub(super) const LEFT_OVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The times of two files may be wrong by this much, because different machines wrote them.
 const CLOCK_MARGIN: Duration = Duration::from_secs(60);
 
-/// Deletes a backup, and what no other one needs. Of a backup whose manifest is damaged, only the
-/// name is returned.
+/// Deletes a backup and the packs that no other backup needs. Returns its manifest, or one with
+/// only the name if the manifest was damaged.
 ///
 /// # Errors
 ///
-/// [`FolderError`]. Packs may be left then, which take room and do no other harm.
+/// An error may leave packs behind, which only cost disk space.
 pub fn delete_backup(folder: &Folder, name: &BackupName) -> Result<Manifest, FolderError> {
     let deleted = match folder.manifest(name) {
         Err(error) if error.finding() == Finding::Damaged => return delete_damaged(folder, name),
@@ -39,8 +39,8 @@ pub fn delete_backup(folder: &Folder, name: &BackupName) -> Result<Manifest, Fol
     Ok(deleted)
 }
 
-/// The manifest no longer says which packs it needs or whose it is. If the folder has no trace of a
-/// second cluster, all packs that are left over go with it.
+/// A damaged manifest names neither its packs nor its cluster. So all leftover packs are deleted
+/// with it, unless the folder has a trace of a second cluster.
 fn delete_damaged(folder: &Folder, name: &BackupName) -> Result<Manifest, FolderError> {
     folder.delete_manifest(name)?;
     let manifests = Catalog::read(folder)?.manifests.into_iter().chain(checkpoint::all(folder));
@@ -50,12 +50,8 @@ fn delete_damaged(folder: &Folder, name: &BackupName) -> Result<Manifest, Folder
     Ok(Manifest::new(name.clone(), String::new(), 0, 0))
 }
 
-/// Deletes the packs that unfinished backups of any cluster have left. A backup may still be under
-/// way, so its packs go once the newest of them is a day old. Returns how many went.
-///
-/// # Errors
-///
-/// [`FolderError`] where the folder cannot be read, or a pack cannot be deleted.
+/// Deletes the packs that unfinished backups of any cluster have left, and returns their number. A
+/// backup may still be running, so its packs stay until the newest one is a day old.
 pub fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
     sweep(folder, None)
 }
@@ -74,14 +70,14 @@ fn sweep(folder: &Folder, owner: Option<&str>) -> Result<usize, FolderError> {
     }
     let mut deleted = 0;
     for packs in by_backup.into_values() {
-        // They are numbered as they are written.
+        // Packs are numbered in the order of writing.
         let newest = packs.last().map(|pack| folder.pack_age(*pack)).transpose()?;
         if newest.is_some_and(|age| age >= LEFT_OVER_AGE) {
             delete_packs(folder, &packs)?;
             deleted += packs.len();
         }
     }
-    // The checkpoints come first, because a running backup stores its packs before its checkpoint.
+    // Read the checkpoints first, because a backup stores its packs before its checkpoint.
     let checkpoints = checkpoint::all(folder);
     if !checkpoints.is_empty() {
         catalog.packs = folder.contents()?.packs;
@@ -95,7 +91,7 @@ fn sweep(folder: &Folder, owner: Option<&str>) -> Result<usize, FolderError> {
     Ok(deleted)
 }
 
-/// Those of `packs` that are in the folder, and that no backup of the catalog can need.
+/// Returns the `packs` that exist in the folder and that no backup of the catalog can need.
 fn unneeded(
     folder: &Folder,
     catalog: &Catalog,

@@ -12,25 +12,25 @@ use rustix::io::Errno;
 
 use super::files::{FileError, Files};
 
-/// A file that is being written begins with it.
+/// The name prefix of a file that is still being written.
 pub(super) const UNFINISHED: &str = ".unfinished-";
 
-/// Only this system's user reads what was backed up.
+/// Only the user that runs the node may read backups.
 const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
 
-/// A folder.
 #[derive(Debug)]
 pub(super) struct Disk(OwnedFd);
 
 impl Disk {
-    /// Opens the folder, or creates it. It may be a link itself.
+    /// Opens or creates the folder. The path itself may be a symbolic link.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file = std::fs::create_dir_all(path).and_then(|()| File::open(path))?;
         let is_folder = file.metadata()?.is_dir();
         if is_folder { Ok(Self(file.into())) } else { Err(io::ErrorKind::NotADirectory.into()) }
     }
 
-    /// Opens an ordinary file. Others are left alone: a pipe would make the reader wait for ever.
+    /// Opens a regular file. Other kinds are refused, because a pipe would block the reader
+    /// forever.
     fn file(&self, name: &str) -> Result<File, FileError> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::openat(&self.0, name, flags, Mode::empty())?);
@@ -47,7 +47,7 @@ impl Disk {
         }
     }
 
-    /// A plain rename would replace a file, so writers take turns by locking the folder.
+    /// A plain rename would replace a file, so a lock on the folder serializes the writers.
     fn rename_if_free(&self, unfinished: &str, name: &str) -> Result<(), Errno> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let lock = rustix::fs::openat(&self.0, ".", flags, Mode::empty())?;
@@ -137,7 +137,7 @@ impl Files for Disk {
             Ok(unless_unsupported(rustix::fs::fsync(&self.0))?)
         };
         let written = write();
-        // Where the disk is full it would keep its room from others.
+        // Remove the temporary name even after a failure, because the file takes disk space.
         let _ = rustix::fs::unlinkat(&self.0, &unfinished, AtFlags::empty());
         Ok(written?)
     }

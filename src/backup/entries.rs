@@ -1,17 +1,17 @@
-//! Where the entries of a whole table come from: a backup, an archive, or files to import.
+//! The source of a whole table's entries: a backup, an archive, or files to import.
 
 use super::entry::Entry;
 use super::folder::FolderError;
 
-/// The entries of a table, some at a time. All calls may wait for a disk or a server.
+/// Yields the entries of a table in batches. All calls may block on a disk or a server.
 pub trait Entries: Send {
-    /// The next entries, perhaps none; `None`: that was all.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     ///
     /// # Errors
     ///
-    /// [`FolderError`] where something is not as it was written. What was given before is right.
+    /// Fails on damaged input. The batches returned earlier are still valid.
     fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, FolderError>;
 
-    /// How many parts have been begun, and how many there are.
+    /// Returns the progress as `[parts begun, parts in total]`.
     fn parts(&self) -> [usize; 2];
 }

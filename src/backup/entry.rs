@@ -1,4 +1,4 @@
-//! All values of one key at the instant of a backup, and numbers that stand for them.
+//! All values of one key in a backup's snapshot, and their digests.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-/// A key and its values: several where it has siblings, never none.
+/// A key and its values. There is at least one value, and several if the key has siblings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The key, as `Key::to_bytes` encodes it.
@@ -19,50 +19,50 @@ pub struct Entry {
 pub struct SavedValue {
     /// The item, as `Item::to_bytes` encodes it.
     pub item: Bytes,
-    /// From this instant on (ms since the Unix epoch) it is hidden.
+    /// When the value expires, in ms since the Unix epoch.
     pub expires_at_ms: Option<u64>,
 }
 
-/// Stands for a key.
+/// The hash of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyDigest(pub(super) u128);
 
-/// Stands for the values of a key. Never 0.
+/// The hash of a key's values. It is never 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateDigest(pub(super) u64);
 
-/// Stands for all entries of a table, in whatever order they come.
+/// The hash of all entries of a table, independent of their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ContentDigest(u128);
 
 impl Entry {
-    /// The same values in any order make the same entry.
+    /// Sorts the values, so that their order does not affect equality.
     #[must_use]
     pub fn new(key: Bytes, mut values: Vec<SavedValue>) -> Self {
         values.sort_unstable();
         Self { key, values }
     }
 
-    /// Its values, in an order that says nothing.
+    /// Returns the values. Their order has no meaning.
     #[must_use]
     pub fn values(&self) -> &[SavedValue] {
         &self.values
     }
 
-    /// What it takes in memory, about.
+    /// Returns the approximate size in memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.key.len() + self.values.iter().map(|value| value.item.len() + 16).sum::<usize>()
     }
 
-    /// Stands for the key.
+    /// Returns the hash of the key.
     #[must_use]
     pub fn key_digest(&self) -> KeyDigest {
         KeyDigest(xxh3_128(&self.key))
     }
 
-    /// Stands for the values.
+    /// Returns the hash of the values.
     #[must_use]
     pub fn state_digest(&self) -> StateDigest {
         let mut hash = Xxh3::new();
@@ -80,7 +80,7 @@ impl Entry {
 }
 
 impl ContentDigest {
-    /// Takes one more entry in.
+    /// Adds an entry to the digest.
     pub fn add(&mut self, entry: &Entry) {
         let mut hash = Xxh3::new();
         hash.update(&(entry.key.len() as u64).to_le_bytes());
@@ -89,7 +89,7 @@ impl ContentDigest {
         self.0 = self.0.wrapping_add(hash.digest128());
     }
 
-    /// Takes in what another one stands for.
+    /// Adds all entries that `other` covers.
     pub fn merge(&mut self, other: Self) {
         self.0 = self.0.wrapping_add(other.0);
     }
@@ -130,7 +130,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_stands_for_an_entry_tells_all_of_it_apart() {
+    fn entries_with_different_values_have_different_digests() {
         let key = Bytes::from_static(b"k");
         let of = |values: &[SavedValue]| Entry::new(key.clone(), values.to_vec());
         let (ab, ba) = (of(&[value("a", None), value("b", None)]), of(&[value("b", None), value("a", None)]));

@@ -4,13 +4,13 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-/// Why something could not be done with a file.
+/// Why a file operation failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FileError {
-    /// The system or the server says so.
+    /// An error from the operating system or the server.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Something else has the name of a file: a folder, a link, a pipe.
+    /// The name belongs to a folder, a link or a pipe.
     #[error("is no ordinary file")]
     NotOrdinary,
 }
@@ -21,13 +21,13 @@ impl From<rustix::io::Errno> for FileError {
     }
 }
 
-/// Whether the whole disk or server is busy or away. Such an error says nothing about the file.
+/// Whether the whole disk or server is busy or unreachable, so the file itself may be sound.
 pub(super) fn is_outage(error: &io::Error) -> bool {
     use io::ErrorKind::{HostUnreachable, NetworkDown, NetworkUnreachable, NotConnected, ResourceBusy, TimedOut};
     matches!(error.kind(), HostUnreachable | NetworkDown | NetworkUnreachable | NotConnected | ResourceBusy | TimedOut)
 }
 
-/// A place for files. All calls wait.
+/// A folder on a disk or in a bucket. All calls block.
 pub(super) trait Files: fmt::Debug + Send + Sync {
     /// The names of all files, in any order.
     fn names(&self) -> Result<Vec<String>, FileError>;
@@ -35,26 +35,24 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     /// The names of the folders in it, in any order.
     fn folders(&self) -> Result<Vec<String>, FileError>;
 
-    /// The folder that these names lead to, one below the other. With `creates` missing ones are
-    /// made.
+    /// Opens the nested folder whose path is `names`. With `creates`, missing folders are created.
     fn within(&self, names: &[&str], creates: bool) -> Result<Box<dyn Files>, FileError>;
 
     /// Deletes a folder that is empty.
     fn delete_folder(&self, name: &str) -> Result<(), FileError>;
 
-    /// All of a file, or `max_bytes` of it.
+    /// Reads a file, up to `max_bytes`.
     fn whole(&self, name: &str, max_bytes: u64) -> Result<Vec<u8>, FileError>;
 
-    /// Some bytes of a file, and fewer where it ends before.
+    /// Reads a range of a file. The result is shorter if the file ends first.
     fn part(&self, name: &str, offset: u64, bytes: usize) -> Result<Vec<u8>, FileError>;
 
-    /// How long a file is, and how long ago it was written.
+    /// Returns the size and the age of a file.
     fn status(&self, name: &str) -> Result<(u64, Duration), FileError>;
 
-    /// Stores a file: all of it, or none. It is safe when this returns. None is ever replaced.
-    /// After an error other than `AlreadyExists`, the file may have been stored all the same.
+    /// Stores a file atomically and durably, and never replaces one. After an error other than
+    /// `AlreadyExists`, the file may still have been stored.
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError>;
 
-    /// Deletes a file.
     fn delete(&self, name: &str) -> Result<(), FileError>;
 }

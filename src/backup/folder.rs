@@ -1,5 +1,5 @@
-//! The folder or bucket that backups are in. Their files lie side by side under names that this
-//! module makes. Archives and transfers have folders below it.
+//! The folder or bucket that holds backups. Their files are all at its top level, and this module
+//! names them. Archives and transfers have subfolders.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,28 +15,28 @@ use super::pack_cache::PackCache;
 use super::piece::{PackName, Piece, PieceError};
 use super::s3_client::{BucketAccess, BucketSettings};
 
-/// Ends the name of a manifest.
+/// The file name suffix of a manifest.
 const SUFFIX: &str = ".backup";
 
-/// A folder that backups were written to has a file of this name, also when there are none.
+/// This file marks a folder that backups were written to. It stays when they are deleted.
 const MARKER: &str = "slipring-backups";
 
 /// Holds a folder for each archive.
 pub(super) const ARCHIVES: &str = "archives";
 
-/// Holds the checkpoints of backups that have not come to their end.
+/// Holds the checkpoints of unfinished backups.
 pub(super) const CHECKPOINTS: &str = "checkpoints";
 
 /// Holds a note for each pack in which damage was found.
 pub(super) const DAMAGED: &str = "damaged";
 
-/// Holds what is remembered of exports and imports.
+/// Holds the records of exports and imports.
 pub(super) const TRANSFERS: &str = "transfers";
 
 /// Holds a note for each backup that a client was promised.
 pub(super) const PENDING: &str = "pending";
 
-/// Holds a folder for each bucket, where a node has no server for buckets.
+/// Holds a folder for each emulated bucket, on a node that has no S3 server.
 const BUCKETS: &str = "buckets";
 
 /// Where backups are kept.
@@ -48,51 +48,43 @@ pub struct Folder {
     cache: Option<Mutex<PackCache>>,
 }
 
-/// Why something could not be done with a file of the folder.
+/// Why an operation on the backup folder failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// The system says so.
+    /// An error from the operating system or the server.
     #[error("{}: {error}", .path.display())]
     Io {
-        /// The file.
         path: PathBuf,
-        /// What it says.
         error: io::Error,
     },
     /// There is no such backup.
     #[error("there is no backup {name} in {}", .path.display())]
     NoSuchBackup {
-        /// The name asked for.
         name: BackupName,
-        /// The folder.
         path: PathBuf,
     },
     /// A backup is never replaced.
     #[error("there is a backup {name} already in {}", .path.display())]
     NameTaken {
-        /// The name asked for.
         name: BackupName,
-        /// The folder.
         path: PathBuf,
     },
-    /// Something else than a file has the name of one.
+    /// The name of a file belongs to a folder, a link or a pipe.
     #[error("{} is no ordinary file", .path.display())]
     NoFile {
-        /// Its path.
         path: PathBuf,
     },
-    /// It is not the folder that it was.
+    /// The folder was used before and now lacks its marker, so its disk may not be mounted.
     #[error(
         "{} is not the folder that backups were written to before: is its disk mounted? If it is meant to be a new one, create the file {}",
         .path.display(), .marker.display()
     )]
     Exchanged {
-        /// The folder.
         path: PathBuf,
-        /// What it lacks.
+        /// The missing marker file.
         marker: PathBuf,
     },
-    /// Storing the manifest has failed in a way that leaves its outcome open.
+    /// Storing the manifest failed, but the write may have taken effect.
     #[error("{error}; the backup {name} may have been stored all the same: see `backup list`")]
     Unconfirmed {
         /// The backup, whose packs were all stored.
@@ -103,9 +95,7 @@ pub enum FolderError {
     /// A manifest that cannot be used.
     #[error("{}: {error}", .path.display())]
     Manifest {
-        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         error: ManifestError,
     },
     /// A piece that cannot be used.
@@ -118,7 +108,7 @@ pub enum FolderError {
 pub(crate) enum Finding {
     /// The folder was reached, and does not have the file.
     Absent,
-    /// The file was read, and is not what was written.
+    /// The file was read, and is corrupt.
     Damaged,
     /// The file may be sound. It must be neither reported as missing or damaged, nor deleted.
     Unknown,
@@ -138,7 +128,7 @@ impl FolderError {
         }
     }
 
-    /// Whether the whole disk or server is busy or away, so that other files would fail too.
+    /// Whether the whole disk or server is busy or unreachable, so other files would fail too.
     pub(crate) fn is_outage(&self) -> bool {
         matches!(self, Self::Io { error, .. } if is_outage(error))
     }
@@ -148,37 +138,27 @@ impl FolderError {
     }
 }
 
-/// What lies in a folder of backups.
+/// The files in a backup folder, by kind.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Contents {
-    /// Backups, by their names.
     pub backups: Vec<BackupName>,
-    /// Packs.
     pub packs: Vec<PackName>,
-    /// What an interrupted backup has left.
+    /// Temporary files that an interrupted backup has left.
     pub unfinished: Vec<String>,
-    /// What is of no backup.
+    /// Files that belong to no backup.
     pub strange: Vec<String>,
-    /// Backups were written to it, whether there are any now or not.
+    /// Whether the folder has the marker that backups were written to it.
     pub is_marked: bool,
 }
 
 impl Folder {
-    /// Opens the folder, or creates it. It may be a link itself.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`] where that is not allowed, or it is no folder.
+    /// Opens or creates the folder. The path itself may be a symbolic link.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let disk = Disk::open(path).map_err(|error| FolderError::Io { path: path.to_owned(), error })?;
         Ok(Self { path: path.to_owned(), files: Box::new(disk), cache: None })
     }
 
-    /// Opens a bucket.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`] where the settings cannot be right. The server is not asked yet.
+    /// Opens a bucket, without contacting the server yet.
     pub fn in_bucket(settings: &BucketSettings) -> Result<Self, FolderError> {
         Self::in_bucket_with(settings, BucketAccess::of(settings))
     }
@@ -193,11 +173,7 @@ impl Folder {
         self.cache.is_some()
     }
 
-    /// What lies in it.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`].
+    /// Lists the folder.
     pub fn contents(&self) -> Result<Contents, FolderError> {
         let mut contents = Contents::default();
         for name in self.files.names().map_err(|error| self.failed("", error))? {
@@ -220,13 +196,12 @@ impl Folder {
         Ok(contents)
     }
 
-    /// Marks it as one that backups are written to. A folder that was marked, and is not any more,
-    /// is another one: the disk with it may not be mounted.
+    /// Marks the folder as one that backups are written to.
     ///
     /// # Errors
     ///
-    /// [`FolderError`]: `is_known` says that backups were written to it before, and it is not
-    /// marked.
+    /// Fails if `is_known` says that the folder was used before, and it has neither a marker nor a
+    /// backup. Its disk may not be mounted.
     pub fn mark(&self, is_known: bool) -> Result<(), FolderError> {
         if self.is_marked()? {
             return Ok(());
@@ -257,10 +232,6 @@ impl Folder {
     }
 
     /// Reads a backup's manifest.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where there is none, or it cannot be used.
     pub fn manifest(&self, name: &BackupName) -> Result<Manifest, FolderError> {
         let file_name = format!("{name}{SUFFIX}");
         let text = self.files.whole(&file_name, MAX_MANIFEST_BYTES).map_err(|error| match error {
@@ -273,11 +244,7 @@ impl Folder {
             .map_err(|error| FolderError::Manifest { path: self.path.join(file_name), error })
     }
 
-    /// The bytes at the place of a piece. Whether they are the right ones is for it to say.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where the pack is missing, or the piece is too large.
+    /// Reads the bytes of a piece. The caller must verify them with [`Piece::check`].
     pub fn bytes(&self, piece: &Piece) -> Result<Vec<u8>, FolderError> {
         let Some(cache) = &self.cache else { return self.bytes_alone(piece) };
         piece.check_size()?;
@@ -288,24 +255,16 @@ impl Folder {
     /// Like [`bytes`](Self::bytes), for a reader that does not need the neighbouring pieces.
     pub(super) fn bytes_alone(&self, piece: &Piece) -> Result<Vec<u8>, FolderError> {
         piece.check_size()?;
-        // Where the pack was cut, what is left cannot have the right hash.
+        // If the pack was truncated, the short result fails the hash check.
         self.part(&piece.pack.to_string(), piece.offset, piece.bytes as usize)
     }
 
-    /// How long a pack is.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it is missing.
+    /// Returns the size of a pack.
     pub fn pack_bytes(&self, pack: PackName) -> Result<u64, FolderError> {
         self.file_bytes(&pack.to_string())
     }
 
     /// How long ago a pack was written, by this machine's clock.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it is missing.
     pub fn pack_age(&self, pack: PackName) -> Result<Duration, FolderError> {
         self.file_age(&pack.to_string())
     }
@@ -314,49 +273,34 @@ impl Folder {
         self.file_age(&format!("{name}{SUFFIX}"))
     }
 
-    /// Stores a pack. It is safe when this returns.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`]; then the pack is either whole or absent.
+    /// Stores a pack atomically and durably.
     pub fn put_pack(&self, pack: PackName, bytes: &[u8]) -> Result<(), FolderError> {
         self.put(&pack.to_string(), bytes)
     }
 
-    /// Stores a manifest: from then on there is this backup.
+    /// Stores a manifest, which makes the backup exist.
     ///
     /// # Errors
     ///
-    /// [`FolderError::Io`], also where there is a backup of that name already.
+    /// Fails, among other reasons, if there is already a backup of that name.
     pub fn put_manifest(&self, manifest: &Manifest) -> Result<(), FolderError> {
         let name = format!("{}{SUFFIX}", manifest.name);
         let file = manifest.to_file().map_err(|error| self.failed(&name, io::Error::from(error).into()))?;
         self.put(&name, &file)
     }
 
-    /// Deletes a backup's manifest: from then on there is no such backup. Its packs stay.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`].
+    /// Deletes a backup's manifest, which removes the backup. Its packs stay.
     pub fn delete_manifest(&self, name: &BackupName) -> Result<(), FolderError> {
         self.delete(&format!("{name}{SUFFIX}"))
     }
 
     /// Deletes a pack. No manifest may need it.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError::Io`].
     pub fn delete_pack(&self, pack: PackName) -> Result<(), FolderError> {
         self.delete(&pack.to_string())
     }
 
-    /// The folder that stands for a bucket of this name.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it is missing and is not to be created, or the name leads elsewhere.
+    /// Opens the subfolder that emulates the bucket `name`. With `creates`, a missing one is
+    /// created.
     pub fn as_bucket(&self, name: &str, creates: bool) -> Result<Self, FolderError> {
         self.descend(&format!("{BUCKETS}/{name}"), creates)
     }
@@ -381,12 +325,12 @@ impl Folder {
         Ok(Self { path: self.path.join(path.trim_start_matches('/')), files, cache })
     }
 
-    /// In order.
+    /// Returns the file names, sorted.
     pub(super) fn names(&self) -> Result<Vec<String>, FolderError> {
         self.sorted(self.files.names())
     }
 
-    /// In order.
+    /// Returns the names of the subfolders, sorted.
     pub(super) fn folders(&self) -> Result<Vec<String>, FolderError> {
         self.sorted(self.files.folders())
     }
@@ -409,14 +353,14 @@ impl Folder {
         self.files.status(name).map(|(bytes, _)| bytes).map_err(|error| self.failed(name, error))
     }
 
-    /// Deletes a folder that has nothing but what was left unfinished.
+    /// Deletes a subfolder that holds nothing but unfinished files.
     pub(super) fn delete_folder(&self, name: &str) -> Result<(), FolderError> {
         let folder = self.within(name)?;
         folder.contents()?.unfinished.iter().try_for_each(|name| folder.delete(name))?;
         self.files.delete_folder(name).map_err(|error| self.failed(name, error))
     }
 
-    /// A file can be read, and is not what it should be.
+    /// The error for a file that is readable but has invalid content.
     pub(super) fn invalid(&self, name: &str, reason: &impl ToString) -> FolderError {
         self.failed(name, io::Error::new(io::ErrorKind::InvalidData, reason.to_string()).into())
     }
@@ -433,17 +377,17 @@ impl Folder {
         self.files.delete(name).map_err(|error| self.failed(name, error))
     }
 
-    /// There is a backup of that name already.
+    /// The error for a backup name that is in use.
     pub(super) fn taken(&self, name: BackupName) -> FolderError {
         FolderError::NameTaken { name, path: self.path.clone() }
     }
 
-    /// The manifest is to blame.
+    /// The error for an invalid manifest.
     pub(super) fn blame(&self, manifest: &Manifest, error: ManifestError) -> FolderError {
         FolderError::Manifest { path: self.path.join(format!("{}{SUFFIX}", manifest.name)), error }
     }
 
-    /// Something keeps the backup from being written, and it is not the system.
+    /// The error for a write that fails for a reason other than I/O.
     pub(super) fn unwritable(&self, reason: &impl ToString) -> FolderError {
         self.failed("", io::Error::other(reason.to_string()).into())
     }
@@ -474,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_is_there_until_it_is_deleted() {
+    fn stored_files_exist_until_they_are_deleted() {
         let folder = tempfile::tempdir().unwrap();
         let backups = Folder::open(&folder.path().join("new/backups")).unwrap();
         let (name, pack, piece) = one_pack(1, b"hello");
@@ -496,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pack_that_was_cut_gives_nothing_that_passes() {
+    fn a_piece_of_a_truncated_pack_fails_its_check() {
         let folder = tempfile::tempdir().unwrap();
         let backups = Folder::open(folder.path()).unwrap();
         let (name, pack, piece) = one_pack(1, b"hello");
@@ -540,14 +484,14 @@ mod tests {
         std::fs::remove_file(&marker).unwrap();
         backups.mark(false).unwrap();
         assert!(marker.exists());
-        // One with backups needs no mark.
+        // A folder with backups needs no marker.
         std::fs::remove_file(&marker).unwrap();
         backups.put_manifest(&manifest("nightly")).unwrap();
         backups.mark(true).unwrap();
     }
 
     #[test]
-    fn what_is_of_no_backup_is_named() {
+    fn files_that_belong_to_no_backup_are_listed() {
         let folder = tempfile::tempdir().unwrap();
         for name in ["notes.txt", "A.backup", ".unfinished-x", "1.pack"] {
             std::fs::write(folder.path().join(name), "").unwrap();

@@ -1,4 +1,4 @@
-//! What a further backup has to write of a partition, and what several backups hold together.
+//! Incremental backups: which entries of a partition a new layer needs, and how layers combine.
 //!
 //! ```text
 //!   first backup    a=1 b=1 c=1              all entries
@@ -13,31 +13,31 @@ use serde::{Deserialize, Serialize};
 use super::entry::{Entry, KeyDigest, StateDigest};
 use super::section::{Listing, Section};
 
-/// A partition is written anew once it has so many layers ...
+/// A partition is written anew once it has this many layers.
 const MAX_LAYERS: usize = 32;
 
-/// ... or lists so many times as many keys as there are.
+/// A partition is also written anew once its layers list this many times the number of its keys.
 const MAX_LISTED: u64 = 2;
 
-/// What one backup has written of one partition.
+/// The part of one partition that one backup has written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layer {
-    /// No two know the same key.
+    /// No key is in two sections.
     pub sections: Vec<Section>,
     /// How many keys they list.
     pub listed: u64,
 }
 
-/// What the backups so far hold of a partition.
+/// The keys of a partition in the previous backup, with the digests of their values.
 #[derive(Debug, Default)]
 pub struct Known(BTreeMap<KeyDigest, StateDigest>);
 
-/// Finds in each layer what no newer one knows better.
+/// Filters out the entries that a newer layer has replaced or deleted.
 #[derive(Debug, Default)]
 pub struct Newest(BTreeSet<KeyDigest>);
 
 impl Known {
-    /// Takes in what a section lists. Begin with the oldest layer.
+    /// Applies the listing of a section. Begin with the oldest layer.
     pub fn learn(&mut self, listing: Listing) {
         for (key, state) in listing {
             match state {
@@ -47,27 +47,27 @@ impl Known {
         }
     }
 
-    /// Whether this entry is missing, or was another one. Ask once for each entry that there is.
+    /// Whether the entry is new or changed. Call this exactly once for each current entry.
     pub fn is_news(&mut self, entry: &Entry) -> bool {
         self.0.remove(&entry.key_digest()) != Some(entry.state_digest())
     }
 
-    /// The keys that were not asked for: they have gone.
+    /// Returns the deleted keys, which are those that `is_news` has not seen.
     pub fn gone(self) -> impl Iterator<Item = KeyDigest> {
         self.0.into_keys()
     }
 }
 
 impl Newest {
-    /// What still holds of a section. Begin with the newest layer.
+    /// Returns the entries of a section that are still current. Begin with the newest layer.
     pub fn of(&mut self, listing: &Listing, entries: Vec<Entry>) -> Vec<Entry> {
         let news: BTreeSet<KeyDigest> = listing.iter().map(|(key, _)| *key).filter(|key| self.0.insert(*key)).collect();
         entries.into_iter().filter(|entry| news.contains(&entry.key_digest())).collect()
     }
 }
 
-/// Whether a partition is better written anew than with one more layer. `keys` were there when it
-/// was last written.
+/// Whether a partition should be written anew instead of getting another layer. `keys` is its
+/// number of keys at the last backup.
 pub(super) fn is_worn_out(layers: &[Layer], keys: u64) -> bool {
     let listed: u64 = layers.iter().map(|layer| layer.listed).sum();
     layers.len() >= MAX_LAYERS || listed > MAX_LISTED * keys.max(1)
@@ -139,7 +139,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_backup_gives_back_its_own_instant(states in prop::collection::vec(prop::collection::btree_map("[a-d]{1,2}", "[xy]", 0..12), 1..6)) {
+        fn every_backup_restores_its_own_snapshot(states in prop::collection::vec(prop::collection::btree_map("[a-d]{1,2}", "[xy]", 0..12), 1..6)) {
             let mut store = Store::default();
             states.iter().for_each(|state| store.back_up(state));
             for (at, state) in states.iter().enumerate() {

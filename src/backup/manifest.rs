@@ -1,5 +1,5 @@
-//! The file that makes a backup of its packs. It is written last, so that there is a whole backup
-//! or none, and ends with the hash of all that stands before.
+//! The manifest, which describes a backup and lists its packs. It is written last, so a backup is
+//! either complete or absent. The file ends with the hash of its content.
 
 use std::collections::BTreeMap;
 
@@ -13,89 +13,82 @@ use super::layers::{Layer, is_worn_out};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
 use crate::item::TableSchema;
 
-/// What this version writes, and the latest that it reads.
+/// The format that this version writes, and the newest that it reads.
 const FORMAT: u32 = 1;
 
-/// A larger file is no manifest: 10,000 tables take a tenth of it.
+/// The maximum size of a manifest. 10,000 tables take a tenth of it.
 pub const MAX_MANIFEST_BYTES: u64 = 64 * 1024 * 1024;
 
-/// What a backup holds.
+/// The description of a backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     format: u32,
-    /// What it is called.
     pub name: BackupName,
-    /// What a client calls it, in whatever letters; mostly nothing.
+    /// The free-form name that a client of the DynamoDB API gave the backup. It is usually empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// The cluster that it is of.
+    /// The cluster that took the backup.
     pub cluster: String,
-    /// Its instant, in ms since the Unix epoch.
+    /// The time of the snapshot, in ms since the Unix epoch.
     pub taken_at_ms: u64,
     /// How many partitions the cluster has.
     pub partitions: u32,
-    /// Its tables.
     pub tables: Vec<TableBackup>,
-    /// Tables that it lacks, because they were being restored.
+    /// The tables that were skipped because they were being restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// The packs that it needs, with their lengths. Some are of earlier backups.
+    /// The packs that the backup needs, with their sizes. Some belong to earlier backups.
     pub packs: BTreeMap<PackName, u64>,
 }
 
 /// One table of a backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TableBackup {
-    /// The table as it was.
+    /// The schema at the time of the snapshot.
     pub schema: TableSchema,
-    /// How many keys it had.
+    /// The number of keys.
     pub keys: u64,
-    /// Stands for all that it held.
+    /// The digest of all entries.
     pub digest: ContentDigest,
     parts: Compressed,
 }
 
-/// Why a file is no manifest that can be used.
+/// Why a file is not a usable manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
-    /// It does not end with its hash.
+    /// The file does not end with a hash.
     #[error("its end is missing: it was cut, or is no backup")]
     Cut,
-    /// Its hash is another one.
+    /// The hash does not match the content.
     #[error("it was changed after it was written")]
     Changed,
-    /// It can be read, but not understood.
+    /// The hash matches, but the content cannot be parsed.
     #[error("it cannot be read: {reason}")]
     Unreadable {
-        /// What is wrong with it.
         reason: String,
     },
-    /// A later version has written it.
+    /// A newer version wrote the file.
     #[error("it has format {found}, and this version reads formats up to {FORMAT}: use a later version")]
     LaterFormat {
-        /// Its format.
         found: u32,
     },
-    /// A file was renamed, or stands in the place of another one.
+    /// The file was renamed, or copied over another manifest.
     #[error("it is the backup {found}")]
     OtherName {
-        /// The name that it has itself.
+        /// The name inside the file.
         found: BackupName,
     },
-    /// It refers to what it does not list.
+    /// The manifest refers to a piece outside the packs that it lists.
     #[error("it needs {bytes} bytes at {offset} of {pack}, which it does not list")]
     NotListed {
-        /// The pack.
         pack: PackName,
-        /// Where in it.
         offset: u64,
-        /// How many.
         bytes: u32,
     },
 }
 
 impl Manifest {
-    /// Of a backup without tables so far.
+    /// Returns a manifest without tables.
     #[must_use]
     pub fn new(name: BackupName, cluster: String, taken_at_ms: u64, partitions: u32) -> Self {
         let (tables, packs) = (Vec::new(), BTreeMap::new());
@@ -112,11 +105,7 @@ impl Manifest {
         }
     }
 
-    /// The bytes of its file.
-    ///
-    /// # Errors
-    ///
-    /// [`serde_json::Error`] never comes: all of it can be written.
+    /// Encodes the manifest and appends its hash. This does not fail in practice.
     pub fn to_file(&self) -> Result<Vec<u8>, serde_json::Error> {
         let mut file = serde_json::to_vec_pretty(self)?;
         file.push(b'\n');
@@ -125,11 +114,7 @@ impl Manifest {
         Ok(file)
     }
 
-    /// Reads the file of the backup `name`.
-    ///
-    /// # Errors
-    ///
-    /// [`ManifestError`] where it is not as it was written.
+    /// Verifies and decodes the manifest file of the backup `name`.
     pub fn from_file(name: &BackupName, file: &[u8]) -> Result<Self, ManifestError> {
         let body = file.strip_suffix(b"\n").ok_or(ManifestError::Cut)?;
         let end = body.iter().rposition(|byte| *byte == b'\n').ok_or(ManifestError::Cut)? + 1;
@@ -140,7 +125,7 @@ impl Manifest {
         if hex::encode(Sha256::digest(text)).as_bytes() != hash {
             return Err(ManifestError::Changed);
         }
-        /// What all formats have.
+        /// The field that all formats share.
         #[derive(Deserialize)]
         struct Format {
             format: u32,
@@ -158,11 +143,7 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Looks whether a piece lies in a pack that the manifest lists.
-    ///
-    /// # Errors
-    ///
-    /// [`ManifestError::NotListed`].
+    /// Checks that a piece lies within a pack that the manifest lists.
     pub fn check_listed(&self, piece: &Piece) -> Result<(), ManifestError> {
         let Piece { pack, offset, bytes, .. } = *piece;
         let end = offset.checked_add(bytes.into());
@@ -174,11 +155,8 @@ impl Manifest {
 }
 
 impl TableBackup {
-    /// Puts the places of all layers into `packs`. There is one list of layers for each partition.
-    ///
-    /// # Errors
-    ///
-    /// [`rmp_serde::encode::Error`] never comes: memory takes all.
+    /// Adds the index of all layers to `packs`. `parts` has one list of layers for each partition.
+    /// This does not fail in practice.
     pub fn new(
         schema: TableSchema,
         (keys, digest): (u64, ContentDigest),
@@ -189,24 +167,20 @@ impl TableBackup {
         Ok(Self { schema, keys, digest, parts })
     }
 
-    /// Where its layers are written down.
+    /// Returns the piece that holds the index of the layers.
     #[must_use]
     pub const fn parts(&self) -> &Piece {
         &self.parts.piece
     }
 
-    /// The layers of each partition, oldest first. `found` is what lies at the place of
-    /// [`parts`](Self::parts).
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError`] where that is not what was written.
+    /// Returns the layers of each partition, oldest first. `found` holds the bytes that were read
+    /// for [`parts`](Self::parts).
     pub fn read_parts(&self, found: &[u8]) -> Result<Vec<Vec<Layer>>, PieceError> {
         let parts = self.parts.unpack(found)?;
         rmp_serde::from_slice(&parts).map_err(|error| self.parts.piece.unreadable(&error))
     }
 
-    /// Whether a further backup writes this partition anew. `layers` are those that it has.
+    /// Whether the next backup should write the partition with these `layers` anew.
     #[must_use]
     pub fn is_worn_out(&self, layers: &[Layer], partitions: usize) -> bool {
         is_worn_out(layers, self.keys / partitions.max(1) as u64)
@@ -240,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_was_done_to_it_is_found() {
+    fn any_damage_to_a_manifest_is_detected() {
         let whole = manifest();
         let file = whole.to_file().unwrap();
         let read = |file: &[u8]| Manifest::from_file(&name("nightly"), file).map(|_| ());

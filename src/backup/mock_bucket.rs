@@ -95,7 +95,7 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
     let (status, headers, body) = match fault {
         None | Some(Fault::LoseAnswer) => answer(&mut state.objects, &request),
         Some(Fault::Error(status, code)) => error(status, code),
-        Some(Fault::HangUp | Fault::Silence) => Answer::default(),
+        Some(Fault::HangUp | Fault::Silence) => MockResponse::default(),
     };
     drop(state);
     match fault {
@@ -126,13 +126,13 @@ fn read_request(stream: &TcpStream) -> io::Result<Request> {
 }
 
 /// The status, further header lines, and the body.
-type Answer = (u16, String, Vec<u8>);
+type MockResponse = (u16, String, Vec<u8>);
 
-fn error(status: u16, code: &str) -> Answer {
+fn error(status: u16, code: &str) -> MockResponse {
     (status, String::new(), format!("<Error><Code>{code}</Code><Message>Sorry.</Message></Error>").into())
 }
 
-fn answer(objects: &mut BTreeMap<String, Vec<u8>>, request: &Request) -> Answer {
+fn answer(objects: &mut BTreeMap<String, Vec<u8>>, request: &Request) -> MockResponse {
     let ok = |body: Vec<u8>| (200, String::new(), body);
     match (request.method.as_str(), objects.get(&request.key), request.headers.get("range")) {
         ("GET", ..) if request.key.is_empty() => ok(listing(objects, &request.query).into()),

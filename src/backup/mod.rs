@@ -1,44 +1,45 @@
-//! What a backup is: one instant of some tables, in files that prove themselves.
+//! The file format of backups. A backup is a consistent snapshot of some tables.
 //!
 //! ```text
 //!   NAME.backup          Manifest: tables, counts, digests; written last
 //!     └ table ─ parts    where each partition's layers are
-//!         └ layer        what has changed since the backup before: sections, the newest counts
+//!         └ layer        sections with the changes since the previous backup; the newest wins
 //!             └ section  entries, and the digests of their keys
 //!   ID-NUMBER.pack       pieces, one after the other; later backups refer to them, too
 //! ```
 //!
-//! Every piece is named with its SHA-256 by a piece above it, and the manifest ends with its own.
-//! So whatever is missing, cut, changed or exchanged is found, and nothing is taken apart before
-//! its hash is right.
+//! Every reference to a piece includes its SHA-256, and the manifest ends with its own. So a
+//! missing, truncated, changed or swapped file is detected, and nothing is parsed before its hash
+//! is verified.
 //!
 //! | file | idea |
 //! |---|---|
-//! | `backup_name` | what people call a backup |
-//! | `entry` | all values of one key, and what stands for them |
+//! | `backup_name` | the name of a backup |
+//! | `entry` | all values of one key, and their digests |
 //! | `piece` | bytes in a pack, with their hash and bounds |
-//! | `compressed` | a packed piece |
-//! | `section` | some entries as two pieces |
-//! | `layers` | what a further backup has to write, and what several layers hold together |
-//! | `manifest` | the file that makes a backup of it all |
-//! | `files` | what a place for files can do |
+//! | `compressed` | a compressed piece |
+//! | `section` | a run of entries, stored as two pieces |
+//! | `layers` | what an incremental backup writes, and how layers combine |
+//! | `manifest` | the file that describes a backup and lists its packs |
+//! | `files` | the trait that disks and buckets implement |
 //! | `disk` | files in a folder of this machine |
 //! | `bucket` | files on an S3-compatible server |
 //! | `s3_client` | signs requests to that server, and repeats them |
 //! | `pack_cache` | reads packs from it with few requests |
-//! | `folder` | the files of all backups, by what they are |
+//! | `folder` | the files of all backups, by kind |
 //! | `catalog` | all backups of a folder, and which cluster each belongs to |
-//! | `base` | the earlier backup that a new one adds to |
+//! | `base` | the earlier backup that a new one builds on |
+//! | `checkpoint` | saves the work of a backup that does not finish |
 //! | `damage` | the packs in which damage was found |
 //! | `writing` | writes a backup |
 //! | `deleting` | deletes a backup, and the packs that none needs |
-//! | `reading` | gives back what was backed up, and checks it |
-//! | `schedule` | backups that the configuration asks for |
-//! | `visible` | what a reader would have been shown of a record |
+//! | `reading` | reads and verifies a backup |
+//! | `schedule` | scheduled backups and their retention |
+//! | `visible` | the values of a record that a read would have returned |
 //! | `coverage` | which members a backup can do without |
 //! | `pending` | backups that a client was promised |
 //! | `entries` | where the entries of a whole table come from |
-//! | [`archive`] | all that a table has been |
+//! | [`archive`] | the history of a table, for point-in-time recovery |
 //! | [`transfer`] | exports and imports in the layout of DynamoDB |
 
 pub mod archive;

@@ -34,8 +34,8 @@ impl std::fmt::Debug for Block {
 }
 
 impl PackCache {
-    /// The bytes at the place of a piece, or fewer if the pack ends before. `fetch` reads a number
-    /// of bytes at an offset of the pack.
+    /// Returns the bytes of a piece, or fewer if the pack ends first. `fetch` takes an offset and a
+    /// length, and reads them from the pack.
     pub(super) fn read<E>(
         &mut self,
         piece: &Piece,
@@ -98,7 +98,7 @@ mod tests {
         Piece { offset: offset as u64, bytes: bytes as u32, ..PackWriter::new(1).add(b"") }
     }
 
-    /// Mostly a number of bytes near the border of a block.
+    /// Generates byte counts, most of them near a block boundary.
     fn any_bytes() -> impl Strategy<Value = usize> {
         (0..6_usize, 0..3_usize).prop_map(|(halves, more)| (halves * BLOCK_BYTES / 2 + more).saturating_sub(1))
     }

@@ -13,7 +13,7 @@ const SUFFIX: &str = ".pending";
 /// A larger file is not a note.
 const MAX_BYTES: u64 = 64 * 1024;
 
-/// All that a node needs to take the backup in place of the node that was asked.
+/// Everything that another node needs to take over the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PendingBackup {
     pub(crate) name: BackupName,
@@ -37,7 +37,7 @@ impl PendingBackup {
         }
     }
 
-    /// The notes of one cluster. A file that is not a note is passed over.
+    /// Returns the notes of one cluster. A file that is not a note is skipped.
     pub(crate) fn all(place: &Folder, cluster: &str) -> Result<Vec<Self>, FolderError> {
         let folder = match place.within(PENDING) {
             Err(error) if error.is(ErrorKind::NotFound) => return Ok(Vec::new()),

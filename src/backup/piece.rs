@@ -1,5 +1,5 @@
-//! Bytes in a pack: where they are, how many, and their hash. A pack is a file of pieces, so that
-//! thousands of small ones are a few files.
+//! A piece is a range of bytes in a pack, with its hash. A pack is a file of many pieces, so that
+//! thousands of small pieces need only a few files.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,13 +8,13 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// A pack is closed once it has as many bytes.
+/// A pack is closed once it reaches this size.
 pub const PACK_BYTES: usize = 32 * 1024 * 1024;
 
-/// No piece is larger, packed or unpacked: whatever claims to be is refused before it is read.
+/// The maximum size of a piece, compressed or not. A larger one is refused before it is read.
 pub(super) const MAX_PIECE_BYTES: u32 = 128 * 1024 * 1024;
 
-/// Names a pack: drawn once for each backup, and counted.
+/// The name of a pack: an id that all packs of one backup share, and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct PackName {
@@ -22,53 +22,45 @@ pub struct PackName {
     number: u32,
 }
 
-/// Some bytes of a pack.
+/// A reference to a range of bytes in a pack.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
-    /// The pack.
     pub pack: PackName,
-    /// Where in it they begin.
+    /// The position of the first byte in the pack.
     pub offset: u64,
-    /// How many there are.
+    /// The length of the range.
     pub bytes: u32,
-    /// Their SHA-256.
+    /// The hash of the range.
     pub sha256: [u8; 32],
 }
 
-/// Why a piece cannot be believed.
+/// Why a piece is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PieceError {
-    /// No piece is that large.
+    /// The declared size exceeds the limit.
     #[error("{pack} is said to hold a piece of {bytes} bytes, and none has more than {MAX_PIECE_BYTES}")]
     TooLarge {
-        /// The pack.
         pack: PackName,
-        /// What is claimed.
+        /// The declared size.
         bytes: u64,
     },
-    /// Something else is there now.
+    /// The length or the hash does not match.
     #[error("{pack} was changed: {bytes} bytes at {offset} are not what was written")]
     Changed {
-        /// The pack.
         pack: PackName,
-        /// Where they are.
         offset: u64,
-        /// How many.
         bytes: u32,
     },
-    /// The hash is right, but nothing can be made of it.
+    /// The hash matches, but the content cannot be decoded.
     #[error("{pack} holds something at {offset} that this version cannot read: {reason}")]
     Unreadable {
-        /// The pack.
         pack: PackName,
-        /// Where it is.
         offset: u64,
-        /// What is wrong with it.
         reason: String,
     },
 }
 
-/// Puts pieces into packs. It writes nothing itself.
+/// Collects pieces into packs in memory. The caller stores the packs.
 #[derive(Debug)]
 pub struct PackWriter {
     next: PackName,
@@ -77,11 +69,7 @@ pub struct PackWriter {
 }
 
 impl Piece {
-    /// Looks whether a piece may be read at all.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError::TooLarge`].
+    /// Checks the declared size against the limit, before anything is read.
     pub fn check_size(&self) -> Result<(), PieceError> {
         if self.bytes > MAX_PIECE_BYTES {
             return Err(PieceError::TooLarge { pack: self.pack, bytes: self.bytes.into() });
@@ -89,11 +77,7 @@ impl Piece {
         Ok(())
     }
 
-    /// Looks whether these are its bytes.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError::Changed`].
+    /// Checks the length and the hash of the bytes that were read.
     pub fn check(&self, found: &[u8]) -> Result<(), PieceError> {
         if found.len() != self.bytes as usize || Sha256::digest(found)[..] != self.sha256[..] {
             return Err(PieceError::Changed { pack: self.pack, offset: self.offset, bytes: self.bytes });
@@ -114,13 +98,13 @@ impl PieceError {
 }
 
 impl PackWriter {
-    /// For one backup. `id` is drawn at random.
+    /// Returns the writer for one backup. `id` must be unique to that backup.
     #[must_use]
     pub fn new(id: u64) -> Self {
         Self { next: PackName { id, number: 0 }, open: Vec::new(), closed: BTreeMap::new() }
     }
 
-    /// Puts these bytes into the open pack. Ask for [`full`](Self::full) packs afterwards.
+    /// Appends a piece to the open pack. Call [`full`](Self::full) afterwards.
     pub fn add(&mut self, bytes: &[u8]) -> Piece {
         let offset = self.open.len() as u64;
         self.open.extend_from_slice(bytes);
@@ -130,17 +114,17 @@ impl PackWriter {
         Piece { pack: self.next, offset, bytes: length, sha256 }
     }
 
-    /// A pack that has to be stored now, if one is full.
+    /// Closes and returns the open pack if it is full. The caller must store it.
     pub fn full(&mut self) -> Option<(PackName, Vec<u8>)> {
         (self.open.len() >= PACK_BYTES).then(|| self.close())
     }
 
-    /// What is left at the end, if anything is.
+    /// Closes and returns the open pack unless it is empty.
     pub fn rest(&mut self) -> Option<(PackName, Vec<u8>)> {
         (!self.open.is_empty()).then(|| self.close())
     }
 
-    /// The packs so far, with their lengths.
+    /// Returns the closed packs with their sizes.
     #[must_use]
     pub fn closed(&self) -> &BTreeMap<PackName, u64> {
         &self.closed
@@ -160,7 +144,7 @@ impl PackWriter {
 }
 
 impl PackName {
-    /// What all packs that were written for one backup have in common.
+    /// The id that all packs of one backup share.
     pub(super) const fn id(self) -> u64 {
         self.id
     }
@@ -180,7 +164,7 @@ impl FromStr for PackName {
         let name = parts.and_then(|(id, number)| {
             Some(Self { id: u64::from_str_radix(id, 16).ok()?, number: number.parse().ok()? })
         });
-        // One spelling only: whatever else can be parsed is no name of ours.
+        // Accept only the canonical spelling, because this program writes no other.
         name.filter(|name| name.to_string() == text).ok_or_else(|| format!("{text:?} is no name of a pack"))
     }
 }

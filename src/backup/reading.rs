@@ -1,4 +1,4 @@
-//! Reads backups back, and checks them: everything is read, and every hash and count compared.
+//! Reads backups and verifies them. A check reads everything and compares every hash and count.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,40 +21,36 @@ const PROBLEMS_MAX: usize = 10;
 pub struct Checked {
     /// How many keys were read.
     pub keys: u64,
-    /// What is wrong. Empty: the backup gives back what was backed up.
+    /// The problems found. If there are none, the backup can be restored.
     pub problems: Vec<String>,
 }
 
 /// The layers of each partition of a table, oldest first.
-///
-/// # Errors
-///
-/// [`FolderError`] where they are not as they were written.
 pub fn layers_of(folder: &Folder, table: &TableBackup) -> Result<Vec<Vec<Layer>>, FolderError> {
     Ok(table.read_parts(&folder.bytes(table.parts())?)?)
 }
 
-/// Gives back the entries of one partition, some at a time.
+/// Reads the entries of one partition in batches.
 #[derive(Debug)]
 pub struct PartitionReader {
     newest: Newest,
-    /// The next one is the last.
+    /// The unread sections, which are popped from the end.
     sections: Vec<Section>,
 }
 
 impl PartitionReader {
-    /// `layers`: those of the partition, oldest first.
+    /// `layers` are those of the partition, oldest first.
     #[must_use]
     pub fn new(layers: Vec<Layer>) -> Self {
         let sections = layers.into_iter().flat_map(|layer| layer.sections).collect();
         Self { newest: Newest::default(), sections }
     }
 
-    /// The next entries, perhaps none; `None`: that was all.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     ///
     /// # Errors
     ///
-    /// [`FolderError`] where something is not as it was written. What was given before is right.
+    /// Fails on damaged input. The batches returned earlier are still valid.
     pub fn next(&mut self, folder: &Folder, manifest: &Manifest) -> Result<Option<Vec<Entry>>, FolderError> {
         let Some(section) = self.sections.pop() else { return Ok(None) };
         let pieces = std::iter::once(&section.listing).chain(section.entries.as_ref().map(|entries| &entries.piece));
@@ -74,7 +70,7 @@ impl PartitionReader {
     }
 }
 
-/// Gives back the entries of one table, partition by partition.
+/// Reads the entries of one table, partition by partition.
 #[derive(Debug)]
 pub struct TableReader {
     folder: Arc<Folder>,
@@ -87,7 +83,7 @@ pub struct TableReader {
 }
 
 impl TableReader {
-    /// For the table at this place of the manifest.
+    /// `table` is an index into the manifest's tables.
     #[must_use]
     pub fn new(folder: Arc<Folder>, manifest: Arc<Manifest>, table: usize) -> Self {
         Self { folder, manifest, table, partitions: None, begun: 0, open: PartitionReader::new(Vec::new()) }
@@ -120,7 +116,7 @@ impl Entries for TableReader {
 ///
 /// # Errors
 ///
-/// [`FolderError`] where its manifest cannot be used, or a file cannot be read for now. That does
+/// Fails if the manifest is unusable, or if a file cannot be read at the moment. The latter does
 /// not prove damage.
 pub fn check(folder: &Folder, name: &BackupName) -> Result<Checked, FolderError> {
     let manifest = folder.manifest(name)?;
@@ -133,7 +129,7 @@ pub fn check(folder: &Folder, name: &BackupName) -> Result<Checked, FolderError>
             Err(error) => problems.push(error.to_string()),
         }
     }
-    // Other files are none of its business, because backups share their folder.
+    // Only packs with this backup's id count, because backups share their folder.
     let own = manifest.tables.first().map(|table| table.parts().pack.id());
     let packs = folder.contents()?.packs;
     let unlisted = packs.iter().filter(|pack| Some(pack.id()) == own && !manifest.packs.contains_key(pack));
@@ -142,7 +138,7 @@ pub fn check(folder: &Folder, name: &BackupName) -> Result<Checked, FolderError>
     Ok(Checked { problems: [problems, checked.problems].concat(), ..checked })
 }
 
-/// Like [`check`], but reads only what the tables at these places of the manifest need.
+/// Like [`check`], but reads only the tables whose indexes in the manifest are in `places`.
 pub(crate) fn check_tables(folder: &Folder, manifest: &Manifest, places: &[usize]) -> Result<Checked, FolderError> {
     let (mut checked, mut damaged) = (Checked::default(), BTreeSet::new());
     let outcome = places.iter().map(|at| &manifest.tables[*at]).try_for_each(|table| {

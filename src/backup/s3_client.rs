@@ -1,4 +1,4 @@
-//! Sends signed requests to a bucket, and repeats those that fail for a passing reason.
+//! Sends signed requests to a bucket, and retries after transient failures.
 //!
 //! `object_store` signs the requests and provides the connections. Its `AmazonS3` is not used,
 //! because it does not repeat a conditional PUT whose answer was lost, and because a single key
@@ -34,27 +34,26 @@ const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// At most this much of an error's body is read.
 const ERROR_BYTES_MAX: u64 = 64 * 1024;
 
-/// Error codes that ask for another attempt although their status does not.
-const PASSING_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ConditionalRequestConflict", "OperationAborted"];
+/// Error codes that call for a retry although their HTTP status does not.
+const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ConditionalRequestConflict", "OperationAborted"];
 
 /// The characters that AWS Signature Version 4 escapes in a query and in a path.
 const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 
-/// Where a bucket is, and how it is opened.
+/// The address and the credentials of a bucket.
 #[derive(Clone, PartialEq, Eq)]
 pub struct BucketSettings {
-    /// The name of the bucket.
     pub bucket: String,
-    /// All names of files begin with it, and a slash. Empty: with nothing.
+    /// The prefix of all object keys, without the trailing slash. It may be empty.
     pub prefix: String,
-    /// The server's address, as `https://host:port`; `None`: Amazon's.
+    /// The server's address, as `https://host:port`. `None` means Amazon S3.
     pub endpoint: Option<String>,
     /// The region that requests are signed for.
     pub region: String,
-    /// Names the access key.
+    /// The id of the access key.
     pub key_id: String,
-    /// Signs the requests.
+    /// The secret of the access key, which signs the requests.
     pub secret: String,
     /// How long one request may take.
     pub timeout: Duration,
@@ -133,7 +132,7 @@ impl S3Client {
             .with_timeout(settings.timeout)
             .with_connect_timeout(CONNECT_TIMEOUT)
             .with_allow_http(true)
-            // Loading them fails on a machine that has none, and plain HTTP does not need them.
+            // Loading certificates fails on a machine without any, and plain HTTP needs none.
             .with_no_system_certificates(endpoint.starts_with("http://"));
         let http = ReqwestConnector::default().connect(&options).map_err(|error| io::Error::other(cause(&error)))?;
         let bucket = utf8_percent_encode(&settings.bucket, IN_QUERY);
@@ -238,7 +237,7 @@ fn cause(mut error: &dyn std::error::Error) -> String {
     error.to_string()
 }
 
-/// The server has not answered. That may pass, unless its certificate was refused.
+/// Converts a failure to get a reply. It counts as transient, unless the certificate was refused.
 fn transport_error(error: HttpError) -> io::Error {
     let cause = cause(&error);
     if cause.contains("invalid peer certificate") {
@@ -247,12 +246,12 @@ fn transport_error(error: HttpError) -> io::Error {
     io::Error::new(ErrorKind::NotConnected, format!("no answer from the server: {cause}"))
 }
 
-/// The server has refused a request. The error has the server's own words.
+/// Converts an error reply, and keeps the server's message.
 fn status_error(status: StatusCode, body: &str) -> io::Error {
     let element = |name: &str| Some(body.split_once(&format!("<{name}>"))?.1.split_once(&format!("</{name}>"))?.0);
     let code = element("Code");
     let kind = match status.as_u16() {
-        _ if code.is_some_and(|code| PASSING_CODES.contains(&code)) => ErrorKind::ResourceBusy,
+        _ if code.is_some_and(|code| TRANSIENT_CODES.contains(&code)) => ErrorKind::ResourceBusy,
         401 | 403 => ErrorKind::PermissionDenied,
         404 if code != Some("NoSuchBucket") => ErrorKind::NotFound,
         304 | 409 | 412 => ErrorKind::AlreadyExists,

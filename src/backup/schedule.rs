@@ -1,8 +1,7 @@
-//! Backups that the configuration asks for: when one is due, what it is called, and which of them
-//! may go.
+//! Scheduled backups: when one is due, what it is called, and which ones can be deleted.
 //!
-//! All of it follows from the names that are there. So a node that was started anew needs to
-//! remember nothing, and a clock that was wrong does no lasting harm.
+//! All decisions follow from the names of the existing backups. So a restarted node needs no state,
+//! and a clock that was wrong does no lasting harm.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +10,7 @@ use chrono::NaiveDateTime;
 use super::backup_name::BackupName;
 use crate::calendar::instant;
 
-/// The names of scheduled backups begin with it.
+/// The name prefix of scheduled backups.
 const PREFIX: &str = "auto-";
 
 const TIME_IN_NAME: &str = "%Y%m%d-%H%M%S";
@@ -24,27 +23,27 @@ const SINCE_MONDAY_S: u64 = 3 * DAY_S;
 /// How often a backup is taken, and which ones are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// One in each period of so many seconds, counted from 1970.
+    /// One backup is taken in each period of this length. Periods count from the Unix epoch.
     pub interval_s: u64,
-    /// So many of the latest ones are kept.
+    /// How many of the latest backups are kept.
     pub keep_last: usize,
-    /// The last one of each day is kept, for so many days.
+    /// For how many days the last backup of each day is kept.
     pub keep_daily: usize,
-    /// The last one of each week is kept, for so many weeks.
+    /// For how many weeks the last backup of each week is kept.
     pub keep_weekly: usize,
 }
 
 impl Schedule {
-    /// Whether there is none of the present period yet.
+    /// Whether the current period has no scheduled backup yet.
     #[must_use]
     pub fn is_due(&self, backups: &[BackupName], now_s: u64) -> bool {
         let period = |at_s: u64| at_s / self.interval_s.max(1);
         !backups.iter().filter_map(scheduled_at_s).any(|at_s| period(at_s) == period(now_s))
     }
 
-    /// The scheduled backups that are kept no longer. Days and weeks without any do not count, so
-    /// that a long pause deletes nothing. What a clock that was ahead has taken is left alone until
-    /// its time has come: it must not drive out the right ones.
+    /// Returns the scheduled backups that no rule keeps. Days and weeks without a backup do not
+    /// count, so that a long pause deletes nothing. Backups dated in the future are ignored, so
+    /// that a clock that was ahead does not displace the correctly dated ones.
     #[must_use]
     pub fn outlived(&self, backups: &[BackupName], now_s: u64) -> Vec<BackupName> {
         let mut latest_first: Vec<u64> =
@@ -64,18 +63,18 @@ impl Schedule {
     }
 }
 
-/// The name of a scheduled backup that begins in this second since 1970: `auto-20261224-003000`.
+/// Returns the name for a backup that begins at this Unix time, such as `auto-20261224-003000`.
 #[must_use]
 pub fn scheduled_name(at_s: u64) -> String {
     format!("{PREFIX}{}", instant(at_s.saturating_mul(1000)).format(TIME_IN_NAME))
 }
 
-/// When a scheduled backup was begun; `None`: it is another one.
+/// Returns the Unix time in the name of a scheduled backup, or `None` for any other name.
 #[must_use]
 pub fn scheduled_at_s(name: &BackupName) -> Option<u64> {
     let time = NaiveDateTime::parse_from_str(name.as_str().strip_prefix(PREFIX)?, TIME_IN_NAME).ok()?;
     let at_s = u64::try_from(time.and_utc().timestamp()).ok()?;
-    // So no other text counts that only looks like such a name.
+    // Reject other spellings that the parser accepts.
     (scheduled_name(at_s) == name.as_str()).then_some(at_s)
 }
 
@@ -118,14 +117,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn names_tell_their_second(at_s in 0_u64..253_402_300_799) {
+        fn a_scheduled_name_encodes_its_time(at_s in 0_u64..253_402_300_799) {
             prop_assert_eq!(scheduled_at_s(&name(at_s)), Some(at_s));
         }
 
-        /// As they are taken and deleted one after the other, what is left is what the rules say of
-        /// all that were ever taken.
+        /// Pruning after each backup leaves the same backups as pruning once at the end.
         #[test]
-        fn what_is_kept_does_not_depend_on_when_the_rest_went(
+        fn retention_does_not_depend_on_when_backups_are_pruned(
             hours in prop::collection::btree_set(0_u64..2_000, 1..60),
             keep in [1..4_usize, 0..5, 0..5],
         ) {

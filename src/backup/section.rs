@@ -1,5 +1,5 @@
-//! Some entries of one partition as two pieces: a listing with the digests of all keys, and the
-//! entries themselves. A further backup reads the listings only.
+//! A run of entries of one partition, stored as two pieces: a listing with the digests of all keys,
+//! and the entries themselves. An incremental backup decodes only the listings.
 
 use bytes::{BufMut as _, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -8,25 +8,25 @@ use super::compressed::Compressed;
 use super::entry::{Entry, KeyDigest, StateDigest};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
 
-/// A section is closed once its entries have as many bytes, so that a reader needs little memory.
+/// A section is closed once its entries reach this size, so that a reader needs little memory.
 const SECTION_BYTES: usize = 4 * 1024 * 1024;
 
 /// Bytes of one key in a listing.
 const LISTED_BYTES: usize = 24;
 
-/// Where a section is.
+/// The pieces of a section.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Section {
     /// The digests of its keys.
     pub listing: Piece,
-    /// The entries; none where keys have only gone.
+    /// The entries; `None` if the section lists only deleted keys.
     pub entries: Option<Compressed>,
 }
 
-/// The keys of a section with what stands for their values; `None`: the key has gone.
+/// The digest of each key in a section, with that of its values. `None` marks a deleted key.
 pub type Listing = Vec<(KeyDigest, Option<StateDigest>)>;
 
-/// Makes sections of entries.
+/// Groups entries into sections.
 #[derive(Debug, Default)]
 pub struct SectionWriter {
     listing: Vec<u8>,
@@ -35,11 +35,8 @@ pub struct SectionWriter {
 }
 
 impl SectionWriter {
-    /// Takes in an entry. Where that makes a section full, it goes into `packs`.
-    ///
-    /// # Errors
-    ///
-    /// [`rmp_serde::encode::Error`] never comes: memory takes all.
+    /// Adds an entry, and moves the section into `packs` if it is full. This does not fail in
+    /// practice.
     pub fn add(&mut self, entry: &Entry, packs: &mut PackWriter) -> Result<(), rmp_serde::encode::Error> {
         rmp_serde::encode::write(&mut (&mut self.entries).writer(), entry)?;
         self.list(entry.key_digest(), Some(entry.state_digest()));
@@ -49,12 +46,12 @@ impl SectionWriter {
         Ok(())
     }
 
-    /// Takes in that a key has gone since the backup before.
+    /// Records that a key was deleted since the previous backup.
     pub fn add_gone(&mut self, key: KeyDigest) {
         self.list(key, None);
     }
 
-    /// The sections of all that was taken in.
+    /// Closes the open section, and returns all sections.
     pub fn finish(mut self, packs: &mut PackWriter) -> Vec<Section> {
         if !self.listing.is_empty() {
             self.close(packs);
@@ -75,16 +72,12 @@ impl SectionWriter {
 }
 
 impl Section {
-    /// The packs that it is in.
+    /// Returns the packs that hold the section.
     pub fn packs(&self) -> impl Iterator<Item = PackName> {
         std::iter::once(self.listing.pack).chain(self.entries.as_ref().map(|entries| entries.piece.pack))
     }
 
-    /// Its keys. `found` is what lies where its listing should be.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError`] where that is not what was written.
+    /// Verifies and decodes `found`, the bytes that were read for the listing.
     pub fn read_listing(&self, found: &[u8]) -> Result<Listing, PieceError> {
         self.listing.check(found)?;
         let (listed, []) = found.as_chunks::<LISTED_BYTES>() else {
@@ -102,11 +95,7 @@ impl Section {
         Ok(keys.collect())
     }
 
-    /// Its entries. `found` is what lies where they should be.
-    ///
-    /// # Errors
-    ///
-    /// [`PieceError`] where that is not what was written.
+    /// Verifies and decodes `found`, the bytes that were read for the entries.
     pub fn read_entries(&self, found: &[u8]) -> Result<Vec<Entry>, PieceError> {
         let Some(compressed) = &self.entries else { return Ok(Vec::new()) };
         let unpacked = compressed.unpack(found)?;

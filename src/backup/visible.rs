@@ -1,4 +1,4 @@
-//! What a reader would have been shown of a record at an instant.
+//! The values of a record that a read would have returned at a given time.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{Conflict, Decision, Intent, Item, Standing, TransactionId, TransactionRecord};
 
-/// What became of transactions by an instant.
+/// The transactions that were decided by a given time.
 pub type Decisions = BTreeMap<TransactionId, Decision>;
 
-/// The values of a key at the instant; `None`: it had none.
+/// Returns the values that a key had at `at_ms`, or `None` if it had none.
 #[must_use]
 pub fn visible_entry(
     conflict: Conflict,
@@ -30,9 +30,9 @@ pub fn visible_entry(
         if !Intent::is_one(&bytes) {
             return Some(SavedValue { item: bytes, expires_at_ms });
         }
-        // Nothing is left of an intent that cannot be read; no version writes such.
+        // An undecodable intent is dropped. No version of Slipring writes one.
         let intent = Intent::from_bytes(&bytes).ok()?;
-        // What was not decided by then did not happen.
+        // A transaction that was undecided at that time counts as aborted.
         let decision = decisions.get(&intent.transaction).copied().unwrap_or(Decision::Aborted);
         Some(SavedValue { item: intent.settled(decision)?, expires_at_ms })
     };
@@ -40,7 +40,7 @@ pub fn visible_entry(
     (!values.is_empty()).then(|| Entry::new(Bytes::copy_from_slice(key.key()), values))
 }
 
-/// What a record of the table of transactions says, if it holds a decision.
+/// Decodes a record of the transactions table, if it holds a decision.
 #[must_use]
 pub fn decided(siblings: &Siblings) -> Option<(TransactionRecord, Decision)> {
     let version = siblings.versions().iter().max_by_key(|version| version.rank())?;

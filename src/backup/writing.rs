@@ -1,5 +1,4 @@
-//! Writes a backup: partition by partition, the entries of all tables, and what has changed since
-//! the backup before.
+//! Writes a backup partition by partition. Only changes since the previous backup are stored.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -17,25 +16,25 @@ use super::schedule::{scheduled_at_s, scheduled_name};
 use super::section::SectionWriter;
 use crate::item::{TableId, TableSchema};
 
-/// A backup that is being written. Until it is finished there is none of its name.
+/// A backup that is being written. It is not listed until it is finished.
 #[derive(Debug)]
 pub struct BackupWriter {
     folder: Folder,
     manifest: Manifest,
     packs: PackWriter,
-    /// The backup that this one adds to.
+    /// The backup that this one builds on.
     base: Option<Base>,
     tables: BTreeMap<TableId, TableWriter>,
     id: u64,
     /// How many partitions are done.
     done: u32,
-    /// Its latest checkpoint, or the one that it adds to.
+    /// The latest checkpoint of this backup, or the checkpoint that it builds on.
     checkpoint: Option<BackupName>,
-    /// The partitions that were done at its own latest checkpoint, and the bytes that were written.
+    /// The number of finished partitions and of written bytes at this backup's latest checkpoint.
     checkpointed: Option<(u32, u64)>,
 }
 
-/// What is written of one table.
+/// The progress of one table.
 #[derive(Debug)]
 struct TableWriter {
     schema: TableSchema,
@@ -43,28 +42,28 @@ struct TableWriter {
     digest: ContentDigest,
     /// The layers of each partition that is done.
     parts: Vec<Vec<Layer>>,
-    /// The same of the backup before.
+    /// The layers of each partition in the previous backup.
     before: Vec<Vec<Layer>>,
     open: Option<Part>,
 }
 
-/// What is written of one table in one partition.
+/// The progress of one table in the current partition.
 #[derive(Debug, Default)]
 struct Part {
     sections: SectionWriter,
     listed: u64,
     known: Known,
-    /// The layers of the backup before, where this one adds another.
+    /// The layers of the previous backup, if this one adds a layer to them.
     before: Vec<Layer>,
 }
 
 impl BackupWriter {
-    /// Begins a backup. `id` is drawn at random. Where the folder has a backup or a checkpoint of
-    /// the same cluster, only what has changed since is written.
+    /// Begins a backup. `id` must be random. If the folder has a backup or a checkpoint of the same
+    /// cluster, only the changes since then are written.
     ///
     /// # Errors
     ///
-    /// [`FolderError`], also where there is a backup of that name.
+    /// Fails, among other reasons, if there is already a backup of that name.
     pub fn begin(
         folder: Folder,
         name: &BackupName,
@@ -92,7 +91,7 @@ impl BackupWriter {
         })
     }
 
-    /// Says what a client calls it.
+    /// Sets the name that a client gave the backup.
     #[must_use]
     pub fn titled(mut self, title: String) -> Self {
         self.manifest.title = title;
@@ -111,7 +110,7 @@ impl BackupWriter {
         self
     }
 
-    /// Says of which instant it is, and which tables there were.
+    /// Sets the time of the snapshot and its tables.
     pub fn at(&mut self, taken_at_ms: u64, tables: impl IntoIterator<Item = TableSchema>) {
         self.manifest.taken_at_ms = taken_at_ms;
         let writer = |schema: TableSchema| {
@@ -122,11 +121,7 @@ impl BackupWriter {
         self.tables = tables.into_iter().map(writer).collect();
     }
 
-    /// Takes in an entry of the partition at hand.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`]: the backup cannot be finished.
+    /// Adds an entry of the current partition. After an error the backup cannot be finished.
     pub fn add(&mut self, table: TableId, entry: &Entry) -> Result<(), FolderError> {
         let Some(writer) = self.tables.get_mut(&table) else { return Ok(()) };
         writer.keys += 1;
@@ -139,11 +134,8 @@ impl BackupWriter {
         self.store_full()
     }
 
-    /// The partition at hand is done: the next one begins.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`]: the backup cannot be finished.
+    /// Ends the current partition and begins the next. After an error the backup cannot be
+    /// finished.
     pub fn end_partition(&mut self) -> Result<(), FolderError> {
         for writer in self.tables.values_mut() {
             writer.open(&self.folder, self.base.as_mut())?;
@@ -175,7 +167,7 @@ impl BackupWriter {
         let mut manifest = self.store_tables()?;
         let name = format!("{:016x}-{:010}", self.id, self.done);
         manifest.name = name.parse().map_err(|error| self.folder.unwritable(&error))?;
-        // First, because a bucket may have stored it although no answer came.
+        // Set this first, because a bucket may store the checkpoint even if the request fails.
         self.checkpointed = Some((self.done, self.packs.bytes()));
         checkpoint::put(&self.folder, &manifest)?;
         if let Some(earlier) = self.checkpoint.replace(manifest.name) {
@@ -184,12 +176,12 @@ impl BackupWriter {
         Ok(())
     }
 
-    /// Everything is written down: from now on there is this backup. Also how many bytes were
-    /// written for it.
+    /// Stores the manifest, which makes the backup exist. Returns it with the number of bytes
+    /// written.
     ///
     /// # Errors
     ///
-    /// [`FolderError`]: there is no such backup, unless the error is [`FolderError::Unconfirmed`].
+    /// After an error the backup does not exist, unless the error is [`FolderError::Unconfirmed`].
     pub fn finish(mut self) -> Result<(Manifest, u64), FolderError> {
         let finished = self.write_manifest();
         if finished.as_ref().is_err_and(|error| !matches!(error, FolderError::Unconfirmed { .. })) {
@@ -200,7 +192,7 @@ impl BackupWriter {
 
     fn write_manifest(&mut self) -> Result<(Manifest, u64), FolderError> {
         let mut manifest = self.store_tables()?;
-        // The backup before may have been deleted meanwhile, and its packs.
+        // The previous backup and its packs may have been deleted meanwhile.
         for (pack, bytes) in manifest.packs.iter().filter(|(pack, _)| pack.id() != self.id) {
             if self.folder.pack_bytes(*pack)? != *bytes {
                 return Err(self.folder.unwritable(&format!("{pack} was changed meanwhile")));
@@ -232,8 +224,8 @@ impl BackupWriter {
         Ok(())
     }
 
-    /// Stores all that is written so far, and returns its manifest. Partitions that are not done
-    /// are as in the backup before.
+    /// Stores everything added so far, and returns its manifest. Unfinished partitions keep the
+    /// layers of the previous backup.
     fn store_tables(&mut self) -> Result<Manifest, FolderError> {
         let mut manifest = self.manifest.clone();
         let earlier = self.base.as_ref().map(|base| &base.manifest.packs);
@@ -242,7 +234,7 @@ impl BackupWriter {
             for pack in parts.iter().flatten().flat_map(|layer| &layer.sections).flat_map(|section| section.packs()) {
                 manifest.packs.extend(earlier.and_then(|earlier| earlier.get_key_value(&pack)));
             }
-            // In a checkpoint it is an estimate, by which the next backup finds worn-out layers.
+            // A checkpoint extrapolates the count. The next backup needs it for `is_worn_out`.
             let keys = keys * u64::from(manifest.partitions) / u64::from(self.done.max(1));
             let table = TableBackup::new(schema.clone(), (keys, *digest), &parts, &mut self.packs);
             manifest.tables.push(table.map_err(|error| self.folder.unwritable(&error))?);
@@ -260,7 +252,7 @@ impl BackupWriter {
             return;
         }
         for pack in self.packs.closed().keys() {
-            // A pack that cannot be deleted takes room, and is of no other harm.
+            // A pack that cannot be deleted only costs disk space.
             if self.folder.delete_pack(*pack).is_err_and(|error| error.is_outage()) {
                 return;
             }
@@ -287,8 +279,8 @@ impl TableWriter {
     }
 }
 
-/// The name that a backup moves on to because `holder` has its present one. The schedules of two
-/// clusters may ask for a backup in the same second, and then the later one takes the next second.
+/// Returns another name for a backup whose name `holder` has taken. The schedules of two clusters
+/// may start a backup in the same second, and then the later one takes the next second.
 fn next_name(backup: &Manifest, holder: Option<&Manifest>) -> Option<BackupName> {
     holder.filter(|holder| holder.cluster != backup.cluster)?;
     scheduled_name(scheduled_at_s(&backup.name)? + 1).parse().ok()
@@ -401,7 +393,7 @@ mod tests {
     #[test]
     fn a_further_backup_writes_what_has_changed() {
         let directory = tempfile::tempdir().unwrap();
-        // Bytes that cannot be packed.
+        // Bytes that do not compress.
         let text = |seed: u64| hex::encode(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes()).repeat(20);
         let mut state: State = [(0..500).map(|at| (format!("k{at}"), text(at))).collect(), BTreeMap::new()];
         let first = take(directory.path(), "first", 1, &state);
@@ -414,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_node_has_left_goes_after_a_day() {
+    fn packs_of_a_killed_node_are_deleted_after_a_day() {
         let directory = tempfile::tempdir().unwrap();
         let state: State = [(0..9).map(|at| (format!("k{at}"), "v".to_owned())).collect(), BTreeMap::new()];
         take(directory.path(), "whole", 1, &state);
@@ -431,7 +423,7 @@ mod tests {
         written(LEFT_OVER_AGE - Duration::from_secs(60));
         assert_eq!(delete_left_over(&folder).unwrap(), 0);
         written(LEFT_OVER_AGE);
-        // The packs of a backup may be as old as they like.
+        // Packs that a backup lists are kept at any age.
         for pack in &before.packs {
             let file = std::fs::File::options().append(true).open(directory.path().join(pack.to_string())).unwrap();
             file.set_modified(std::time::SystemTime::UNIX_EPOCH).unwrap();
@@ -441,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_begun_leaves_nothing_when_it_is_abandoned() {
+    fn an_abandoned_backup_leaves_no_files() {
         let directory = tempfile::tempdir().unwrap();
         let mut writer =
             BackupWriter::begin(Folder::open(directory.path()).unwrap(), &"first".parse().unwrap(), "c", 1, 1).unwrap();

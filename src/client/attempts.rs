@@ -1,36 +1,36 @@
-//! Which nodes one request goes to, one after the other.
+//! Chooses the nodes that one request is sent to, in order.
 //!
 //! ```text
 //!   walk of the key    a    b    c  |  d    e          N = 3; a is not connected
-//!   sent to                 b                          a primary, which need not pass it on
-//!   b is lost under it      b    c                     a read, and the budget grants it
-//!                           b    over                  a write: b may have applied it, and twice
-//!                                                      would be siblings
+//!   sent to                 b                          a primary, which need not forward it
+//!   link to b is lost       b    c                     a read is retried, if the budget allows
+//!                           b    stop                  a write is not: b may have applied it, and
+//!                                                      a second copy would become a sibling
 //! ```
 //!
-//! No node is asked twice. Every node is a correct entry point, so the walk is followed beyond the
-//! primaries where none of them is left.
+//! No node is tried twice. Any node can coordinate a request, so the walk continues beyond the
+//! primaries when none of them is left.
 
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::hedge_budget::HedgeBudget;
 
-/// What a request does to the data, as far as asking twice is concerned.
+/// Whether a request is safe to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Nothing: it may be asked again.
+    /// The request changes nothing, so it may be retried.
     Reads,
-    /// Two of it are not one: once sent, it is not sent again.
+    /// The request is not idempotent, so it is not sent again once it may have been applied.
     Writes,
 }
 
-/// What follows from a node that was sent a request and did not answer.
+/// What to do after a node has not replied to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The next node may be asked.
-    GoOn,
+    /// Try the next node.
+    Retry,
     /// It is a write, and may have been applied.
     MayBeApplied,
-    /// Retries are too large a share of the requests as it is.
+    /// The retry budget is used up.
     BudgetSpent,
 }
 
@@ -38,18 +38,17 @@ pub(super) enum Verdict {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempts {
     effect: Effect,
-    /// How much of the walk has been passed, whether asked or not connected.
+    /// How many nodes of the walk were tried or skipped.
     passed: usize,
 }
 
 impl Attempts {
-    /// None so far.
+    /// Starts at the beginning of the walk.
     pub fn new(effect: Effect) -> Self {
         Self { effect, passed: 0 }
     }
 
-    /// The next node of `walk` that has a connection, with its place in the walk; `None`: there is
-    /// no other.
+    /// Returns the next connected node of `walk` with its position, or `None` if none is left.
     pub fn next<'a, C>(
         &mut self,
         walk: impl Iterator<Item = &'a NodeId>,
@@ -60,11 +59,11 @@ impl Attempts {
         found
     }
 
-    /// The connection was lost after the request had been sent on it.
+    /// Decides what to do when the connection is lost after the request was sent.
     pub fn lost(&self, budget: &mut HedgeBudget) -> Verdict {
         match self.effect {
             Effect::Writes => Verdict::MayBeApplied,
-            Effect::Reads if budget.spend(1) => Verdict::GoOn,
+            Effect::Reads if budget.spend(1) => Verdict::Retry,
             Effect::Reads => Verdict::BudgetSpent,
         }
     }
@@ -84,8 +83,7 @@ mod tests {
         (0..count).map(|at| NodeId::new(&format!("n{at}")).unwrap()).collect()
     }
 
-    /// Sends a request whose every attempt is lost; which nodes are connected differs from attempt
-    /// to attempt.
+    /// Sends a request whose every attempt is lost. The connected nodes differ for each attempt.
     fn lose_every_attempt(
         effect: Effect,
         walk: &[NodeId],
@@ -102,7 +100,7 @@ mod tests {
             assert!(now[at], "{node} is not connected");
             sent.push(at);
             match attempts.lost(budget) {
-                Verdict::GoOn => {}
+                Verdict::Retry => {}
                 verdict => return (sent, Some(verdict)),
             }
         }
@@ -122,8 +120,7 @@ mod tests {
             prop_assert_eq!(verdict, None, "with a budget a read ends only where no node is left");
         }
 
-        /// The law that no acknowledged write depends on, and that avoids siblings which no client
-        /// has written.
+        /// No acknowledged write depends on this. It prevents siblings that no client has written.
         #[test]
         fn a_write_is_sent_once_at_most(connected in rounds(6)) {
             let (sent, verdict) = lose_every_attempt(Effect::Writes, &walk(6), &connected, &mut HedgeBudget::new(0.1, 100.0));

@@ -1,9 +1,8 @@
-//! How long to leave a node alone that could not be reached.
+//! Exponential backoff with jitter, for reconnecting to a node.
 //!
 //! ```text
-//!   failed, failed, failed, ...   50 ms, 100 ms, 200 ms ... 2 s, of each a random half up to the
-//!                                 whole
-//!   connected                     from the start again
+//!   failed, failed, failed, ...   50 ms, 100 ms, 200 ms ... 2 s, each cut to a random 50 to 100 %
+//!   connected                     back to 50 ms
 //! ```
 //!
 //! The random part keeps clients that lost a node together from coming back together.
@@ -12,10 +11,10 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt as _};
 
-/// The first pause, before chance shortens it; each is twice the one before.
+/// The first pause, before jitter. Each later one is twice the one before.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// No pause is longer: a node that is back is found within this.
+/// The longest pause, which bounds how long a recovered node goes unnoticed.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The pauses between attempts to reach one node.
@@ -31,14 +30,14 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The node could not be reached, again: how long to wait.
+    /// Records a failed attempt, and returns how long to wait.
     pub fn failed(&mut self, rng: &mut impl Rng) -> Duration {
         let pause = self.longest_now.mul_f64(rng.random_range(0.5..1.0));
         self.longest_now = (self.longest_now * 2).min(PAUSE_MAX);
         pause
     }
 
-    /// The node was reached.
+    /// Resets the pause after a successful attempt.
     pub fn succeeded(&mut self) {
         *self = Self::default();
     }

@@ -26,16 +26,16 @@ use crate::wire::transport::ByteStream;
 pub struct ConnectOptions {
     /// `Role::Client`, or `Role::Admin` for the admin operations.
     pub role: Role,
-    /// The cluster's secret, where it has one.
+    /// The cluster's secret, if it has one.
     pub secret: Option<Secret>,
-    /// The cluster's name: a node of another one refuses. `None`: whichever cluster answers.
+    /// The expected cluster name. Nodes of other clusters refuse. `None` accepts any cluster.
     pub cluster_name: Option<String>,
-    /// The cluster's UUID, as far as it is known: a node of another cluster, be it of the same
-    /// name, refuses.
+    /// The expected cluster UUID, if known. Nodes of other clusters refuse, even if the name
+    /// matches.
     pub cluster_uuid: Option<Uuid>,
-    /// Bound of connecting, and of each request beyond its own time-out.
+    /// The timeout for connecting, and for the reply to each [`Client::request`].
     pub timeout: Duration,
-    /// Bound of one frame, in bytes; the same as the node's `bridge.frame_max_bytes`.
+    /// The maximum size of a frame. It should equal the node's `bridge.frame_max_bytes`.
     pub frame_max_bytes: usize,
 }
 
@@ -65,22 +65,22 @@ struct Shared {
     waiting: Waiting,
     welcome: Welcome,
     timeout: Duration,
-    ends: Arc<Ends>,
+    ends: Arc<CloseSignals>,
 }
 
-/// How a connection ends: it is given up here, or it is lost, and both are told once.
+/// The signals for the end of a connection, whether it is abandoned or lost.
 #[derive(Default)]
-struct Ends {
+struct CloseSignals {
     given_up: Notify,
     ended: Notify,
-    /// The node is about to end, and has said so.
+    /// The node has announced that it is shutting down.
     leaving: AtomicBool,
 }
 
 type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<Frame>>>>;
 
 impl Client {
-    /// Connects to `address` ("host:port") and introduces itself. Needs a tokio runtime.
+    /// Connects to `address` ("host:port") and performs the handshake. Needs a tokio runtime.
     pub async fn connect(address: &str, options: ConnectOptions) -> Result<Self, ConnectError> {
         let waited = options.timeout;
         timeout(waited, Self::dial(address, options)).await.unwrap_or_else(|_| {
@@ -96,8 +96,8 @@ impl Client {
         Self::introduce(stream, address, options, uuid::Uuid::new_v4().into_bytes()).await
     }
 
-    /// Introduces itself on a connection to `address` that has been made already. `nonce` must not
-    /// be predictable, unless nothing is to be secret.
+    /// Performs the handshake on an existing connection to `address`. `nonce` must be unpredictable
+    /// if the cluster has a secret.
     pub async fn introduce(
         mut stream: impl ByteStream + Send + 'static,
         address: &str,
@@ -111,13 +111,13 @@ impl Client {
             .map_err(|source| ConnectError::Handshake { address: address.to_owned(), source })?;
         let outbox = Outbox::new(options.frame_max_bytes);
         let waiting = Waiting::default();
-        let ends = Arc::new(Ends::default());
+        let ends = Arc::new(CloseSignals::default());
         tokio::spawn(pump(stream, outbox.clone(), Arc::clone(&waiting), Arc::clone(&ends)));
         let next_id = AtomicU64::new(1);
         Ok(Self { shared: Arc::new(Shared { outbox, next_id, waiting, welcome, timeout: options.timeout, ends }) })
     }
 
-    /// Who answered, and which cluster it belongs to.
+    /// Returns the node's handshake reply, which names the node and its cluster.
     pub fn welcome(&self) -> &Welcome {
         &self.shared.welcome
     }
@@ -127,7 +127,8 @@ impl Client {
         self.shared.outbox.is_closed()
     }
 
-    /// Whether the node is about to end. It still answers what it has been asked; ask another one.
+    /// Whether the node is shutting down. It still answers pending requests, but new ones should go
+    /// to another node.
     pub fn is_leaving(&self) -> bool {
         self.shared.ends.leaving.load(Ordering::Relaxed)
     }
@@ -135,32 +136,31 @@ impl Client {
     /// Returns once the connection is lost or given up.
     pub async fn closed(&self) {
         let mut ended = pin!(self.shared.ends.ended.notified());
-        // Before the look, or an end between the look and the wait would be waited for in vain.
+        // Register before the check, or a close between the check and the wait would be missed.
         ended.as_mut().enable();
         if !self.is_closed() {
             ended.await;
         }
     }
 
-    /// Gives the connection up: every request under way is lost, and each later one.
+    /// Closes the connection. All pending and later requests fail.
     pub fn abandon(&self) {
         self.shared.outbox.close();
-        // Not only the outbox: where the other side does not read, what is queued never goes out.
+        // Closing the outbox is not enough, because it never drains if the node does not read.
         self.shared.ends.given_up.notify_one();
     }
 
-    /// Whether the node says within `patience` that it is there.
-    pub async fn ping(&self, patience: Duration) -> bool {
+    /// Sends a ping, and returns whether the node replies within `max_wait`.
+    pub async fn ping(&self, max_wait: Duration) -> bool {
         let shared = &self.shared;
         let (id, pong) = shared.expect_answer();
         let pushed = shared.outbox.push(FrameKind::Ping, 0, id, &());
-        let came = pushed.is_ok() && !self.is_closed() && matches!(timeout(patience, pong).await, Ok(Ok(_)));
+        let came = pushed.is_ok() && !self.is_closed() && matches!(timeout(max_wait, pong).await, Ok(Ok(_)));
         lock(&shared.waiting).remove(&id);
         came
     }
 
-    /// Sends a message and waits for its answer. Dropping the future does not take the message
-    /// back.
+    /// Sends a request and waits for its reply. Dropping the future does not cancel the request.
     pub fn request<M: BridgeRequest>(
         &self,
         message: &M,
@@ -168,7 +168,7 @@ impl Client {
         self.request_within(message, self.shared.timeout)
     }
 
-    /// The same, with a bound of its own for the wait.
+    /// Like [`request`](Self::request), with `waited` as the timeout.
     pub fn request_within<M: BridgeRequest>(
         &self,
         message: &M,
@@ -223,7 +223,7 @@ impl Client {
 }
 
 impl Shared {
-    /// A number for a frame, and where its answer will come.
+    /// Allocates a frame id, and the channel on which its reply will arrive.
     fn expect_answer(&self) -> (u64, oneshot::Receiver<Frame>) {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
@@ -243,7 +243,7 @@ fn lock(waiting: &Waiting) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Frame
 }
 
 /// Moves frames until the connection is lost or given up or no client is left.
-async fn pump(stream: impl ByteStream, outbox: Outbox, waiting: Waiting, ends: Arc<Ends>) {
+async fn pump(stream: impl ByteStream, outbox: Outbox, waiting: Waiting, ends: Arc<CloseSignals>) {
     let (reader, writer) = tokio::io::split(stream);
     let reading = read_replies(reader, &outbox, |frames| {
         if frames.iter().any(Frame::is_farewell) {

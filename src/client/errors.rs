@@ -10,39 +10,39 @@ use crate::messages::admin::AdminError;
 use crate::messages::client::{PutError, WriteOutcome};
 use crate::wire::handshake::HandshakeError;
 
-/// Why there is no connection. Nothing was asked of the node.
+/// Why connecting failed. No request was sent.
 #[derive(Debug, Error)]
 pub enum ConnectError {
     /// There is no listener, or the network does not lead there.
     #[error("cannot connect to {address}: {source}; is the node running?")]
     Unreachable {
-        /// The address dialled.
+        /// The address that was dialled.
         address: String,
-        /// What the system said.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// There is a listener, and the handshake did not succeed.
     #[error("{address}: {source}")]
     Handshake {
-        /// The address dialled.
+        /// The address that was dialled.
         address: String,
-        /// What went wrong.
+        /// Why the handshake failed.
         source: HandshakeError,
     },
-    /// No answer in time.
+    /// The node did not reply in time.
     #[error("{address} did not answer within {timeout_ms} ms")]
     TimedOut {
-        /// The address dialled.
+        /// The address that was dialled.
         address: String,
-        /// How long was waited.
+        /// The timeout that expired.
         timeout_ms: u64,
     },
 }
 
-/// Why a request was not answered with what it asked for.
+/// Why a request on one connection failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CallError<E> {
-    /// The node refused; the error says what became of the request.
+    /// The node returned an error, which says what became of the request.
     #[error(transparent)]
     Refused(E),
     /// The connection was lost before the answer came: a write may or may not have been done.
@@ -51,58 +51,58 @@ pub enum CallError<E> {
     /// No answer came in time: a write may or may not have been done.
     #[error("no answer within {timeout_ms} ms; a write may or may not have been done")]
     TimedOut {
-        /// How long was waited.
+        /// The timeout that expired.
         timeout_ms: u64,
     },
     /// The answer is too large for a frame, or this version does not understand it. A write may or
     /// may not have been done.
     #[error("the answer cannot be read: {reason}")]
     BadAnswer {
-        /// What the node or the decoder said.
+        /// The message from the node or the decoder.
         reason: String,
     },
     /// The message is too long for a frame: nothing was sent.
     #[error("nothing was sent: {reason}")]
     NotSent {
-        /// The bound that it exceeds.
+        /// A message that names the exceeded limit.
         reason: String,
     },
 }
 
-/// Why a node has not told who stores what. Nothing was changed.
+/// Why the route map could not be fetched from a node. Nothing was changed.
 #[derive(Debug, Error)]
 pub enum LearnError {
-    /// There is no connection to it.
+    /// Connecting to the node failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// It did not answer.
+    /// A request to the node failed.
     #[error("{address}: {source}")]
     NoAnswer {
-        /// The address asked.
+        /// The node's address.
         address: String,
-        /// What became of the question.
+        /// Why the request failed.
         source: CallError<AdminError>,
     },
-    /// Its answers do not go together.
+    /// The node's replies are inconsistent with each other.
     #[error("{address}: {source}")]
     NoMap {
-        /// The address asked.
+        /// The node's address.
         address: String,
-        /// What is wrong with them.
+        /// The inconsistency.
         source: RouteMapError,
     },
 }
 
-/// Why there is no router. No request has been sent.
+/// Why a router could not be created. No request has been sent.
 #[derive(Debug, Error)]
 pub enum RouterError {
-    /// The list of seeds is empty. Give the bridge address of one member at least.
+    /// The list of seeds is empty. Give the bridge address of at least one member.
     #[error("a router needs the address of one member at least")]
     NoSeeds,
-    /// None of the seeds could be asked for the members.
+    /// No seed returned a route map.
     #[error("no seed could be asked: {}", listed(errors))]
     NoSeedAnswers {
-        /// What became of each, in the order of the seeds.
+        /// The error of each seed, in the order of the seeds.
         errors: Vec<LearnError>,
     },
 }
@@ -111,35 +111,34 @@ fn listed(errors: &[LearnError]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
-/// Why a routed request was not answered with what it asked for.
+/// Why a routed request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RouteError<E> {
-    /// A node refused; the error says what became of the request.
+    /// A node returned an error, which says what became of the request.
     #[error(transparent)]
     Refused(E),
-    /// No member that the key may go through has a connection: nothing was sent. The router goes on
-    /// connecting; try again later.
+    /// Nothing was sent, because no eligible member is connected. The router keeps reconnecting, so
+    /// try again later.
     #[error("nothing was sent: none of the {members} members is connected{}", because(last))]
     NobodyConnected {
         /// How many members there are.
         members: usize,
-        /// Why one of them is not, where that is known.
+        /// The connection error of one member, if known.
         last: Option<String>,
     },
     /// The message is too long for a frame: nothing was sent.
     #[error("nothing was sent: {reason}")]
     NotSent {
-        /// The bound that it exceeds.
+        /// A message that names the exceeded limit.
         reason: String,
     },
-    /// The request was sent and no answer came: a write may have been applied, or may be yet. Read
-    /// before you write again. For a read, no other node was left, or the retries were too many
-    /// already.
+    /// The request was sent and no reply came. A write may have been applied, or may still be, so
+    /// read before you write again. For a read, no node, time or retry budget was left.
     #[error("{node} was asked, in vain: {reason}")]
     Unanswered {
         /// The node that was asked last.
         node: NodeId,
-        /// What became of the connection or the wait.
+        /// A message that describes the lost connection or the timeout.
         reason: String,
     },
 }
@@ -149,7 +148,7 @@ fn because(last: &Option<String>) -> String {
 }
 
 impl RouteError<PutError> {
-    /// What became of the put or delete.
+    /// Returns whether the put or delete may have been applied.
     pub fn outcome(&self) -> WriteOutcome {
         match self {
             Self::Refused(PutError::QuorumNotReached { outcome, .. }) => *outcome,

@@ -1,5 +1,4 @@
-//! A node as far as a router can tell: it says who stores what, and does with requests what a test
-//! tells it to.
+//! A fake node for router tests. It describes a cluster, and handles requests as the test directs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,35 +26,35 @@ use crate::wire::operation::Operation;
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
 
-/// What it does with gets and puts.
+/// How the node handles gets and puts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Conduct {
+pub(super) enum Behaviour {
     /// Answers them.
     Answer,
     /// Refuses them.
     Refuse,
-    /// Says that it reaches none of the replicas, and nothing was done.
-    ReachNobody,
+    /// Replies that it reaches no replica, and that nothing was applied.
+    ReachNoReplica,
     /// Takes them and closes the connection.
     HangUp,
-    /// Takes them and says nothing.
+    /// Takes them and never replies.
     KeepQuiet,
     /// Answers nothing, not even a ping.
     Freeze,
 }
 
 pub(super) struct State {
-    pub conduct: Conduct,
+    pub behaviour: Behaviour,
     pub description: Description,
     /// The members that it names in its welcome.
     pub founded: Option<FoundedCluster>,
     /// The gets and puts that it was sent, with the time-out that each asked for.
     pub asked: Vec<(Operation, Option<u32>)>,
-    /// How often it has told who owns what.
+    /// How many times it has described the ring.
     pub lessons: usize,
-    /// How many clients have come.
+    /// How many clients have connected.
     pub greeted: usize,
-    /// Connections as a client that are open.
+    /// How many client connections are open.
     pub clients: usize,
 }
 
@@ -73,7 +72,7 @@ impl FakeNode {
         let (name, address) = (NodeId::new(name).unwrap(), listener.local_addr().unwrap().to_string());
         let description = describe(0, &[], &[]);
         let state = State {
-            conduct: Conduct::Answer,
+            behaviour: Behaviour::Answer,
             description,
             founded: None,
             asked: Vec::new(),
@@ -105,8 +104,8 @@ impl FakeNode {
         self.state.borrow_mut().clients = 0;
     }
 
-    pub fn behave(&self, conduct: Conduct) {
-        self.state.borrow_mut().conduct = conduct;
+    pub fn behave(&self, behaviour: Behaviour) {
+        self.state.borrow_mut().behaviour = behaviour;
     }
 
     pub fn asked(&self) -> usize {
@@ -139,7 +138,7 @@ impl FakeNode {
     }
 }
 
-/// What a node says whose cluster has these members, and these owners of its partitions.
+/// The description of a cluster with these members and partition owners.
 pub(super) fn describe(epoch: u64, members: &[&FakeNode], owners: &[&str]) -> Description {
     let row = |node: &&FakeNode| NodeRow {
         name: node.name.clone(),
@@ -178,10 +177,10 @@ async fn serve(mut stream: TcpStream, mut welcome: Welcome, state: Rc<RefCell<St
 }
 
 impl State {
-    /// `false`: the connection is to be closed.
+    /// Handles a frame. Returns false if the connection should be closed.
     fn answer(&mut self, frame: &Frame, out: &mut BytesMut) -> bool {
         let (id, number) = (frame.id, frame.operation);
-        if self.conduct == Conduct::Freeze {
+        if self.behaviour == Behaviour::Freeze {
             return true;
         }
         if frame.kind == FrameKind::Ping {
@@ -215,34 +214,34 @@ impl State {
 impl State {
     fn take<M>(&mut self, frame: &Frame, out: &mut BytesMut, reply: &M::Reply) -> bool
     where
-        M: Routed<Error: From<Overloaded> + OfNobody>,
+        M: Routed<Error: From<Overloaded> + NoReplicaError>,
     {
         let operation = M::OPERATION;
         self.asked.push((operation, *frame.decode::<M>().unwrap().timeout_ms()));
-        let answer = match self.conduct {
-            Conduct::HangUp => return false,
-            Conduct::KeepQuiet | Conduct::Freeze => return true,
-            Conduct::Refuse => Err(M::Error::from(full())),
-            Conduct::ReachNobody => Err(M::Error::of_nobody()),
-            Conduct::Answer => Ok(reply),
+        let answer = match self.behaviour {
+            Behaviour::HangUp => return false,
+            Behaviour::KeepQuiet | Behaviour::Freeze => return true,
+            Behaviour::Refuse => Err(M::Error::from(full())),
+            Behaviour::ReachNoReplica => Err(M::Error::no_replica()),
+            Behaviour::Answer => Ok(reply),
         };
         encode(out, FrameKind::Reply, operation.number(), frame.id, &answer, FRAME_MAX_BYTES).is_ok()
     }
 }
 
-/// How a node refuses that reaches no other node.
-trait OfNobody {
-    fn of_nobody() -> Self;
+/// Builds the error of a node that reaches no replica.
+trait NoReplicaError {
+    fn no_replica() -> Self;
 }
 
-impl OfNobody for GetError {
-    fn of_nobody() -> Self {
+impl NoReplicaError for GetError {
+    fn no_replica() -> Self {
         Self::QuorumNotReached { needed: 2, got: 0, failures: Vec::new() }
     }
 }
 
-impl OfNobody for PutError {
-    fn of_nobody() -> Self {
+impl NoReplicaError for PutError {
+    fn no_replica() -> Self {
         let (failures, outcome) = (Vec::new(), WriteOutcome::NotApplied);
         Self::QuorumNotReached { needed: 2, got: 0, failures, outcome }
     }

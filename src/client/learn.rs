@@ -1,17 +1,16 @@
-//! Asking nodes who stores what: once at the start, and from then on as often as there is a reason
-//! to.
+//! Fetches the route map from a node. A router does so at its start and on these triggers:
 //!
 //! ```text
-//!   reasons   the interval is over
+//!   triggers  the interval has passed
 //!             a connection was lost
 //!             a node's handshake names a member that the map does not have
 //!             a request names an unknown table
-//!   asked     members that are connected, in random order, then the others, then the seeds, until
-//!             one knows a map that is not older
+//!   sources   connected members in random order, then the others, then the seeds, until one has
+//!             a map that is not older than the router's
 //! ```
 //!
-//! Which members there are is learned each time anew; the seeds only serve to find the first of
-//! them, and all of them again after a long absence.
+//! Each fetch renews the list of members. The seeds are needed only at the start, and when no known
+//! member replies after a long absence.
 
 use uuid::Uuid;
 
@@ -22,22 +21,21 @@ use crate::messages::admin::{DescribeNodes, DescribeRing};
 use crate::messages::client::ListTables;
 use crate::wire::handshake::Role;
 
-/// What one node has told.
+/// The result of fetching the route map from one node.
 #[derive(Clone, Debug)]
 pub struct Lesson {
-    /// Who stores what.
+    /// The members, the ring and the tables.
     pub map: RouteMap,
     /// The cluster's UUID.
     pub cluster_uuid: Option<Uuid>,
 }
 
-/// Asks the node at `address` ("host:port") who stores what, on a connection of its own: the
-/// questions are for the role `Admin`.
+/// Fetches the route map from the node at `address` ("host:port"). It opens a separate connection,
+/// because the requests need the role `Admin`.
 ///
 /// # Errors
 ///
-/// [`LearnError`] when it cannot be reached or refuses, or while its answers do not go together
-/// because the ring changes.
+/// Fails if the node is unreachable or refuses, or if the ring changes between its replies.
 pub async fn learn(address: &str, options: &ConnectOptions) -> Result<Lesson, LearnError> {
     let client = Client::connect(address, ConnectOptions { role: Role::Admin, ..options.clone() }).await?;
     let no_answer = |source| LearnError::NoAnswer { address: address.to_owned(), source };
@@ -48,7 +46,7 @@ pub async fn learn(address: &str, options: &ConnectOptions) -> Result<Lesson, Le
     Ok(Lesson { map, cluster_uuid: client.welcome().founded.as_ref().map(|founded| founded.identity.uuid) })
 }
 
-/// What the first seed that answers tells.
+/// Fetches the route map from the first seed that replies.
 pub(super) async fn learn_first(seeds: &[String], options: &ConnectOptions) -> Result<Lesson, RouterError> {
     if seeds.is_empty() {
         return Err(RouterError::NoSeeds);

@@ -1,4 +1,4 @@
-//! Learns who stores what, again and again, for as long as there is a router.
+//! The background task that keeps a router's map up to date.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -10,19 +10,19 @@ use tracing::debug;
 use super::learn::learn;
 use super::router_state::Shared;
 
-/// However many reasons there are, nodes are not asked more often than once in this time.
+/// The minimum pause between two refreshes, however many are triggered.
 const LEARN_PAUSE: Duration = Duration::from_secs(1);
 
-/// Learns again at each interval, and when `reasons` says so, for as long as there is a router.
+/// Refreshes the map at each interval and when `reasons` is notified, until the router is dropped.
 pub(super) async fn keep_learning(router: Weak<Shared>, reasons: Arc<Notify>) {
     loop {
-        let Some(interval) = router.upgrade().map(|router| router.until_next_lesson()) else { return };
+        let Some(interval) = router.upgrade().map(|router| router.until_next_refresh()) else { return };
         tokio::select! {
             biased;
             () = reasons.notified() => {}
             () = sleep(interval) => {}
         }
-        let Some((addresses, options)) = router.upgrade().map(|router| router.whom_to_ask()) else { return };
+        let Some((addresses, options)) = router.upgrade().map(|router| router.map_sources()) else { return };
         for address in addresses {
             match learn(&address, &options).await {
                 Ok(lesson) => {

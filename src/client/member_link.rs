@@ -1,15 +1,14 @@
-//! A router's connection to one member, kept for as long as it is one.
+//! A router's connection to one member, which is kept open while that node is a member.
 //!
 //! ```text
-//!   dial ──▶ open: requests go, pings ask ──▶ lost, or silent ──▶ pause (doubling, jittered)
+//!   dial ──▶ open: requests and pings     ──▶ lost, or silent ──▶ pause (doubling, jittered)
 //!    ▲                                                              │
 //!    └──────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! A process that dies closes its connections; one that hangs, or a cable that is cut, does not.
-//! Two pings in a row without an answer count as lost, so that what waits for such a node learns
-//! within three seconds that it waits in vain. One is not enough: it may be this process that stood
-//! still.
+//! A process that dies closes its connections, but a hung process or a cut cable does not. So two
+//! unanswered pings in a row count as a lost connection, and pending requests fail within three
+//! seconds. One ping is not enough, because this process may have been the one that stalled.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -26,24 +25,24 @@ use crate::dynamo::node_id::NodeId;
 const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A ping without an answer in this time has failed.
-const PING_PATIENCE: Duration = Duration::from_secs(1);
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// So many failed pings in a row are a lost connection.
+/// This many failed pings in a row count as a lost connection.
 const PINGS_FAILED_MAX: u32 = 2;
 
-/// Whom a link is kept for.
+/// The router, as a link's task sees it.
 pub(super) trait LinkOwner {
-    /// How members are connected to.
+    /// Returns the options for connecting to members.
     fn connect_options(&self) -> ConnectOptions;
 
-    /// A member has been dialled.
+    /// Reports the outcome of a connection attempt.
     fn dialled(&self, node: &NodeId, address: &str, outcome: Result<Client, String>);
 
-    /// The connection to a member is gone.
+    /// Reports a lost connection.
     fn lost(&self, node: &NodeId, address: &str);
 }
 
-/// The connection to a member, or why there is none. The task that keeps it ends with this.
+/// The connection to a member, or why there is none. Dropping it aborts the task that reconnects.
 pub(super) struct MemberLink {
     /// Where the member listens.
     pub address: String,
@@ -53,7 +52,7 @@ pub(super) struct MemberLink {
 }
 
 impl MemberLink {
-    /// A link that `task` keeps; it has not been tried yet.
+    /// Returns a link that `task` maintains, before its first connection attempt.
     pub fn new(address: String, task: AbortHandle) -> Self {
         Self { address, open: None, failure: None, task }
     }
@@ -63,17 +62,17 @@ impl MemberLink {
         self.open.as_ref().filter(|open| !open.is_closed() && !open.is_leaving())
     }
 
-    /// Why there was no connection when it was last tried.
+    /// Why the last connection attempt failed.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
 
-    /// Whether it has been tried at least once.
+    /// Whether connecting has been tried at least once.
     pub fn is_settled(&self) -> bool {
         self.open.is_some() || self.failure.is_some()
     }
 
-    /// There is a connection, or there is none.
+    /// Records a new connection, or the reason why there is none.
     pub fn set(&mut self, outcome: Result<Client, String>) {
         (self.open, self.failure) = match outcome {
             Ok(client) => (Some(client), None),
@@ -88,7 +87,7 @@ impl Drop for MemberLink {
     }
 }
 
-/// Connects to `node` at `address`, again and again, until there is no router that wants it.
+/// Keeps reconnecting to `node` at `address` until the router is dropped.
 pub(super) async fn keep_connected(router: Weak<impl LinkOwner>, node: NodeId, address: String, mut rng: StdRng) {
     let mut backoff = Backoff::default();
     loop {
@@ -114,7 +113,7 @@ async fn dial(node: &NodeId, address: &str, options: ConnectOptions) -> Result<C
     if answers == node { Ok(client) } else { Err(format!("{address}: {answers} answers, not {node}")) }
 }
 
-/// Returns when the connection is lost; one that has fallen silent is given up.
+/// Returns when the connection is lost. A silent connection is abandoned.
 async fn watch(client: &Client) {
     tokio::select! {
         biased;
@@ -127,6 +126,6 @@ async fn silence(client: &Client) {
     let mut failed = 0;
     while failed < PINGS_FAILED_MAX {
         sleep(PING_INTERVAL).await;
-        failed = if client.ping(PING_PATIENCE).await { 0 } else { failed + 1 };
+        failed = if client.ping(PING_TIMEOUT).await { 0 } else { failed + 1 };
     }
 }

@@ -1,28 +1,30 @@
-//! LAYER 4. The Rust client: a connection to one node, and a router that holds one to each member
-//! and knows who stores what.
+//! The Rust client. A [`Client`] is a connection to one node. A [`Router`] connects to all members,
+//! and sends each request to a node that stores its key.
 //!
 //! ```text
 //!   Router ── key ──▶ map: partition, walk ──▶ first member that is connected ──▶ Client
 //!   Client ── request ──▶ outbox ──▶ node ──▶ answer, by the number of its request
 //!
-//!   The map is learned again at an interval, after a lost connection, and for a new member.
+//!   The map is refreshed at an interval, after a lost connection, and for a new member.
 //!   A read whose connection is lost goes to the next member.
-//!   A write says that it may have been applied.
+//!   A write whose connection is lost fails, and may have been applied.
 //! ```
 //!
-//! Every node takes every request; a router saves the hop from a node that does not store the key
-//! to one that does. Clones of a [`Client`] share its connection. When it is lost every request
-//! under way learns so, and so does each later one: connect again. A [`Router`] does that by
-//! itself.
+//! Any node accepts any request. A router saves the hop from a node that does not store the key to
+//! one that does. Clones of a [`Client`] share its connection. When that is lost, all pending and
+//! later requests fail, and you must connect again. A [`Router`] reconnects by itself.
 //!
 //! | file | idea |
 //! |---|---|
 //! | `connection` | one connection and the requests under way on it |
-//! | `requests` | requests with everything at its default |
-//! | `route_map`, `learn` | who stores what; asking for it |
-//! | `attempts`, `backoff` | which node is next; how long to leave one alone |
-//! | `member_link` | a connection that is kept |
-//! | `picture`, `router` | what a router knows; what it does |
+//! | `requests` | builds requests with default options |
+//! | `route_map` | which node stores which key |
+//! | `learn`, `learner` | fetches that map; keeps it up to date |
+//! | `attempts`, `backoff` | which node to try next; how long to wait before reconnecting |
+//! | `member_link` | keeps the connection to one member open |
+//! | `routed` | the requests that have a key |
+//! | `router`, `router_state` | sends requests; the state that its clones and tasks share |
+//! | `options` | a router's options and counters |
 //! | `errors` | what can go wrong, and what that says about the data |
 //!
 //! # Example

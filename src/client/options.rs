@@ -1,33 +1,34 @@
-//! How a router behaves, and what it counts.
+//! The options and the counters of a router.
 
 use std::time::Duration;
 
 use super::connection::ConnectOptions;
 use crate::wire::handshake::{Role, Secret};
 
-/// How a router behaves.
+/// The options of a [`Router`](super::Router).
 #[derive(Clone, Debug)]
 pub struct RouterOptions {
-    /// The cluster's secret, where it has one.
+    /// The cluster's secret, if it has one.
     pub secret: Option<Secret>,
-    /// The cluster's name; nodes of another one refuse. `None`: whichever cluster the seeds belong
-    /// to.
+    /// The expected cluster name. Nodes of other clusters refuse. `None` accepts the seeds'
+    /// cluster.
     pub cluster_name: Option<String>,
-    /// Bound of connecting to a node.
+    /// The timeout for connecting to a node.
     pub connect_timeout: Duration,
-    /// Bound of a request with all its attempts, where the message asks for no shorter one. The
-    /// answer is waited for half a second longer.
+    /// The timeout for a request with all its attempts, unless the request has a shorter one. The
+    /// router waits half a second longer for the reply.
     pub request_timeout: Duration,
-    /// The wait between two lessons when nothing has happened, give or take a quarter.
+    /// The interval between two periodic refreshes of the route map, give or take a quarter.
     pub learn_interval: Duration,
-    /// Retries for each request, in the long run.
+    /// The average number of retries that each request adds to the retry budget.
     pub retry_share: f64,
-    /// Retries that may be saved up: what a node that dies takes with it is asked again at once.
+    /// The most retries that the budget saves up. It lets the reads that were pending on a dead
+    /// node be retried at once.
     pub retries_saved: f64,
-    /// Bound of one frame, in bytes; the same as the nodes' `bridge.frame_max_bytes`.
+    /// The maximum size of a frame. It should equal the nodes' `bridge.frame_max_bytes`.
     pub frame_max_bytes: usize,
-    /// Where the random choices start (pauses, and whom to ask). The same for two clients, and they
-    /// come back together.
+    /// The seed for random pauses and node choices. Two clients with the same seed reconnect in
+    /// step.
     pub seed: u64,
 }
 
@@ -61,18 +62,18 @@ impl RouterOptions {
     }
 }
 
-/// What a router has counted since it was made.
+/// The counters of a router since it was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RouterCounts {
-    /// Requests begun.
+    /// The number of requests begun.
     pub requests: u64,
-    /// Times that one was sent to the owner of its key. The others went to the next node of the
-    /// walk that was connected.
+    /// Attempts that went to the owner of their key. The others went to the next connected node.
     pub to_owner: u64,
-    /// Reads sent once more, because the connection was lost under them.
+    /// Requests that were sent again, after a read lost its connection or a node reached no
+    /// replica.
     pub retries: u64,
-    /// Reads that would have been, had there been fewer of them.
+    /// Retries that were not made because the budget was used up.
     pub retries_withheld: u64,
-    /// Maps that differed from the one before, the first included.
+    /// How many different route maps the router has had, including the first.
     pub maps: u64,
 }

@@ -1,4 +1,4 @@
-//! Who stores what, and where they listen: the picture of the cluster that a router goes by.
+//! The route map: which nodes store a key, and their addresses.
 //!
 //! ```text
 //!   DescribeNodes ── names, addresses, zones ──┐
@@ -8,9 +8,9 @@
 //!   table and key ──▶ partition ──▶ walk: owner, next, ...
 //! ```
 //!
-//! The walk is the nodes' own ([`Ring::walk`]): its first N are the primaries, whatever N a table
-//! has, and the others stand in for them. A map is never changed, only replaced; a map of an older
-//! epoch does not replace a newer one.
+//! The walk is the one that the nodes use ([`Ring::walk`]). Its first N nodes are the primaries for
+//! any N, and the rest are fallbacks. A map is immutable, and one of an older epoch never replaces
+//! a newer one.
 
 use std::collections::BTreeMap;
 
@@ -21,18 +21,18 @@ use crate::dynamo::ring::{Member, PartitionId, Ring, RingError};
 use crate::item::{Item, Key, TableSchema};
 use crate::messages::admin::{NodeRow, RingDescription};
 
-/// What a node has answered about its cluster.
+/// A node's replies about its cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Description {
-    /// The members.
+    /// The members, with their addresses.
     pub nodes: Vec<NodeRow>,
-    /// Who owns what.
+    /// The owner of each partition.
     pub ring: RingDescription,
-    /// The tables.
+    /// The schemas of all tables.
     pub tables: Vec<TableSchema>,
 }
 
-/// Where each key belongs.
+/// Maps each key to the nodes that store it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RouteMap {
     ring: Ring,
@@ -41,26 +41,26 @@ pub struct RouteMap {
     tables: BTreeMap<String, TableSchema>,
 }
 
-/// Why answers are not a map. Nothing was changed; ask again.
+/// Why a node's replies do not form a route map. Nothing was changed, so fetch them again.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RouteMapError {
     /// The ring changed between the two answers.
     #[error("the ring names the owner {owner}, who is not among the members")]
     UnknownOwner {
-        /// Whom the ring names.
+        /// The owner that is not a member.
         owner: NodeId,
     },
-    /// The parts do not make a ring.
+    /// The members and owners do not form a valid ring.
     #[error(transparent)]
     Ring(#[from] RingError),
 }
 
 impl RouteMap {
-    /// The map of what one node has answered.
+    /// Builds the map from one node's replies.
     ///
     /// # Errors
     ///
-    /// [`RouteMapError`] when members and ring do not go together.
+    /// Fails if the members and the ring are inconsistent.
     pub fn of(description: Description) -> Result<Self, RouteMapError> {
         let Description { mut nodes, ring, tables } = description;
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -68,7 +68,7 @@ impl RouteMap {
         let members: Vec<Member> = nodes.iter().map(member).collect();
         let place = |owner: &NodeId| {
             let at = members.binary_search_by(|member| member.id.cmp(owner)).ok();
-            // A place beyond 16 bits belongs to a cluster that `Ring::new` refuses.
+            // An index beyond 16 bits belongs to a cluster that `Ring::new` refuses.
             at.and_then(|at| u16::try_from(at).ok()).ok_or_else(|| RouteMapError::UnknownOwner { owner: owner.clone() })
         };
         let owners = ring.owners.iter().map(place).collect::<Result<Vec<u16>, _>>()?;
@@ -95,14 +95,14 @@ impl RouteMap {
         self.epoch() >= other.epoch()
     }
 
-    /// The partition of a key, in the encoding of `Key::to_bytes`; `None`: the bytes are no key.
+    /// Returns the partition of a key encoded by `Key::to_bytes`, or `None` for invalid bytes.
     pub fn partition_of_key(&self, key: &[u8]) -> Option<PartitionId> {
         let key = Key::from_bytes(key).ok()?;
         Some(self.ring.partition_of(&key.partition_bytes()))
     }
 
-    /// The partition of an item, in the encoding of `Item::to_bytes`; `None`: the table is not
-    /// known, or this is no item of it.
+    /// Returns the partition of an item encoded by `Item::to_bytes`. Returns `None` if the table is
+    /// unknown or the item has no valid key for it.
     pub fn partition_of_item(&self, table: &str, item: &[u8]) -> Option<PartitionId> {
         let key = self.tables.get(table)?.key_of(&Item::from_bytes(item).ok()?).ok()?;
         Some(self.ring.partition_of(&key.partition_bytes()))
@@ -177,8 +177,8 @@ mod tests {
     }
 
     proptest! {
-        /// The client must find what the nodes find. Otherwise every request would take a hop,
-        /// unnoticed.
+        /// The client must place keys as the nodes do, or every request would silently take an
+        /// extra hop.
         #[test]
         fn a_key_is_placed_and_walked_as_its_nodes_do(ring in any_ring(), turn in 0..9_usize, key in "\\PC{1,20}") {
             let map = RouteMap::of(description(&ring, turn)).unwrap();
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_placed_is_not() {
+    fn an_unknown_table_or_invalid_key_has_no_partition() {
         let map = RouteMap::of(three()).unwrap();
         assert_eq!(map.partition_of_item("unknown", &item("k").to_bytes()), None);
         assert_eq!(map.partition_of_item("kv", b"not an item"), None);

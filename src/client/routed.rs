@@ -1,4 +1,4 @@
-//! The requests that belong to a key, as far as a router looks at them.
+//! The requests that have a key, and what a router needs to know about them.
 
 use std::time::Duration;
 
@@ -9,28 +9,27 @@ use crate::dynamo::ring::PartitionId;
 use crate::messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
 use crate::wire::operation::BridgeRequest;
 
-/// A request that one node serves better than the others.
+/// A request that is routed by its key.
 pub(super) trait Routed: BridgeRequest<Error: std::error::Error> {
-    /// What it does to the data.
+    /// Whether the request is safe to retry.
     const EFFECT: Effect;
 
-    /// Whether this refusal says that the node reached none of the replicas and nothing was done:
-    /// it may be leaving, or be cut off, and another node may reach them.
-    fn reached_nobody(error: &Self::Error) -> bool;
+    /// Whether the error says that the node reached no replica and applied nothing. That node may
+    /// be leaving or cut off, so another one may succeed.
+    fn reached_no_replica(error: &Self::Error) -> bool;
 
-    /// Where its key belongs; `None`: the map does not know its table, or no node will take it for
-    /// a key.
+    /// Returns the key's partition, or `None` if the table is unknown or the key is invalid.
     fn partition(&self, map: &RouteMap) -> Option<PartitionId>;
 
-    /// When the node is to give up, as the message has it.
+    /// The request's timeout field.
     fn timeout_ms(&mut self) -> &mut Option<u32>;
 
-    /// How long it may take: what it says itself, and no longer than `most`.
+    /// Returns the request's own timeout, capped at `most`.
     fn bound(&mut self, most: Duration) -> Duration {
         self.timeout_ms().map_or(most, |own| most.min(Duration::from_millis(own.into())))
     }
 
-    /// Has the node give up after `left`, and say then what became of the request.
+    /// Sets the time after which the node gives up and reports the outcome.
     fn give_up_after(&mut self, left: Duration) {
         *self.timeout_ms() = Some(millis_u32(left).max(1));
     }
@@ -43,7 +42,7 @@ fn wrote_nowhere(error: &PutError) -> bool {
 impl Routed for Get {
     const EFFECT: Effect = Effect::Reads;
 
-    fn reached_nobody(error: &GetError) -> bool {
+    fn reached_no_replica(error: &GetError) -> bool {
         matches!(error, GetError::QuorumNotReached { got: 0, .. })
     }
 
@@ -59,7 +58,7 @@ impl Routed for Get {
 impl Routed for Put {
     const EFFECT: Effect = Effect::Writes;
 
-    fn reached_nobody(error: &PutError) -> bool {
+    fn reached_no_replica(error: &PutError) -> bool {
         wrote_nowhere(error)
     }
 
@@ -75,7 +74,7 @@ impl Routed for Put {
 impl Routed for Delete {
     const EFFECT: Effect = Effect::Writes;
 
-    fn reached_nobody(error: &PutError) -> bool {
+    fn reached_no_replica(error: &PutError) -> bool {
         wrote_nowhere(error)
     }
 

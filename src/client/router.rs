@@ -1,4 +1,4 @@
-//! Sends each request to a node that stores its key, and learns who that is.
+//! Sends each request to a node that stores its key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use super::router_state::Shared;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply};
 
-/// How much longer than the node works on a request its answer is waited for: the way there and
-/// back. A node that gives up says what became of a write, which is better than not to know.
+/// The extra wait for a reply beyond the node's timeout, for the round trip. A node that times out
+/// reports what became of a write, which is better than an unknown outcome.
 const TRAVEL_TIME: Duration = Duration::from_millis(500);
 
 /// A client of a whole cluster. Clones share the connections, which end with the last of them.
@@ -28,14 +28,14 @@ pub struct Router {
 }
 
 impl Router {
-    /// Learns the members and the ring from the first of `seeds` ("host:port") that answers, and
-    /// connects to all members: each has been tried once when this returns. Needs a tokio runtime,
-    /// on which its tasks run.
+    /// Fetches the route map from the first of `seeds` ("host:port") that replies, and connects to
+    /// all members. Each has been tried once when this returns. Needs a tokio runtime for its
+    /// tasks.
     ///
     /// # Errors
     ///
-    /// [`RouterError`], with what each seed answered: unreachable, another cluster's name, the
-    /// wrong secret.
+    /// [`RouterError`] has the error of each seed, such as no connection, another cluster's name or
+    /// a wrong secret.
     pub async fn connect<S: AsRef<str>>(seeds: &[S], options: RouterOptions) -> Result<Self, RouterError> {
         let seeds: Vec<String> = seeds.iter().map(|seed| seed.as_ref().to_owned()).collect();
         let lesson = learn_first(&seeds, &options.connect_options()).await?;
@@ -69,23 +69,22 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// [`RouteError`]; nothing was changed.
+    /// A failed read has changed nothing.
     pub async fn get(&self, get: Get) -> Result<GetReply, RouteError<GetError>> {
         self.send(get).await
     }
 
-    /// Who stores what, as far as the router knows.
+    /// Returns the current route map.
     pub fn map(&self) -> Arc<RouteMap> {
         self.shared.map()
     }
 
-    /// What it has counted.
+    /// Returns the router's counters.
     pub fn counts(&self) -> RouterCounts {
         self.shared.counts()
     }
 
-    /// The members that are connected, and their connections: for requests that belong to no single
-    /// key.
+    /// Returns the connected members and their connections, for requests that have no single key.
     pub fn connections(&self) -> Vec<(NodeId, Client)> {
         self.shared.connections()
     }
@@ -96,7 +95,7 @@ impl Router {
         let map = shared.begin();
         let partition = message.partition(&map);
         if partition.is_none() {
-            // Its table may be new.
+            // The table may be new, so refresh the map.
             shared.reasons.notify_one();
         }
         let mut attempts = Attempts::new(M::EFFECT);
@@ -107,7 +106,7 @@ impl Router {
             let failure = match client.request_within(&message, left + TRAVEL_TIME).await {
                 Ok(reply) => return Ok(reply),
                 Err(CallError::Refused(error)) => {
-                    let ends = !M::reached_nobody(&error) || Instant::now() >= deadline || !shared.may_go_elsewhere();
+                    let ends = !M::reached_no_replica(&error) || Instant::now() >= deadline || !shared.may_retry_elsewhere();
                     last = Some(RouteError::Refused(error));
                     if ends {
                         break;
@@ -120,12 +119,12 @@ impl Router {
             let reason = failure.to_string();
             last = Some(RouteError::Unanswered { node, reason });
             let is_over = !matches!(failure, CallError::ConnectionLost) || Instant::now() >= deadline;
-            if is_over || shared.verdict(&attempts) != Verdict::GoOn {
+            if is_over || shared.verdict(&attempts) != Verdict::Retry {
                 break;
             }
         }
         Err(last.unwrap_or_else(|| {
-            let (members, last) = shared.why_nobody();
+            let (members, last) = shared.connection_failure();
             RouteError::NobodyConnected { members, last }
         }))
     }
@@ -138,7 +137,7 @@ mod tests {
     use tokio::task::LocalSet;
 
     use super::super::errors::RouteError;
-    use super::super::fake_node::{Conduct, FakeNode, describe};
+    use super::super::fake_node::{Behaviour, FakeNode, describe};
     use super::super::{RouterError, requests};
     use super::{Router, RouterCounts, RouterOptions};
     use crate::dynamo::node_id::NodeId;
@@ -146,13 +145,13 @@ mod tests {
     use crate::messages::client::{Get, GetError, Put, PutError, WriteOutcome};
 
     /// Long enough for a slow machine; a test that reaches it has failed.
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// On one thread, where the fake nodes live as well.
+    /// Runs a test on the thread of the fake nodes.
     fn on_one_thread(test: impl Future<Output = ()>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         LocalSet::new()
-            .block_on(&runtime, async { tokio::time::timeout(PATIENCE, test).await.expect("it takes too long") });
+            .block_on(&runtime, async { tokio::time::timeout(TEST_TIMEOUT, test).await.expect("it takes too long") });
     }
 
     async fn eventually(mut holds: impl FnMut() -> bool) {
@@ -245,7 +244,7 @@ mod tests {
         on_one_thread(async {
             let nodes = three().await;
             let router = router(&nodes).await;
-            nodes[1].behave(Conduct::HangUp);
+            nodes[1].behave(Behaviour::HangUp);
             router.get(get_of(&router, "b")).await.unwrap();
             // b owns one partition, and c the one after it.
             assert_eq!(asked(&nodes), [0, 1, 1]);
@@ -259,7 +258,7 @@ mod tests {
         on_one_thread(async {
             let nodes = three().await;
             let router = router(&nodes).await;
-            nodes[1].behave(Conduct::HangUp);
+            nodes[1].behave(Behaviour::HangUp);
             let error = router.put(put_of(&router, "b")).await.unwrap_err();
             assert!(matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "b"), "{error}");
             assert_eq!(error.outcome(), WriteOutcome::Unknown);
@@ -291,7 +290,7 @@ mod tests {
             let nodes = three().await;
             let options = RouterOptions { retry_share: 0.0, retries_saved: 1.0, ..options() };
             let router = Router::connect(&[&nodes[0].address], options).await.unwrap();
-            nodes.iter().for_each(|node| node.behave(Conduct::HangUp));
+            nodes.iter().for_each(|node| node.behave(Behaviour::HangUp));
             let error = router.get(get_of(&router, "a")).await.unwrap_err();
             assert!(matches!(&error, RouteError::Unanswered { .. }), "{error}");
             assert_eq!(asked(&nodes).iter().sum::<usize>(), 2);
@@ -301,11 +300,11 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_an_answer() {
+    fn a_refused_request_is_not_retried() {
         on_one_thread(async {
             let nodes = three().await;
             let router = router(&nodes).await;
-            nodes[2].behave(Conduct::Refuse);
+            nodes[2].behave(Behaviour::Refuse);
             let error = router.get(get_of(&router, "c")).await.unwrap_err();
             assert!(matches!(error, RouteError::Refused(GetError::Overloaded(_))), "{error}");
             let error = router.put(put_of(&router, "c")).await.unwrap_err();
@@ -315,15 +314,15 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_reaches_nobody_is_passed_over() {
+    fn a_node_that_reaches_no_replica_is_skipped() {
         on_one_thread(async {
             let nodes = three().await;
             let router = router(&nodes).await;
-            nodes[1].behave(Conduct::ReachNobody);
+            nodes[1].behave(Behaviour::ReachNoReplica);
             router.get(get_of(&router, "b")).await.unwrap();
             router.put(put_of(&router, "b")).await.unwrap();
             assert_eq!((asked(&nodes), router.counts().retries), (vec![0, 2, 2], 2));
-            nodes.iter().for_each(|node| node.behave(Conduct::ReachNobody));
+            nodes.iter().for_each(|node| node.behave(Behaviour::ReachNoReplica));
             let error = router.put(put_of(&router, "b")).await.unwrap_err();
             assert!(matches!(error, RouteError::Refused(PutError::QuorumNotReached { .. })), "{error}");
             assert_eq!((error.outcome(), asked(&nodes)), (WriteOutcome::NotApplied, vec![1, 3, 3]));
@@ -349,7 +348,7 @@ mod tests {
             let nodes = three().await;
             let options = RouterOptions { request_timeout: Duration::from_millis(80), ..options() };
             let router = Router::connect(&[&nodes[0].address], options).await.unwrap();
-            nodes[0].behave(Conduct::KeepQuiet);
+            nodes[0].behave(Behaviour::KeepQuiet);
             let error = router.get(get_of(&router, "a")).await.unwrap_err();
             assert!(matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "a"), "{error}");
             let short = Get { timeout_ms: Some(20), ..get_of(&router, "a") };
@@ -365,7 +364,7 @@ mod tests {
         on_one_thread(async {
             let nodes = three().await;
             let router = router(&nodes).await;
-            nodes[1].behave(Conduct::Freeze);
+            nodes[1].behave(Behaviour::Freeze);
             router.get(get_of(&router, "b")).await.unwrap();
             assert_eq!((asked(&nodes), router.counts().retries), (vec![0, 0, 1], 1));
             assert_eq!(connected(&router), "a c");
@@ -402,14 +401,14 @@ mod tests {
             let router = router(&nodes).await;
             tell_all(&nodes, 4, &["c", "c", "c", "c"]);
             let before = lessons(&nodes);
-            // A lesson asks all three, for none of them knows better.
+            // A refresh asks all three, because none of them has a current map.
             eventually(|| lessons(&nodes) >= before + 4).await;
             assert_eq!((router.map().epoch(), router.counts().maps), (5, 1));
         });
     }
 
     #[test]
-    fn a_member_at_another_address_is_found_there_and_not_confused_with_who_answers_at_the_old_one() {
+    fn a_moved_member_is_found_and_not_confused_with_the_node_at_its_old_address() {
         on_one_thread(async {
             let mut nodes = three().await;
             let router = router(&nodes).await;
@@ -434,7 +433,7 @@ mod tests {
             let router = Router::connect(&[&nodes[0].address], options).await.unwrap();
             router.put(requests::put("other", &Item::new())).await.unwrap();
             assert_eq!((asked(&nodes).iter().sum::<usize>(), router.counts().to_owner), (1, 0));
-            // The table may be new: a lesson, long before one is due.
+            // The table may be new, so the map is refreshed long before that is due.
             eventually(|| lessons(&nodes) == 2).await;
         });
     }
@@ -444,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_connection_is_a_reason_to_learn_and_so_is_a_stranger_among_the_members() {
+    fn a_lost_connection_or_an_unknown_member_triggers_a_refresh() {
         on_one_thread(async {
             let mut nodes = three().await;
             let options = RouterOptions { learn_interval: Duration::from_hours(1), ..options() };
@@ -453,7 +452,7 @@ mod tests {
             nodes[2].stop().await;
             eventually(|| lessons(&nodes) == 2).await;
 
-            // It comes back at once with a member more, whom no lesson has named yet.
+            // The node comes back at once, and names a member that is not in the map yet.
             let d = FakeNode::start("d", "127.0.0.1:0").await;
             nodes[2] = FakeNode::start("c", &nodes[2].address).await;
             nodes[2].name_members(&[&nodes[0], &nodes[1], &nodes[2], &d]);

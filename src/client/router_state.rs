@@ -1,5 +1,5 @@
-//! What a router knows at the moment: the map, the connections, the budget for retries. Its tasks
-//! change it, its requests look at it.
+//! The state of a router: the map, the connections and the retry budget. Background tasks update
+//! it, and requests read it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -25,19 +25,19 @@ use crate::dynamo::ring::PartitionId;
 
 /// What all clones of a router and its tasks share.
 pub(super) struct Shared {
-    /// How it was asked to behave.
+    /// The options that the router was created with.
     pub options: RouterOptions,
     seeds: Vec<String>,
     cluster_uuid: Option<Uuid>,
-    picture: Mutex<Picture>,
-    /// There is a reason to learn again.
+    state: Mutex<RouterState>,
+    /// Notified to trigger a refresh of the map.
     pub reasons: Arc<Notify>,
-    /// A link has been tried.
+    /// Notified after each connection attempt.
     tried: Notify,
     learner: OnceLock<AbortHandle>,
 }
 
-struct Picture {
+struct RouterState {
     map: Arc<RouteMap>,
     /// One for each member of the map.
     links: BTreeMap<NodeId, MemberLink>,
@@ -47,9 +47,9 @@ struct Picture {
 }
 
 impl Shared {
-    /// The picture of what the first seed has told, with a link to each member.
+    /// Builds the state from the first seed's map, and starts a link to each member.
     pub fn new(options: RouterOptions, seeds: Vec<String>, lesson: Lesson) -> Arc<Self> {
-        let picture = Picture {
+        let state = RouterState {
             map: Arc::new(lesson.map),
             links: BTreeMap::new(),
             retries: HedgeBudget::new(options.retry_share, options.retries_saved),
@@ -60,7 +60,7 @@ impl Shared {
             options,
             seeds,
             cluster_uuid: lesson.cluster_uuid,
-            picture: Mutex::new(picture),
+            state: Mutex::new(state),
             reasons: Arc::default(),
             tried: Notify::new(),
             learner: OnceLock::new(),
@@ -69,7 +69,7 @@ impl Shared {
         shared
     }
 
-    /// The task that learns ends with the router.
+    /// Stores the handle of the refresh task, which is aborted with the router.
     pub fn owns_learner(&self, learner: AbortHandle) {
         let _ = self.learner.set(learner);
     }
@@ -86,16 +86,16 @@ impl Shared {
         }
     }
 
-    /// How long to wait for the next lesson when there is no other reason: not as long as all the
-    /// other routers do.
-    pub fn until_next_lesson(&self) -> Duration {
+    /// Returns the wait until the next periodic refresh. Jitter keeps routers from refreshing in
+    /// step.
+    pub fn until_next_refresh(&self) -> Duration {
         self.options.learn_interval.mul_f64(self.lock().rng.random_range(0.75..1.25))
     }
 
-    /// Where to ask who stores what, one after the other, and how.
-    pub fn whom_to_ask(&self) -> (Vec<String>, ConnectOptions) {
-        let mut picture = self.lock();
-        let Picture { links, rng, .. } = &mut *picture;
+    /// Returns the addresses to fetch the map from, in order, and the options for connecting.
+    pub fn map_sources(&self) -> (Vec<String>, ConnectOptions) {
+        let mut state = self.lock();
+        let RouterState { links, rng, .. } = &mut *state;
         let mut members: Vec<&MemberLink> = links.values().collect();
         members.shuffle(rng);
         members.sort_by_key(|link| link.connection().is_none());
@@ -105,26 +105,26 @@ impl Shared {
         (addresses, self.connect_options())
     }
 
-    /// Takes a map in place of the one there is; `false`: it is older.
+    /// Replaces the current map. Returns false, and changes nothing, if `map` is older.
     pub fn adopt(self: &Arc<Self>, map: RouteMap) -> bool {
-        let mut picture = self.lock();
-        if !map.supersedes(&picture.map) {
-            debug!(epoch = map.epoch(), newer = picture.map.epoch(), "a node knows an older ring");
+        let mut state = self.lock();
+        if !map.supersedes(&state.map) {
+            debug!(epoch = map.epoch(), newer = state.map.epoch(), "a node knows an older ring");
             return false;
         }
-        if *picture.map != map {
+        if *state.map != map {
             info!(epoch = map.epoch(), members = map.addresses().len(), "the router has learned the ring");
-            picture.map = Arc::new(map);
-            picture.counts.maps += 1;
-            self.link_members(&mut picture);
+            state.map = Arc::new(map);
+            state.counts.maps += 1;
+            self.link_members(&mut state);
         }
         true
     }
 
-    /// One link for each member of the map, and no others. Requests under way on a link that goes
-    /// are answered all the same.
-    fn link_members(self: &Arc<Self>, picture: &mut Picture) {
-        let Picture { map, links, rng, .. } = picture;
+    /// Keeps exactly one link for each member of the map. Pending requests on a removed link still
+    /// get their replies.
+    fn link_members(self: &Arc<Self>, state: &mut RouterState) {
+        let RouterState { map, links, rng, .. } = state;
         links.retain(|node, link| map.addresses().get(node) == Some(&link.address));
         for (node, address) in map.addresses() {
             links.entry(node.clone()).or_insert_with(|| {
@@ -135,12 +135,12 @@ impl Shared {
         }
     }
 
-    /// A request has begun: the map to go by.
+    /// Counts a new request, and returns the map for it.
     pub fn begin(&self) -> Arc<RouteMap> {
-        let mut picture = self.lock();
-        picture.counts.requests += 1;
-        picture.retries.earn(1);
-        Arc::clone(&picture.map)
+        let mut state = self.lock();
+        state.counts.requests += 1;
+        state.retries.earn(1);
+        Arc::clone(&state.map)
     }
 
     /// The next member to send a request to.
@@ -150,68 +150,68 @@ impl Shared {
         partition: Option<PartitionId>,
         attempts: &mut Attempts,
     ) -> Option<(NodeId, Client)> {
-        let mut picture = self.lock();
-        // The node that is asked for a key without a place will say what is wrong with it.
-        let start = partition.unwrap_or_else(|| PartitionId(picture.rng.random()));
-        let connection = |node: &NodeId| picture.links.get(node)?.connection().cloned();
+        let mut state = self.lock();
+        // A request without a partition goes to a random node, which reports any error.
+        let start = partition.unwrap_or_else(|| PartitionId(state.rng.random()));
+        let connection = |node: &NodeId| state.links.get(node)?.connection().cloned();
         let (at, node, client) = attempts.next(map.walk(start), connection)?;
-        picture.counts.to_owner += u64::from(at == 0 && partition.is_some());
+        state.counts.to_owner += u64::from(at == 0 && partition.is_some());
         Some((node.clone(), client))
     }
 
-    /// The connection was lost under a request.
+    /// Decides whether to retry a request whose connection was lost, and counts the decision.
     pub fn verdict(&self, attempts: &Attempts) -> Verdict {
-        let mut picture = self.lock();
-        let verdict = attempts.lost(&mut picture.retries);
+        let mut state = self.lock();
+        let verdict = attempts.lost(&mut state.retries);
         match verdict {
-            Verdict::GoOn => picture.counts.retries += 1,
-            Verdict::BudgetSpent => picture.counts.retries_withheld += 1,
+            Verdict::Retry => state.counts.retries += 1,
+            Verdict::BudgetSpent => state.counts.retries_withheld += 1,
             Verdict::MayBeApplied => {}
         }
         verdict
     }
 
-    /// The node reached no replica, and nothing was done: whether another one may be asked. Retries
-    /// are a bounded share of the requests, whatever they are for.
-    pub fn may_go_elsewhere(&self) -> bool {
-        let mut picture = self.lock();
-        let granted = picture.retries.spend(1);
-        let counter = if granted { &mut picture.counts.retries } else { &mut picture.counts.retries_withheld };
+    /// Whether to try another node after one has reached no replica and applied nothing. These
+    /// retries use the same budget as all others.
+    pub fn may_retry_elsewhere(&self) -> bool {
+        let mut state = self.lock();
+        let granted = state.retries.spend(1);
+        let counter = if granted { &mut state.counts.retries } else { &mut state.counts.retries_withheld };
         *counter += 1;
         granted
     }
 
-    /// How many members there are, and why one of them has no connection.
-    pub fn why_nobody(&self) -> (usize, Option<String>) {
-        let picture = self.lock();
-        let failure = picture.links.values().find_map(MemberLink::failure);
-        (picture.links.len(), failure.map(str::to_owned))
+    /// Returns the number of members, and the connection error of one of them.
+    pub fn connection_failure(&self) -> (usize, Option<String>) {
+        let state = self.lock();
+        let failure = state.links.values().find_map(MemberLink::failure);
+        (state.links.len(), failure.map(str::to_owned))
     }
 
-    /// The map as it is.
+    /// Returns the current route map.
     pub fn map(&self) -> Arc<RouteMap> {
         Arc::clone(&self.lock().map)
     }
 
-    /// What has been counted.
+    /// Returns a copy of the counters.
     pub fn counts(&self) -> RouterCounts {
         self.lock().counts
     }
 
     /// The members that have a connection.
     pub fn connections(&self) -> Vec<(NodeId, Client)> {
-        let picture = self.lock();
+        let state = self.lock();
         let open = |(node, link): (&NodeId, &MemberLink)| Some((node.clone(), link.connection()?.clone()));
-        picture.links.iter().filter_map(open).collect()
+        state.links.iter().filter_map(open).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Picture> {
-        self.picture.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, RouterState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Picture {
-    /// Notes what became of a link, unless the member has another address by now, or is none.
+impl RouterState {
+    /// Records the state of a link, unless the member has left or changed its address.
     fn set(&mut self, node: &NodeId, address: &str, outcome: Result<Client, String>) {
         if let Some(link) = self.links.get_mut(node).filter(|link| link.address == address) {
             link.set(outcome);
@@ -225,20 +225,20 @@ impl LinkOwner for Shared {
     }
 
     fn dialled(&self, node: &NodeId, address: &str, outcome: Result<Client, String>) {
-        let mut picture = self.lock();
+        let mut state = self.lock();
         match &outcome {
             Ok(client) => {
                 debug!(%node, address, "the router is connected");
                 let founded = client.welcome().founded.iter().flat_map(|founded| &founded.members);
                 let mut known = founded.map(|known| (&known.member.id, &known.address));
-                if known.any(|(member, at)| picture.map.addresses().get(member) != Some(at)) {
+                if known.any(|(member, at)| state.map.addresses().get(member) != Some(at)) {
                     self.reasons.notify_one();
                 }
             }
             Err(failure) => debug!(%node, failure, "the router is not connected"),
         }
-        picture.set(node, address, outcome);
-        drop(picture);
+        state.set(node, address, outcome);
+        drop(state);
         self.tried.notify_waiters();
     }
 

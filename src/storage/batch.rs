@@ -1,5 +1,4 @@
-//! What can be written: puts and deletes, gathered into a [`Batch`] that is applied whole or not at
-//! all.
+//! Puts and deletes, gathered into a [`Batch`] that is applied atomically.
 
 use bytes::Bytes;
 
@@ -8,11 +7,11 @@ use super::{CommitError, Space};
 /// Longest key in bytes that an engine takes (fjall stores key lengths in 16 bits).
 pub const MAX_KEY_BYTES: usize = u16::MAX as usize;
 
-/// Longest value in bytes that an engine takes. Far above the largest item (400 KiB): it leaves
-/// room for many siblings, and stops a broken length from becoming a 4 GiB write.
+/// Longest value in bytes that an engine takes. It is far above the largest item (400 KiB) to leave
+/// room for many siblings, and stops a corrupt length from becoming a 4 GiB write.
 pub const MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
 
-/// How far a commit must have got when it returns.
+/// How durable a commit must be when it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Persist {
     /// On the disk: it survives a power loss.
@@ -26,7 +25,6 @@ pub enum Persist {
 pub enum Write {
     /// Stores `value` under `key`, whatever was there before.
     Put {
-        /// The keyspace.
         space: Space,
         /// 1 to [`MAX_KEY_BYTES`] bytes.
         key: Bytes,
@@ -35,7 +33,6 @@ pub enum Write {
     },
     /// Removes `key`; nothing happens when it is absent.
     Delete {
-        /// The keyspace.
         space: Space,
         /// 1 to [`MAX_KEY_BYTES`] bytes.
         key: Bytes,
@@ -82,7 +79,7 @@ impl Write {
     }
 }
 
-/// Writes that are applied together, in order: a later one of the same key wins.
+/// Writes that are applied atomically and in order, so a later write of the same key wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     writes: Vec<Write>,
@@ -93,13 +90,13 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// It is reported once it is on the disk, whatever [`Durability`](super::Durability) says: a
-    /// vote must not be forgotten.
+    /// Makes the commit sync before it is reported, whatever [`Durability`](super::Durability)
+    /// says. A consensus vote needs this, because it must not be forgotten.
     pub fn demand_sync(&mut self) {
         self.demands_sync = true;
     }
 
-    /// Whether it must be on the disk when it is reported.
+    /// Whether the batch must be on the disk when it is reported.
     #[must_use]
     pub const fn demands_sync(&self) -> bool {
         self.demands_sync
@@ -128,7 +125,7 @@ impl Batch {
         self.writes.push(write);
     }
 
-    /// Moves every write of `other` behind the writes of this batch.
+    /// Appends all writes of `other` to this batch.
     pub fn append(&mut self, mut other: Self) {
         self.bytes += other.bytes;
         self.demands_sync |= other.demands_sync;
@@ -142,14 +139,14 @@ impl Batch {
         &self.writes
     }
 
-    /// Whether it can only make room: such a batch is still taken when a put no longer is.
+    /// Whether the batch has only deletes. A disk that is too full for puts still accepts it.
     #[must_use]
     pub fn only_deletes(&self) -> bool {
         let is_delete = |write: &Write| matches!(write, Write::Delete { .. });
         self.writes.iter().all(is_delete)
     }
 
-    /// Whether a disk that is too full for records still takes it.
+    /// Whether a disk that is too full for records still accepts the batch.
     pub(crate) fn may_use_reserve(&self) -> bool {
         let mut puts = self.writes.iter().filter(|write| matches!(write, Write::Put { .. }));
         puts.nth(self.reserve_puts).is_none()
@@ -173,11 +170,11 @@ impl Batch {
         self.bytes
     }
 
-    /// Whether every write is one that an engine takes.
+    /// Checks the sizes of all keys and values.
     ///
     /// # Errors
     ///
-    /// [`CommitError::KeySize`] or [`CommitError::ValueSize`] of the first write that is not.
+    /// [`CommitError::KeySize`] or [`CommitError::ValueSize`] for the first invalid write.
     pub fn check(&self) -> Result<(), CommitError> {
         self.writes.iter().try_for_each(Write::check)
     }

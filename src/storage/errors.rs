@@ -6,27 +6,24 @@ use std::sync::Arc;
 
 use super::Space;
 
-/// A read that gave no answer. Nothing was changed.
+/// A failed read. Nothing was changed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// What is stored is not what was written: a flipped bit, or another key's value.
+    /// The stored bytes are not what was written, such as a flipped bit or another key's value.
     #[error("{} key {key_hex} is damaged on disk: repair it from another replica", space.name())]
     Corrupt {
-        /// The keyspace.
         space: Space,
         /// The key in hexadecimal; for a scan that met an unreadable index block, the last key
         /// before it.
         key_hex: String,
     },
-    /// Nothing is kept under this number: it was released, or the engine was opened anew.
+    /// There is no snapshot with this number, because it was released or the engine was reopened.
     #[error("the state of the storage that was kept is gone")]
     NotHeld,
     /// The device or the file system failed. The value may be intact.
     #[error("reading {} failed: {source}", space.name())]
     Io {
-        /// The keyspace.
         space: Space,
-        /// What the system said.
         source: Arc<io::Error>,
     },
 }
@@ -40,8 +37,8 @@ impl ReadError {
 /// A commit that was not acknowledged.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CommitError {
-    /// Nothing was applied: writing on would eat the room that flushes and compactions need.
-    /// Writes resume by themselves when space has been freed.
+    /// Nothing was applied, because flushes and compactions need the remaining disk space. Writes
+    /// resume by themselves when space has been freed.
     #[error(
         "disk full, nothing written: {free_bytes} bytes free, {reserve_bytes} are kept in reserve; free space or add nodes"
     )]
@@ -83,7 +80,6 @@ pub enum CommitError {
     /// Unknown whether it was applied, or will be after a restart. The node must stop.
     #[error("writing failed, it may or may not have been applied: {source}; restart the node")]
     Io {
-        /// What the system said.
         source: Arc<io::Error>,
     },
 }
@@ -106,19 +102,17 @@ impl CommitError {
     }
 }
 
-/// A data directory that was not opened. Whatever was in it is as it was.
+/// Why a data directory could not be opened. Its contents are unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process holds the lock.
     #[error("{} is in use by another process: stop it, or choose another data directory", path.display())]
     Locked {
-        /// The data directory.
         path: PathBuf,
     },
     /// A later release wrote it.
     #[error("{} has format {found}, this release reads up to {supported}: install a release that reads format {found}", path.display())]
     NewerFormat {
-        /// The data directory.
         path: PathBuf,
         /// Its format version.
         found: u64,
@@ -128,7 +122,6 @@ pub enum OpenError {
     /// It belongs to a node of another name.
     #[error("{} belongs to node {found:?}, not to {expected:?}: correct node.name or node.data_dir", path.display())]
     OtherNode {
-        /// The data directory.
         path: PathBuf,
         /// The node that it belongs to.
         found: String,
@@ -147,7 +140,7 @@ pub enum OpenError {
         /// The data directory, or the file in it that was refused.
         path: PathBuf,
     },
-    /// Something else than a directory is in the way.
+    /// The path exists and is not a directory.
     #[error("{} is not a directory: choose another path, or move the file away", path.display())]
     NotADirectory {
         /// The path that was asked for.
@@ -172,9 +165,7 @@ pub enum OpenError {
     /// The device, the file system or the system's random source failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
 }
@@ -191,23 +182,19 @@ impl OpenError {
     }
 }
 
-/// A state file that was not read or written.
+/// Why a state file could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StateFileError {
     /// Nothing is known of its contents.
     #[error("reading {} failed: {source}", path.display())]
     Read {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// The file holds either its old or its new contents, whole.
     #[error("writing {} failed, it holds its old or its new contents: {source}", path.display())]
     Write {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
 }

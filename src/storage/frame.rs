@@ -6,8 +6,8 @@
 //! bytes 5-    payload
 //! ```
 //!
-//! The engines have checksums of their own, but those speak of blocks and files. This one speaks of
-//! a key: it also catches a whole, intact value that is found under a key it was not written for.
+//! The engines have checksums of their own, but those cover blocks and files. This one covers the
+//! key too, so it also catches an intact value that is found under the wrong key.
 
 use bytes::Bytes;
 
@@ -36,11 +36,7 @@ pub fn seal(space: Space, key: &[u8], payload: &[u8]) -> Bytes {
     Bytes::from(out)
 }
 
-/// The payload of a frame that was sealed for this space and key, without a copy.
-///
-/// # Errors
-///
-/// [`ReadError::Corrupt`] when it was not.
+/// Verifies a frame for this space and key, and returns its payload without a copy.
 pub fn open(space: Space, key: &[u8], frame: &Bytes) -> Result<Bytes, ReadError> {
     let corrupt = || ReadError::corrupt(space, key);
     let header = frame.first_chunk::<FRAME_BYTES>().ok_or_else(corrupt)?;
@@ -53,7 +49,7 @@ pub fn open(space: Space, key: &[u8], frame: &Bytes) -> Result<Bytes, ReadError>
     Ok(payload)
 }
 
-/// The key's length is part of it: without it, key "ab" with payload "c" would pass for key "a"
+/// The checksum covers the key's length. Otherwise key "ab" with payload "c" would pass for key "a"
 /// with payload "bc".
 fn checksum(format: u8, space: Space, key: &[u8], payload: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();

@@ -7,9 +7,9 @@
 //!                            └── what arrives meanwhile is the next group ◀──────┘
 //! ```
 //!
-//! The thread never waits for a group to fill: a lone put is written at once, and under load a
-//! group is whatever arrived during the last sync. If the thread dies, what was not reported may or
-//! may not have been applied; a node does not survive it.
+//! The thread never waits for a group to fill. A lone put is written at once, and under load a
+//! group is whatever arrived during the last sync. If the thread dies, unreported batches may or
+//! may not have been applied, and the node ends too.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,19 +24,19 @@ use super::{Batch, CommitError, Persist, Storage};
 /// byte, and delay their first put.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
-/// ... or this many writes.
+/// A group is also closed once it has this many writes.
 const GROUP_WRITES: usize = 4096;
 
-/// A submitter's number for a batch. Each submitter counts for itself, strictly upwards.
+/// A submitter's number for a batch. Each submitter has its own strictly increasing sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What became of all batches that one submitter had in one group.
+/// The result of all batches that one submitter had in one group.
 #[derive(Clone, Debug)]
 pub struct CommitOutcome {
     /// The first ticket of the group.
     pub first: u64,
-    /// The last ticket of the group. Every ticket submitted from first to last is meant.
+    /// The last ticket of the group. The outcome covers all tickets from `first` to `last`.
     pub last: u64,
     /// `Ok`: applied, and as durable as [`Durability`] says. `Err`: see [`CommitError`].
     pub result: Result<(), CommitError>,
@@ -59,13 +59,13 @@ pub enum Durability {
     },
 }
 
-/// Where a batch is handed in. What a node holds; cheap, and never waits.
+/// A submitter's handle to the commit thread. It is cheap and never blocks.
 pub trait Committer: Send {
-    /// Hands in a batch. Its outcome comes through the sink. `ticket` must be larger than the last.
+    /// Submits a batch, whose outcome goes to the sink. `ticket` must be larger than the last one.
     fn submit(&self, ticket: u64, batch: Batch);
 
-    /// Bytes of keys and values that this submitter has handed in and that have no outcome yet: the
-    /// measure for admission, since the queue itself is unbounded.
+    /// Bytes of keys and values that this submitter has submitted and that have no outcome yet.
+    /// Admission control uses this, because the queue itself is unbounded.
     fn backlog_bytes(&self) -> usize;
 }
 
@@ -87,8 +87,8 @@ enum Request {
     Shutdown,
 }
 
-/// A batch on its way to the thread. If it never gets there, because the thread has been shut down,
-/// it says so itself: no ticket stays without an outcome.
+/// A batch on its way to the thread. If the thread has shut down, dropping the batch reports
+/// `Closed`, so that every ticket gets an outcome.
 struct PendingCommit {
     submitter: Arc<Submitter>,
     ticket: u64,
@@ -115,8 +115,8 @@ impl Drop for PendingCommit {
     }
 }
 
-/// One end of a conversation with the commit thread. The sink is behind a lock only because a
-/// submitter may find the thread gone and then reports to itself.
+/// The state of one submitter. The sink is behind a lock only because the submitter calls it too,
+/// when the commit thread is gone.
 struct Submitter {
     sink: Mutex<OutcomeSink>,
     backlog_bytes: AtomicUsize,
@@ -130,10 +130,6 @@ impl Submitter {
 
 impl GroupCommit {
     /// Starts the thread. It is the only one that may write to `storage` from now on.
-    ///
-    /// # Errors
-    ///
-    /// When the system has no thread to give.
     pub fn start(storage: Arc<dyn Storage>, durability: Durability) -> std::io::Result<Self> {
         let (requests, queue) = mpsc::channel();
         let failure = Arc::new(OnceLock::new());
@@ -149,15 +145,15 @@ impl GroupCommit {
         Ok(Self { requests, thread: Some(handle), failure })
     }
 
-    /// Why the thread takes no more commits, if so: a commit, or an interval's sync, has failed in
-    /// a way that leaves open what is on the disk. The node must stop.
+    /// Returns why the thread takes no more commits, if a commit or a periodic sync has failed and
+    /// left the state of the disk unknown. The node must then stop.
     #[must_use]
     pub fn failure(&self) -> Option<&CommitError> {
         self.failure.get()
     }
 
-    /// Writes and reports all that was submitted before, syncs, and joins the thread. What is
-    /// submitted later is answered with [`CommitError::Closed`].
+    /// Commits and reports all submitted batches, syncs, and joins the thread. Later batches get
+    /// [`CommitError::Closed`].
     pub fn shutdown(mut self) {
         self.stop();
     }
@@ -197,7 +193,7 @@ impl Committer for ChannelCommitter {
     fn submit(&self, ticket: u64, batch: Batch) {
         let backlog = &self.submitter.backlog_bytes;
         backlog.fetch_add(batch.bytes(), Ordering::Relaxed);
-        // One that cannot be sent is dropped here, and reports itself.
+        // A batch that cannot be sent is dropped here, which reports its outcome.
         let _ = self.requests.send(Request::Commit(PendingCommit {
             submitter: Arc::clone(&self.submitter),
             ticket,
@@ -230,7 +226,7 @@ impl Group {
     fn add(&mut self, submitter: Arc<Submitter>, ticket: u64, batch: Batch) {
         let bytes = batch.bytes();
         self.batch.append(batch);
-        // One submitter per worker thread: a handful, so a walk is the quickest lookup.
+        // There is one submitter per worker thread, so a linear search is fastest.
         let known = self.parts.iter_mut().find(|part| Arc::ptr_eq(&part.submitter, &submitter));
         match known {
             Some(part) => {
@@ -260,8 +256,8 @@ struct CommitThread {
     queue: Receiver<Request>,
     /// When the oldest commit was made that no sync covers yet.
     unsynced_since: Option<Instant>,
-    /// The last commit was refused for want of room. Until one succeeds, deletes are not grouped
-    /// with puts, which would be refused together with them.
+    /// The last commit was refused because the disk is full. Until one succeeds, deletes are not
+    /// grouped with puts, because they would be refused together.
     disk_is_full: bool,
     failure: Arc<OnceLock<CommitError>>,
 }
@@ -272,7 +268,7 @@ impl CommitThread {
         self.sync_if_due(Duration::ZERO);
     }
 
-    /// One group, or one sync of an interval.
+    /// Commits one group, or waits for the next periodic sync.
     fn turn(&mut self) -> ControlFlow<()> {
         let flow = match self.next_request() {
             Ok(request) => self.gather_and_commit(request),
@@ -305,7 +301,7 @@ impl CommitThread {
             };
             let (submitter, ticket, batch) = pending.arrive();
             if let Err(refused) = batch.check() {
-                // It must not take the others down with it, nor be reported out of turn.
+                // An invalid batch must neither fail the others nor be reported out of order.
                 self.commit(std::mem::take(&mut group));
                 let mut alone = Group::default();
                 alone.add(submitter, ticket, batch);
@@ -477,11 +473,11 @@ mod tests {
 
         /// Waits until a commit has begun, and says how many writes it has.
         fn begun(&self) -> usize {
-            self.begun.recv_timeout(PATIENCE).unwrap()
+            self.begun.recv_timeout(TEST_TIMEOUT).unwrap()
         }
     }
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
     fn one_put(key: u64) -> Batch {
         let mut batch = Batch::default();
@@ -490,12 +486,12 @@ mod tests {
     }
 
     fn next(outcomes: &Receiver<CommitOutcome>) -> (u64, u64, Result<(), CommitError>) {
-        let outcome = outcomes.recv_timeout(PATIENCE).unwrap();
+        let outcome = outcomes.recv_timeout(TEST_TIMEOUT).unwrap();
         (outcome.first, outcome.last, outcome.result)
     }
 
     #[test]
-    fn what_waits_is_one_commit_and_one_outcome_per_submitter() {
+    fn queued_batches_share_one_commit_and_one_outcome_per_submitter() {
         let rig = Rig::new(Durability::Always, true);
         let (a, a_outcomes) = rig.submitter();
         let (b, b_outcomes) = rig.submitter();
@@ -636,7 +632,7 @@ mod tests {
         assert!(next(&outcomes).2.is_ok());
         assert!(rig.storage.usage().write_buffer_bytes > 0 || started.elapsed() >= sync_interval);
         while rig.storage.syncs.load(Ordering::SeqCst) == 0 {
-            assert!(started.elapsed() < PATIENCE);
+            assert!(started.elapsed() < TEST_TIMEOUT);
             std::thread::sleep(Duration::from_millis(1));
         }
         assert!(started.elapsed() >= sync_interval);
@@ -671,7 +667,7 @@ mod tests {
         let started = Instant::now();
         while rig.group_commit.failure().is_none() {
             // The first sync may have come before the failure was set up.
-            assert!(started.elapsed() < PATIENCE);
+            assert!(started.elapsed() < TEST_TIMEOUT);
             committer.submit(2, one_put(2));
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -700,7 +696,7 @@ mod tests {
         assert_eq!(committer.backlog_bytes(), 0);
     }
 
-    /// Also those that lie in the queue behind the shutdown are answered.
+    /// Batches that are queued behind the shutdown get an outcome too.
     #[test]
     fn no_ticket_stays_without_an_outcome_around_a_shutdown() {
         for _ in 0..50 {

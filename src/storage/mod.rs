@@ -1,4 +1,4 @@
-//! Where a node's bytes live.
+//! A node's local storage.
 //!
 //! ```text
 //!  Node actor ── Committer ──┐            point reads, scans
@@ -11,10 +11,11 @@
 //! ```
 //!
 //! [`Storage`] is the whole contract: a checksum-verified point read, an ordered scan, an atomic
-//! commit, a sync. [`FjallStorage`] keeps it on a disk; [`MemoryStorage`] keeps it in memory and
-//! can crash, tear, rot and fill up on demand. Both store every value inside the same [`frame`].
-//! [`GroupCommit`] lets many submitters share one disk sync. [`DataDirectory`] makes sure that one
-//! process owns the folder and that no two lives of a node share a generation.
+//! commit, a sync. [`FjallStorage`] implements it on a disk. [`MemoryStorage`] implements it in
+//! memory, and can simulate crashes, torn writes, corruption and a full disk. Both store every
+//! value inside the same [`frame`]. [`GroupCommit`] lets many submitters share one disk sync.
+//! [`DataDirectory`] ensures that one process owns the folder and that no two starts of a node
+//! share a generation.
 
 mod batch;
 mod directory;

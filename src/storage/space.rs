@@ -1,4 +1,4 @@
-//! The keyspaces of the engine, and how they are called on disk.
+//! The keyspaces of the engine, and their names on disk.
 
 /// A keyspace of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -9,7 +9,7 @@ pub enum Space {
     Hints,
     /// The node's own durable state: counters, schemas, terms.
     Meta,
-    /// Where records are found by their values.
+    /// The entries of secondary indexes.
     Indexes,
 }
 

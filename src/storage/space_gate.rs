@@ -1,14 +1,13 @@
 //! Refuses writes before the disk is full.
 //!
-//! fjall must never meet ENOSPC: a failed journal append poisons it, and a failed flush or
-//! compaction ends its worker and poisons it too; only reopening helps, and reopening needs room.
-//! So a commit is let in only while the device would still hold the reserve after (1) this batch,
-//! once in the journal and once in a table, (2) every write buffer that has yet to be flushed, and
-//! (3) what a running reclaim may take. The reserve itself is what compactions work in. fjall
-//! creates journals at 64 MiB, but sparse: they take room only as they fill, so their size on paper
-//! needs no reserve.
+//! fjall must never meet ENOSPC. A failed journal append poisons it, and so does a failed flush or
+//! compaction. Only reopening helps then, and reopening needs space. So a commit is admitted only
+//! if the device would still hold the reserve after (1) this batch, once in the journal and once in
+//! a table, (2) every unflushed write buffer, and (3) the space that a running reclaim may take.
+//! Compactions work in the reserve. fjall creates journals as sparse files of 64 MiB, so their
+//! nominal size needs no reserve.
 //!
-//! The decision is a value: the time and the probe are arguments.
+//! The decision is pure: the time and the probe are arguments.
 
 use std::io;
 use std::time::Duration;
@@ -18,10 +17,10 @@ use super::CommitError;
 /// A reading is used for this long.
 const READING_LIFETIME: Duration = Duration::from_millis(50);
 
-/// ... or until this many bytes have been let in since, whichever comes first.
+/// A reading also expires once this many bytes have been admitted.
 const READING_BYTES: u64 = 8 * 1024 * 1024;
 
-/// Default reserve in bytes, when a tenth of the device is more than that.
+/// The default reserve is a tenth of the device, but at most this.
 const DEFAULT_RESERVE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// What a probe of the device found.
@@ -33,7 +32,7 @@ pub struct SpaceReading {
     pub device_bytes: u64,
 }
 
-/// Asks the device how much room it has. A closure, so that a test can play a device.
+/// Measures the free space of the device. It is a closure, so that a test can simulate a device.
 pub type SpaceProbe = Box<dyn Fn() -> io::Result<SpaceReading> + Send + Sync>;
 
 /// What a batch needs.
@@ -41,14 +40,15 @@ pub type SpaceProbe = Box<dyn Fn() -> io::Result<SpaceReading> + Send + Sync>;
 pub(super) struct SpaceRequest {
     /// Bytes that the batch will take in the journal, and again in a table.
     pub(super) batch_bytes: u64,
-    /// Deletes make room in the end, so they may use half of the reserve: a full device could
-    /// otherwise not be emptied. So may the ceiling of a sequencer's clock.
+    /// Whether the batch may use half of the reserve. Deletes may, because a full device could not
+    /// be emptied otherwise. So may the ceiling of a sequencer's clock.
     pub(super) may_use_reserve: bool,
     /// Write buffers that have yet to be flushed, and room that a running reclaim may take.
     pub(super) pending_bytes: u64,
 }
 
-/// Open while there is room, closed from the first refusal until there is a quarter more than that.
+/// Admits puts while the reserve is free. After a refusal it stays closed until a quarter more than
+/// the reserve is free.
 #[derive(Debug)]
 pub(super) struct SpaceGate {
     /// `None`: a tenth of the device, at most [`DEFAULT_RESERVE_BYTES`].
@@ -64,8 +64,7 @@ impl SpaceGate {
         Self { reserve_bytes, closed: false, reading: None, admitted_bytes: 0 }
     }
 
-    /// Lets a batch in, or refuses it with [`CommitError::DiskFull`]. `now` is any clock that never
-    /// goes back.
+    /// Admits a batch, or refuses it with [`CommitError::DiskFull`]. `now` is any monotonic clock.
     pub(super) fn admit(
         &mut self,
         now: Duration,
@@ -86,7 +85,7 @@ impl SpaceGate {
         Ok(())
     }
 
-    /// Whether even the smallest put would be refused now: what an operator is told.
+    /// Whether even the smallest put would be refused now. This is reported to operators.
     pub(super) fn refuses_puts(&self, reading: SpaceReading, pending_bytes: u64) -> bool {
         reading.free_bytes.saturating_sub(pending_bytes) < self.kept_from_puts(reading)
     }
@@ -107,7 +106,7 @@ impl SpaceGate {
         {
             return Ok(reading);
         }
-        // A device that cannot be asked is not one to write to.
+        // It is not safe to write to a device that cannot be probed.
         let reading = probe().map_err(CommitError::io)?;
         self.reading = Some((now, reading));
         self.admitted_bytes = 0;
@@ -126,7 +125,7 @@ mod tests {
 
     const MIB: u64 = 1024 * 1024;
 
-    /// A device that reports what the test last said, and counts the questions.
+    /// A simulated device that counts its probes.
     struct Device {
         free: Cell<u64>,
         asked: Cell<u32>,
@@ -189,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_is_what_is_done() {
+    fn refuses_puts_agrees_with_admit() {
         let device = Device::with_free(100 * MIB - 1);
         let reading = |free_bytes| SpaceReading { free_bytes, device_bytes: 1000 * MIB };
         let mut gate = SpaceGate::new(Some(100 * MIB));
@@ -230,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_let_in_since_the_reading_counts() {
+    fn bytes_admitted_since_the_reading_count_as_used() {
         let device = Device::with_free(100 * MIB + 3 * MIB);
         let mut gate = SpaceGate::new(Some(100 * MIB));
         let mut admit = |ms| gate.admit(at(ms), put(MIB, 0), &|| device.probe());

@@ -1,4 +1,4 @@
-//! The contract that every engine keeps, and that `contract_tests` holds both of them to.
+//! The `Storage` trait and its types. The contract tests in `tests` check both engines against it.
 
 use std::ops::Bound;
 
@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::{Batch, CommitError, MAX_KEY_BYTES, Persist, ReadError, Space};
 
-/// A scan page ends after this many bytes of keys and values, even below its entry limit, so that a
-/// page of large items is no larger than a page of small ones by more than one item.
+/// A scan page ends after this many bytes of keys and values, even below its entry limit. So a page
+/// exceeds this size by at most one item.
 pub const SCAN_PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// An embedded engine.
@@ -20,64 +20,62 @@ pub trait Storage: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`ReadError::Corrupt`] rather than bytes that were not written for this very key.
+    /// [`ReadError::Corrupt`] if the stored bytes were not written for this key.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError>;
 
     /// Entries in the order of the range, at most `limit` of them and about [`SCAN_PAGE_BYTES`]
     /// bytes.
     ///
-    /// A damaged value does not end a scan: its key is listed in [`ScanPage::corrupt`] and the scan
-    /// goes on behind it.
+    /// A damaged value does not end a scan. Its key is listed in [`ScanPage::corrupt`].
     ///
     /// # Errors
     ///
-    /// [`ReadError::Corrupt`] when a whole block of keys is unreadable, so that no page beyond it
-    /// can be named; scans of ranges that do not touch it still work.
+    /// [`ReadError::Corrupt`] if a whole block of keys is unreadable, so that the scan cannot step
+    /// over it. Scans of ranges that do not touch the block still work.
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
 
-    /// Keeps all as it is now under this number, for [`scan_held`](Self::scan_held), until it is
-    /// released. It costs the same memory however much is written later. It ends with the process,
-    /// and where the engine has to be opened anew.
+    /// Takes a snapshot under this number, for [`scan_held`](Self::scan_held). Its memory use does
+    /// not grow with later writes. It lasts until it is released, the engine is reopened or the
+    /// process ends.
     ///
     /// # Errors
     ///
-    /// [`ReadError::Io`] where the engine is closed.
+    /// [`ReadError::Io`] if the engine is closed.
     fn hold(&self, number: u64) -> Result<(), ReadError>;
 
-    /// Like [`scan`](Self::scan), of what was kept under this number.
+    /// Like [`scan`](Self::scan), but reads the snapshot with this number.
     ///
     /// # Errors
     ///
     /// [`ReadError::NotHeld`], and those of a scan.
     fn scan_held(&self, number: u64, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
 
-    /// Keeps nothing under this number any more.
+    /// Releases the snapshot with this number.
     fn release(&self, number: u64);
 
-    /// Applies the batch whole. [`get`](Self::get) sees it when this returns. With
-    /// [`Persist::Sync`] it and everything before it has reached the disk.
+    /// Applies the batch atomically. [`get`](Self::get) sees it when this returns. With
+    /// [`Persist::Sync`], it and all earlier batches have reached the disk.
     ///
     /// # Errors
     ///
-    /// See [`CommitError`]: all but [`CommitError::Io`] leave the engine without any of the batch.
-    /// A batch of only deletes is still taken when the disk is too full for puts.
+    /// After any error but [`CommitError::Io`], nothing of the batch is applied. A batch of only
+    /// deletes is still accepted when the disk is too full for puts.
     fn commit(&self, batch: &Batch, persist: Persist) -> Result<(), CommitError>;
 
     /// Everything committed before is on the disk when this returns.
     ///
     /// # Errors
     ///
-    /// [`CommitError::Io`] when that is not certain: the node must stop.
+    /// [`CommitError::Io`] if that is not certain. The node must then stop.
     fn sync(&self) -> Result<(), CommitError>;
 
-    /// Much has been deleted: gives the room back to the device, in the background. Whether that
-    /// has begun, or there is nothing to do; otherwise ask again a little later. A storage that has
-    /// no garbage does nothing.
+    /// Starts reclaiming disk space in the background, after much has been deleted. Returns true if
+    /// that has begun or there is nothing to do. Otherwise call it again a little later.
     fn collect_garbage(&self) -> bool {
         true
     }
 
-    /// How much room there is, for metrics and for admission. Never waits for a running commit.
+    /// Returns the disk usage, for metrics and admission. It never waits for a running commit.
     fn usage(&self) -> Usage;
 }
 
@@ -119,7 +117,7 @@ impl<'a> ScanRange<'a> {
         Self { descends: true, ..self }
     }
 
-    /// Only keys that a scan in this order meets behind `key`: how the next page begins.
+    /// Only keys that come after `key` in the order of the scan. Use this to resume at a page.
     #[must_use]
     pub const fn after(self, key: &'a [u8]) -> Self {
         if self.descends {
@@ -168,9 +166,8 @@ impl<'a> ScanRange<'a> {
     }
 }
 
-/// The same bound for keys that can be stored. An engine may not even be asked for longer ones:
-/// fjall panics. Of two keys of which one is longer than can be stored, that one is the greater
-/// unless the other is greater than its beginning.
+/// Shortens a lower bound to the maximum key length, because fjall panics on longer ones. A
+/// storable key is above an overlong bound exactly if it is above the shortened bound.
 fn lower_of_stored(bound: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
     match bound {
         Bound::Included(key) | Bound::Excluded(key) if key.len() > MAX_KEY_BYTES => {
@@ -189,7 +186,7 @@ fn upper_of_stored(bound: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
     }
 }
 
-/// The first key behind all keys with `prefix`.
+/// Returns the upper bound of all keys with `prefix`.
 fn prefix_end(prefix: &[u8]) -> Bound<Vec<u8>> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -227,7 +224,7 @@ impl PageBuilder {
         Self { page: ScanPage::default(), limit: limit.max(1), bytes: 0, last_key: Bytes::new() }
     }
 
-    /// Whether the page takes no more; the entry at hand then belongs to the next one.
+    /// Whether the page is full, so that the current entry belongs to the next page.
     pub(super) fn is_full(&self) -> bool {
         let taken = self.page.entries.len() + self.page.corrupt.len();
         taken >= self.limit || self.bytes >= SCAN_PAGE_BYTES
@@ -260,7 +257,7 @@ impl PageBuilder {
     }
 }
 
-/// Room used and left.
+/// Disk space used and free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Bytes that the engine takes on the device.
@@ -269,13 +266,13 @@ pub struct Usage {
     pub free_bytes: u64,
     /// Bytes in memory that are not yet in tables.
     pub write_buffer_bytes: u64,
-    /// Whether puts are refused for want of space: less is free than the reserve and what has yet
-    /// to be flushed, or not yet a quarter more than that since the first refusal.
+    /// Whether puts are refused because less is free than the reserve plus the unflushed bytes.
+    /// After a refusal, a quarter more than the reserve must be free.
     pub refuses_puts: bool,
     /// Bytes of journals, which are part of `used_bytes`.
     pub journal_bytes: u64,
-    /// How often the engine was opened anew since the start because one of its threads had failed,
-    /// as on a full device.
+    /// How often the engine was reopened because one of its threads had failed, as on a full
+    /// device.
     pub reopenings: u64,
 }
 

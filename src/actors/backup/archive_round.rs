@@ -1,5 +1,5 @@
-//! Writes one segment: the members show their logs, a base is copied if one is due, the segment is
-//! written, and only then do the members forget what it holds.
+//! Writes one segment of an archive. A round reads the members' logs, copies a base if one is due,
+//! and writes the segment. Only then do the members delete the archived entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,24 +27,25 @@ use crate::messages::together::Together;
 /// A member that has not answered by then is missing in this round.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A round takes about so many bytes from all logs together.
+/// Roughly how many bytes a round reads from all logs together.
 const LOG_BYTES: usize = 24 * 1024 * 1024;
 
-/// A round copies a base until it has so many bytes, or for so long.
+/// A round copies a base until it reaches this size or `BASE_TIME`.
 const BASE_BYTES: usize = 8 * 1024 * 1024;
 const BASE_TIME: Duration = Duration::from_secs(5);
 
 /// What came of a round.
 pub(super) struct RoundOutcome {
-    /// The archive's end; `None`: another node has added a segment first.
+    /// The new head; `None` if another node has added a segment first.
     pub(super) head: Option<Head>,
     /// The next round should follow at once.
     pub(super) has_more: bool,
-    /// What holds the archive up.
+    /// Why the archive cannot advance.
     pub(super) problem: Option<ArchiveError>,
 }
 
-/// Adds a segment with this `heading`, if there is news or a restore `is_waiting`.
+/// Runs a round. It adds a segment with `heading` if anything has changed or a restore
+/// `is_waiting`.
 pub(super) async fn run_round(
     backups: &Backups,
     (chain, head): (&Arc<Chain>, Head),
@@ -71,7 +72,7 @@ pub(super) async fn run_round(
     }
     round.ended_ms = backups.now_ms();
     let has_entries = pages.iter().any(|(_, page)| !page.entries.is_empty());
-    if !(is_waiting || has_entries || heading.timeline.is_news(&round) || says_more(&heading, &head.heading)) {
+    if !(is_waiting || has_entries || heading.timeline.is_news(&round) || heading_differs(&heading, &head.heading)) {
         return Ok(RoundOutcome { head: Some(head), has_more, problem });
     }
     let breaks = heading.timeline.is_broken_by(&round) && heading.timeline.latest_ms().is_some() && !was_turned_off;
@@ -83,14 +84,14 @@ pub(super) async fn run_round(
             warn!(table = %table.name, "changes are missing from an archive: later times need a new copy of the table");
         }
         let forgotten = join_all(pages.iter().map(|(node, page)| asking.forget(node, page, segment))).await;
-        // What a member has not forgotten would come again and again.
+        // Do not hurry if a member kept its entries, because the same ones would be read again.
         has_more = (has_more || breaks) && forgotten.iter().all(Result::is_ok);
     }
     Ok(RoundOutcome { has_more: has_more && head.is_some(), head, problem })
 }
 
 /// Whether the `next` heading is worth a segment without any changes.
-fn says_more(next: &Heading, last: &Heading) -> bool {
+fn heading_differs(next: &Heading, last: &Heading) -> bool {
     (&next.table, next.dropped_ms) != (&last.table, last.dropped_ms)
         || next.timeline.damaged_segment() != last.timeline.damaged_segment()
 }
@@ -115,18 +116,19 @@ fn append(
     Ok(added)
 }
 
-/// What the members have shown of their logs.
+/// The result of reading the members' logs.
 struct Logs<'a> {
     round: Round,
-    /// The entries that each member is to forget.
+    /// The entries that each member should delete afterwards.
     pages: Vec<(&'a NodeId, ChangePage)>,
     /// Why a member does not count.
     problem: Option<ArchiveError>,
-    /// A base waits for a member that answers and has not heard of the archive or of a new member.
+    /// False if a member replies but has not heard of the archive or of a new member. A base waits
+    /// for such a member.
     are_all_logging: bool,
 }
 
-/// Asks the members about one archive.
+/// Sends the requests about one archive to the members.
 struct ArchiveMembers<'a> {
     backups: &'a Backups,
     members: Vec<NodeId>,
@@ -155,7 +157,7 @@ impl ArchiveMembers<'_> {
                     } else {
                         shown_ms = log.more_from_ms.map_or(began_ms, |more| more.min(began_ms).saturating_sub(1));
                     }
-                    // A member that knows a later segment shows that the archive has lost its end.
+                    // If a member knows a later segment, the archive has lost its last segments.
                     logs.round.has_gap |= log.has_gap || log.last_segment > timeline.segment;
                     logs.round
                         .changes
@@ -196,7 +198,7 @@ impl ArchiveMembers<'_> {
     }
 
     async fn forget(&self, node: &NodeId, log: &ChangePage, segment: u64) -> Result<(), ArchiveError> {
-        // A member that knows a lost segment is told of this one in any case.
+        // A member that knows a lost segment must learn this number, even with nothing to delete.
         let nothing = (log.last_segment >= segment).then_some(&[][..]);
         for entries in log.entries.chunks(4 * PAGE).chain(nothing) {
             let asked = ForgetChanges { archive: self.archive, segment, entries: entries.to_vec() };
@@ -231,7 +233,7 @@ impl ArchiveMembers<'_> {
             for (key, siblings) in
                 slice.records.into_iter().filter(|(_, found)| is_of_items || decided(found).is_some())
             {
-                // It gets the time of the round's end.
+                // `Timeline::advance` lowers this time to the end of the round.
                 let change = LoggedChange { at_ms: u64::MAX, key, siblings };
                 bytes += change.bytes();
                 round.changes.push(change);

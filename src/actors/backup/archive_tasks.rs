@@ -1,12 +1,12 @@
-//! What an operator does with the archive of a table: turns it on and off, checks it, and restores
-//! a time from it.
+//! An operator's tasks for an archive: turning it on and off, verifying it, and point-in-time
+//! recovery.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::archives::{OpenArchive, attend, begin_archive, configure, find, is_on, open, open_place};
+use super::archives::{OpenArchive, maintain_archive, begin_archive, configure, find, is_on, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
 use super::lost_archives::{is_lost, replace};
@@ -20,10 +20,11 @@ use crate::messages::archive::ListArchives;
 use crate::messages::backup::BackupSummary;
 use crate::messages::cluster::View;
 
-/// The first base is not waited for any longer once it has stood still for this time.
+/// The wait for the first base ends after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Archives a table for so many days, or no more. It returns once a time can be restored.
+/// Archives a table with a retention of `days`, or stops for `None`. A new archive is awaited until
+/// it has a restorable time.
 pub(super) async fn set_archive(
     backups: &Backups,
     name: &str,
@@ -47,7 +48,7 @@ pub(super) async fn set_archive(
         }
         (present, None) => {
             if present.is_some() {
-                // It takes the last changes along, but has to end also where its place is gone.
+                // Archive the last changes if possible. Turning off must work without the location.
                 let _ = archives_of(backups, name, Some(backups.now_ms())).await;
             }
             configure(backups, table, None).await?;
@@ -65,7 +66,7 @@ pub(super) async fn set_archive(
 async fn first_base(backups: &Backups, id: u64) -> Result<(), BackupError> {
     let ((place, _), mut moved) = (open_place(backups).await?, Instant::now());
     while moved.elapsed() < STALL_TIMEOUT {
-        if attend(backups, &place, id, false).await? {
+        if maintain_archive(backups, &place, id, false).await? {
             moved = Instant::now();
         }
         if open(backups, &place, id).await?.is_some_and(|archive| archive.head.heading.timeline.latest_ms().is_some()) {
@@ -89,14 +90,14 @@ pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<Back
     Ok(summary)
 }
 
-/// Reads all segments. If one is damaged, an archive that goes on is made to begin a new base.
+/// Reads all segments. If one is damaged and the archive is on, this starts a new base.
 async fn inspect(backups: &Backups, OpenArchive { id, chain, head }: OpenArchive) -> Result<Inspection, BackupError> {
     let found = backups.blocking(move || chain.inspect(&head)).await??;
     if found.last_damaged.is_some() && is_on(backups, id) {
         backups.archive(id).damaged_segment.set(found.last_damaged);
         // If this round fails, a later one records the damage.
         if let Ok((place, _)) = open_place(backups).await {
-            let _ = attend(backups, &place, id, true).await;
+            let _ = maintain_archive(backups, &place, id, true).await;
         }
     }
     Ok(found)
@@ -110,7 +111,7 @@ async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Re
     Ok(found)
 }
 
-/// The archive that holds this time of a table; without a time, its latest one.
+/// Finds the archive of a table that covers `at_ms`, or its latest restorable time for `None`.
 pub(super) async fn holding(
     backups: &Backups,
     name: &str,
@@ -127,7 +128,7 @@ pub(super) async fn holding(
             }
             held.insert(0, [from, until]);
         }
-        // An earlier archive has no latest time of this table.
+        // The latest time must not come from an archive older than the current one.
         if at_ms.is_none() && is_on(backups, archive.id) {
             break;
         }
@@ -139,7 +140,7 @@ pub(super) async fn holding(
     })
 }
 
-/// The archive with this id, if it holds the time. No other archive of a `table` stands in for it.
+/// Opens the archive `id` if it covers the time. No other archive of `table` is tried.
 pub(super) async fn holding_by_id(
     backups: &Backups,
     table: &TableName,
@@ -156,7 +157,7 @@ pub(super) async fn holding_by_id(
     Err(ArchiveError::TimeNotHeld { table, at_ms, spans }.into())
 }
 
-/// Reads all that the time needs.
+/// Reads the segments that `at_ms` needs, and returns the table's entries at that time.
 pub(super) async fn replay(
     backups: &Backups,
     archive: OpenArchive,
@@ -174,7 +175,7 @@ pub(super) async fn replay(
     }
 }
 
-/// Asks for a new table that holds what an archived one held at a time.
+/// A request to restore an archived table at a point in time, as a new table.
 pub(super) struct TimeRestoreRequest<'a> {
     pub(super) table: &'a str,
     pub(super) target: &'a str,

@@ -1,7 +1,7 @@
-//! Looks after the archives in this node's place for backups.
+//! Maintains the archives in this node's backup location.
 //!
-//! The node that has written an archive's last segment writes the next one. Others that share the
-//! place step in when the archive stands still. Two that write at once do no harm.
+//! The node that wrote an archive's last segment writes the next one. Other nodes that share the
+//! location take over when the archive stalls. Two concurrent writers do no harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -25,13 +25,14 @@ use crate::messages::archive::{ArchiveSummary, ListArchives};
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
-/// The time between two looks for archives that have ended.
+/// The interval between two checks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Another node steps in after so many intervals.
+/// Another node takes over after this many archive intervals without progress.
 const TAKEOVER_INTERVALS: u32 = 3;
 
-/// A request waits so long for an archive to reach its time, and longer while long logs are read.
+/// How long a request waits for an archive to reach its time. Progress on a backlog extends the
+/// wait.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 
 /// An archive that can be read.
@@ -41,7 +42,7 @@ pub(super) struct OpenArchive {
     pub(super) head: Head,
 }
 
-/// Works for as long as the node runs.
+/// Advances the archives for as long as the node runs.
 pub(super) async fn keep_archives(backups: Rc<Backups>) {
     let mut tidied = Instant::now();
     loop {
@@ -62,8 +63,7 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
     }
 }
 
-/// Deletes from this node's log what no archive will fetch, also while the location does not
-/// answer.
+/// Deletes the log entries that no archive will fetch, even while the location is unreachable.
 pub(super) async fn keep_log(backups: Rc<Backups>) {
     let is_finished = |id: u64| {
         let known = backups.archives.borrow().get(&id).cloned();
@@ -94,13 +94,13 @@ async fn look(backups: &Backups) -> Result<(), BackupError> {
         let (place, ids) = open_place(backups).await?;
         fail_unseen(backups, &ids, &ArchiveError::Vanished.into());
         for id in ids {
-            // Why one has failed was said where it did.
-            has_more |= attend(backups, &place, id, false).await.unwrap_or(false);
+            // `maintain_archive` has already recorded the error.
+            has_more |= maintain_archive(backups, &place, id, false).await.unwrap_or(false);
         }
         if !has_more {
             return Ok(());
         }
-        // Requests get their share, but the archive has to keep up with them.
+        // Pause in favour of client requests, but briefly, because the archive must keep up.
         sleep(began.elapsed() / 4).await;
     }
 }
@@ -130,7 +130,7 @@ pub(super) async fn configure(
     changed.map(|_| ()).map_err(|error| BackupError::TableNotChanged { table: table.name.clone(), error })
 }
 
-/// The place, and the archives in it.
+/// Opens the backup location, and returns it with the ids of its archives.
 pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u64>), BackupError> {
     let place = backups.location()?;
     let opened = backups.blocking(move || {
@@ -140,7 +140,7 @@ pub(super) async fn open_place(backups: &Backups) -> Result<(Arc<Folder>, Vec<u6
     opened.await?.map_err(BackupError::from)
 }
 
-/// Finds out where an archive ends now; `None`: it has no segment.
+/// Opens an archive at its current head. Returns `None` if it has no segment.
 pub(super) async fn open(backups: &Backups, place: &Arc<Folder>, id: u64) -> Result<Option<OpenArchive>, BackupError> {
     let (place, known) = (Arc::clone(place), backups.archive(id).head.borrow().clone());
     let opened = backups.blocking(move || {
@@ -150,8 +150,9 @@ pub(super) async fn open(backups: &Backups, place: &Arc<Folder>, id: u64) -> Res
     opened.await?.map_err(BackupError::from)
 }
 
-/// Does what is due for one archive. Returns whether more is due at once.
-pub(super) async fn attend(
+/// Runs a round for one archive, or deletes it, if either is due. Returns whether another round
+/// should follow at once.
+pub(super) async fn maintain_archive(
     backups: &Backups,
     place: &Arc<Folder>,
     id: u64,
@@ -159,7 +160,7 @@ pub(super) async fn attend(
 ) -> Result<bool, BackupError> {
     let known = backups.archive(id);
     let _turn = known.turn.lock().await;
-    let attended = attend_in_turn(backups, place, (id, &known), is_waiting).await;
+    let attended = maintain_locked(backups, place, (id, &known), is_waiting).await;
     match &attended {
         Ok(_) => drop(known.failure.take()),
         Err(error) => known.fail(error),
@@ -167,7 +168,7 @@ pub(super) async fn attend(
     attended
 }
 
-async fn attend_in_turn(
+async fn maintain_locked(
     backups: &Backups,
     place: &Arc<Folder>,
     (id, known): (u64, &KnownArchive),
@@ -198,8 +199,8 @@ pub(super) fn is_open(backups: &Backups, last: &Heading) -> bool {
     last.cluster == backups.parts.cluster && next_heading(backups, last).is_some()
 }
 
-/// What the next segment says; `None` if the archive has ended. The archive of a dropped table goes
-/// on until it has the last changes, for as many days as it is kept.
+/// Returns the heading of the next segment, or `None` if the archive has ended. The archive of a
+/// dropped table continues until it has the last changes, at most for its retention period.
 fn next_heading(backups: &Backups, last: &Heading) -> Option<Heading> {
     let (view, now_ms) = (backups.view(), backups.now_ms());
     let next = Heading { writer: view.local.clone(), ..last.clone() };
@@ -216,8 +217,8 @@ fn kept_ms(heading: &Heading) -> u64 {
     heading.table.settings.later.archive.map_or(0, |archive| u64::from(archive.days) * 86_400_000)
 }
 
-/// An archive that has ended stays for its days. A node that has just started deletes none, because
-/// it may know neither the tables nor the time.
+/// Deletes an ended archive after its retention period. A node that has just started deletes none,
+/// because its tables and its clock may be out of date.
 async fn delete_if_outlived(
     backups: &Backups,
     place: &Arc<Folder>,
@@ -236,8 +237,8 @@ async fn delete_if_outlived(
     Ok(())
 }
 
-/// The archives that are asked for, those that are on last. One that cannot be read is an error
-/// only where no other one is found.
+/// Returns the requested archives, with the active ones last. An unreadable archive is an error
+/// only if it is active or no other one is found.
 pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<OpenArchive>, BackupError> {
     let (place, ids) = open_place(backups).await?;
     let (mut found, mut failure) = (Vec::new(), None);
@@ -310,8 +311,8 @@ async fn catch_up(
         && began.elapsed() + pause < CATCH_UP_MAX
     {
         sleep(pause).await;
-        // What is there can be restored from a place that is full, too.
-        let Ok(has_more) = attend(backups, place, archive.id, true).await else { break };
+        // Ignore the error, because the existing segments can be restored from a full location.
+        let Ok(has_more) = maintain_archive(backups, place, archive.id, true).await else { break };
         pause *= if has_more { 1 } else { 2 };
         let before_ms = heading.timeline.complete_ms;
         archive = open(backups, place, archive.id).await?.unwrap_or(archive);
@@ -326,7 +327,7 @@ pub(super) fn is_on(backups: &Backups, id: u64) -> bool {
     backups.view().tables.iter().any(|table| table.archive_id() == Some(id))
 }
 
-/// Tables whose archive is not in this node's place are listed too.
+/// Lists the archives, including those of tables that are archived in another node's location.
 pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<ArchiveSummary>, BackupError> {
     let found = if backups.parts.place.is_some() { find(backups, asked).await? } else { Vec::new() };
     let view = backups.view();
@@ -353,7 +354,7 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
     Ok(here.chain(elsewhere).collect())
 }
 
-/// What an archive lacks for good.
+/// Describes a permanent loss in an archive.
 fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
     if let Some(segment) = timeline.damaged_segment() {
         return Some(format!(
@@ -364,7 +365,7 @@ fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
     Some(format!("a gap: the changes between {} and the drop of the table were lost", utc(until_ms)))
 }
 
-/// The archive of a single node, with a clock that the tests turn.
+/// Tests of a single node's archive, with a manual clock.
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! Takes backups, checks, restores and deletes them, and keeps instants for those that other nodes
-//! take. It also keeps the archives of tables, and carries out exports and imports.
+//! The actor that takes, verifies, restores and deletes backups, and holds snapshots for the
+//! backups of other nodes. It also maintains the archives of tables, and runs exports and imports.
 //!
 //! ```text
 //!   operator ── StartBackupTask ──▶ BackupManager
@@ -8,8 +8,8 @@
 //!                                     └─ packs, and last a manifest ──▶ backup.directory
 //! ```
 //!
-//! It decides nothing about versions. If it dies, no backup comes of what was begun. What other
-//! nodes keep for it is released once it has not been read for ten minutes.
+//! The manager decides nothing about versions. If it dies, its unfinished backup does not exist.
+//! Other nodes release their snapshots after ten minutes without a read.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use super::peer_tasks::peer_tasks;
 use super::pending_backups::{self, ClientRequest};
 use super::resume_restore::{self, Resumptions};
 use super::run_task::{list, list_foreign, run_task, show, unreadable};
-use super::scheduled::{LOOK_INTERVAL as SCHEDULE_LOOK_INTERVAL, Scheduled};
+use super::scheduled::{POLL_INTERVAL as SCHEDULE_POLL_INTERVAL, Scheduled};
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, health, lost_archives, mount_guard, own_log};
@@ -45,24 +45,24 @@ use crate::messages::cluster::ViewChanged;
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
 
-/// So many tasks are remembered.
+/// Finished tasks are forgotten once this many tasks are known.
 const TASKS_MAX: usize = 32;
 
 /// A request that would open more tasks is refused. DynamoDB allows as many imports.
 const OPEN_TASKS_MAX: usize = 50;
 
-/// The time between two looks for instants that are not read any more.
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval between two checks for snapshots that are not read any more.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// When a node first looks for backups that a client was promised, and how often after that.
-const PENDING_FIRST_LOOK: Duration = Duration::from_secs(10);
+/// The delay before the first check for pending backups. `PENDING_INTERVAL` separates the later
+/// ones.
+const PENDING_FIRST_DELAY: Duration = Duration::from_secs(10);
 const PENDING_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Looks after backups.
+/// The actor that runs this node's backup, archive and transfer tasks.
 pub struct BackupManager(Rc<Backups>);
 
 impl BackupManager {
-    /// Begins when it is told to.
     pub fn new(parts: BackupParts) -> Self {
         Self(Rc::new(Backups::new(parts)))
     }
@@ -79,7 +79,7 @@ impl BackupManager {
     }
 }
 
-/// A task that is known already needs no room, because its request is a repetition.
+/// Enforces the limit on open tasks. A known task passes, because its request is a retry.
 fn check_room(backups: &Backups, number: u64) -> Result<(), AdminError> {
     let tasks = backups.tasks.borrow();
     let open = tasks.values().filter(|(_, progress)| !progress.is_over()).count();
@@ -104,7 +104,7 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
     });
 }
 
-/// Goes on with the promised backups whose node has stopped.
+/// Resumes the pending backups whose node has stopped.
 async fn resume_pending(backups: &Rc<Backups>) {
     let notes = pending_backups::abandoned(backups).await;
     for note in notes.inspect_err(|error| debug!(%error, "unfinished backups cannot be looked for")).unwrap_or_default()
@@ -119,14 +119,14 @@ async fn resume_pending(backups: &Rc<Backups>) {
 }
 
 async fn watch_pending(backups: Rc<Backups>) {
-    sleep(PENDING_FIRST_LOOK).await;
+    sleep(PENDING_FIRST_DELAY).await;
     loop {
         resume_pending(&backups).await;
         sleep(PENDING_INTERVAL).await;
     }
 }
 
-/// Does the `work` of a task, unless there is one with this number.
+/// Spawns the `work` of a task, unless a task with this number exists.
 fn spawn_task(
     backups: &Rc<Backups>,
     number: u64,
@@ -151,9 +151,9 @@ impl Actor for BackupManager {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        ctx.run_interval(LOOK_INTERVAL, |manager, _| manager.0.snapshots.release_unread());
+        ctx.run_interval(POLL_INTERVAL, |manager, _| manager.0.snapshots.release_unread());
         let mut resumptions = Resumptions::default();
-        ctx.run_interval(resume_restore::LOOK_INTERVAL, move |Self(backups), _| {
+        ctx.run_interval(resume_restore::POLL_INTERVAL, move |Self(backups), _| {
             for restore in resumptions.due(backups) {
                 start(backups, backups.draw(), BackupTask::Resume { restore });
             }
@@ -165,7 +165,7 @@ impl Actor for BackupManager {
         ctx.spawn(health::monitor(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(watch_pending(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
-            ctx.run_interval(SCHEDULE_LOOK_INTERVAL, move |manager, _| {
+            ctx.run_interval(SCHEDULE_POLL_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
                 actix::spawn(async move { scheduled.look(&backups).await });
             });
@@ -270,7 +270,7 @@ impl Handler<StartBackupTask> for BackupManager {
     }
 }
 
-/// Of a task of another node it is known that it is not over, and no more.
+/// For a task on another node, the reply says only that it is still running.
 impl Handler<DescribeBackupTask> for BackupManager {
     type Result = ResponseFuture<Result<Option<BackupProgress>, AdminError>>;
 

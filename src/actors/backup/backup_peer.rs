@@ -1,4 +1,4 @@
-//! Another member, as backups speak to it.
+//! The recipients of backup messages at another member.
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
@@ -9,7 +9,7 @@ use crate::messages::backup::{
 };
 use crate::messages::together::Together;
 
-/// Where the messages about backups go at another member.
+/// The handle for sending backup messages to one member.
 #[derive(Clone)]
 pub struct BackupPeer {
     pub(super) pause_writes: Recipient<Together<PauseWrites>>,
@@ -26,7 +26,7 @@ pub struct BackupPeer {
 }
 
 impl BackupPeer {
-    /// The recipients of an actor that takes all of them.
+    /// Returns the handle for an actor that accepts all of these messages.
     pub fn of<A>(peer: &Addr<A>) -> Self
     where
         A: Actor

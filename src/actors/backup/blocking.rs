@@ -3,9 +3,9 @@
 /// Where blocking work runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocking {
-    /// On threads that are there for it.
+    /// On tokio's threads for blocking work.
     Threads,
-    /// On the thread of the actor that asks, at once: a simulation has no other.
+    /// Inline on the calling actor's thread, because a simulation has only one.
     AtOnce,
 }
 
@@ -14,7 +14,7 @@ pub enum Blocking {
 pub use Blocking as Aside;
 
 impl Blocking {
-    /// What `work` returns; `None`: it has panicked.
+    /// Runs `work`. Returns `None` if it panicked.
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {
             Self::Threads => tokio::task::spawn_blocking(work).await.ok(),

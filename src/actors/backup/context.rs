@@ -1,4 +1,5 @@
-//! What the tasks of a `BackupManager` share: the cluster as it is, and the actors they ask.
+//! The state that the tasks of a `BackupManager` share: the cluster view and other actors'
+//! addresses.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -42,19 +43,19 @@ use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Storage};
 /// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
 const TRANSFERS_AT_ONCE: usize = 2;
 
-/// What a `BackupManager` is told.
+/// The settings and dependencies of a `BackupManager`.
 pub struct BackupParts {
-    /// The cluster as it is at the start.
+    /// The cluster view at startup.
     pub view: Arc<View>,
-    /// Stands for the cluster in backups.
+    /// The cluster's id, as backups record it.
     pub cluster: String,
     /// Where the backups are.
     pub place: Option<BackupLocation>,
-    /// The backups that are taken by themselves.
+    /// The schedule of automatic backups.
     pub schedule: Option<Schedule>,
     /// This node's shards.
     pub shards: Vec<Recipient<DeleteNothing>>,
-    /// The same shards, which log changes.
+    /// The same shards, to confirm that they log changes.
     pub logging: Vec<Recipient<ConfirmLogging>>,
     /// The time between two segments of an archive.
     pub archive_interval: Duration,
@@ -64,32 +65,30 @@ pub struct BackupParts {
     pub rates: [u64; 2],
     /// Where the buckets of exports and imports are.
     pub buckets: Option<BackupLocation>,
-    /// A folder for what does not fit into memory.
+    /// A folder for temporary files.
     pub scratch: PathBuf,
     /// For writes to this node's storage.
     pub commit: Arc<dyn CommitterSource>,
-    /// Where writes of clients begin on this node.
+    /// The gate that client writes pass on this node.
     pub gate: Arc<WriteGate>,
     /// The partitions that this node has lost with its disk.
     pub unfilled: Arc<Unfilled>,
-    /// What this node stores.
+    /// This node's storage.
     pub storage: Arc<dyn Storage>,
-    /// Where disks are waited for.
+    /// Where blocking work runs.
     pub aside: Blocking,
     /// Creates tables.
     pub tables: Recipient<ChangeTables>,
-    /// The wall clock.
     pub wall: WallClock,
-    /// Seeds names that are drawn.
+    /// The seed for random ids.
     pub seed: u64,
     /// Records travel to other nodes in slices that fit into frames of this size.
     pub frame_max_bytes: usize,
-    /// Where it counts.
     pub metrics: Metrics,
 }
 
 impl BackupParts {
-    /// Those of a node with these shards.
+    /// Collects the parts for a node with these shards.
     pub fn of<S>(blueprint: &Blueprint, view: &Arc<View>, shards: &[Addr<S>], tables: Recipient<ChangeTables>) -> Self
     where
         S: Actor<Context = Context<S>> + Handler<DeleteNothing> + Handler<ConfirmLogging>,
@@ -121,25 +120,23 @@ impl BackupParts {
             tables,
             wall: Arc::clone(&blueprint.wall),
             frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
-            // No two lives of a node have the same.
+            // The seed differs for every start of a node.
             seed: blueprint.replica.directory ^ blueprint.replica.epoch,
             metrics: blueprint.metrics.clone(),
         }
     }
 }
 
-/// Where a restored item goes, and how it is looked at.
+/// The recipients through which a restore writes and verifies items.
 #[derive(Clone)]
 pub struct RestoreClients {
-    /// Writes.
     pub put: Recipient<Together<Put>>,
-    /// Reads.
     pub get: Recipient<Together<Get>>,
     /// Reads whole tables.
     pub scan: Recipient<Scan>,
 }
 
-/// A worker runs: tables can be restored through it.
+/// Tells the manager that a worker is running, through which tables can be restored.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct AttachClients(pub RestoreClients);
@@ -153,7 +150,7 @@ pub(super) struct Backups {
     pub(super) snapshots: Rc<Snapshots>,
     pub(super) rng: RefCell<StdRng>,
     pub(super) tasks: RefCell<BTreeMap<u64, (BackupTask, Rc<Progress>)>>,
-    /// One task at a time works with the folder.
+    /// Serializes the tasks that use the backup folder.
     pub(super) turn: Mutex<()>,
     /// Held while a new transfer is counted and registered, so that none slips past the limit.
     pub(super) transfer_intake: Mutex<()>,
@@ -164,7 +161,7 @@ pub(super) struct Backups {
     pub(super) log_reads: RefCell<BTreeMap<u64, Instant>>,
     /// When this node last found a gap in each table's archive, in ms since the Unix epoch.
     pub(super) gaps: RefCell<BTreeMap<TableName, u64>>,
-    /// The failures that no later backup has made up for, by the tables that were asked for.
+    /// The failures that no later backup has made up for, keyed by the requested tables.
     pub(super) failed_backups: RefCell<BTreeMap<Vec<String>, FailedBackup>>,
     pub(super) started: Instant,
     writes: Mutex<Writes>,
@@ -176,7 +173,7 @@ pub(super) struct FailedBackup {
     pub(super) reason: String,
 }
 
-/// The way to this node's storage, for one batch at a time.
+/// Commits to this node's storage, one batch at a time.
 struct Writes {
     committer: Box<dyn Committer>,
     outcome: mpsc::UnboundedReceiver<CommitOutcome>,
@@ -186,17 +183,17 @@ struct Writes {
 /// What this node remembers of an archive.
 pub(super) struct KnownArchive {
     pub(super) head: RefCell<Option<Head>>,
-    /// When it was last seen to become more complete.
+    /// When the archive was last seen to advance.
     pub(super) moved: Cell<Instant>,
-    /// The last time that can be restored, or when it was first seen without one.
+    /// The latest restorable time, or when the archive was first seen without one.
     pub(super) latest_ms: Cell<Option<u64>>,
-    /// What held up the last round, which may have added a segment all the same.
+    /// What held up the last round, which may still have added a segment.
     pub(super) problem: RefCell<Option<String>>,
-    /// Why this node's last look at the archive has failed as a whole.
+    /// Why this node's last attempt to advance the archive failed entirely.
     pub(super) failure: RefCell<Option<String>>,
     /// The last segment that this node has found damaged.
     pub(super) damaged_segment: Cell<Option<u64>>,
-    /// One round at a time.
+    /// Serializes the rounds.
     pub(super) turn: Mutex<()>,
 }
 
@@ -207,7 +204,7 @@ impl KnownArchive {
         }
     }
 
-    /// The most serious thing that holds the archive up.
+    /// Returns the most serious reason why the archive does not advance.
     pub(super) fn obstacle(&self) -> Option<String> {
         self.failure.borrow().clone().or_else(|| self.problem.borrow().clone())
     }
@@ -287,8 +284,8 @@ impl Backups {
         self.gaps.borrow_mut().insert(table.clone(), self.now_ms());
     }
 
-    /// Remembers for `status` how a backup of these tables, or of all, has ended. A request that
-    /// was refused for a mistake in it is not a failure of the node.
+    /// Records the outcome of a backup for `status`. Empty `tables` means all tables. An invalid
+    /// request does not count as a failure of the node.
     pub(super) fn note_backup(&self, tables: &[String], error: Option<&BackupError>) {
         use FailureKind::{BackupInUse, Invalid, TableInUse, TableNotFound};
         let mut failed = self.failed_backups.borrow_mut();
@@ -314,7 +311,7 @@ impl Backups {
         let Writes { committer, outcome, ticket } = &mut *self.writes.lock().await;
         *ticket += 1;
         committer.submit(*ticket, batch);
-        // The outcome of a commit that was given up may come first.
+        // The outcome of a cancelled commit may come first.
         while let Some(told) = outcome.recv().await {
             if told.last == *ticket {
                 return told.result.map_err(BackupError::from);
@@ -352,8 +349,9 @@ impl Backups {
         &self.parts.tables
     }
 
-    /// Whether the view has all that was agreed on before this node started. The first call
-    /// proposes an empty change, because a node that was killed may have forgotten the last ones.
+    /// Whether the view has all changes that were committed before this node started. The first
+    /// call proposes an empty change, because a node that was killed may have forgotten the last
+    /// ones.
     pub(super) async fn catch_up_with_metadata(&self) -> bool {
         if !self.has_caught_up.get() {
             let change = TableChange::Guarded { bindings: Vec::new(), changes: Vec::new() };

@@ -1,4 +1,4 @@
-//! Why a task of the backup manager fails, and the kind of failure that its user is told.
+//! The errors of backup tasks, and the `FailureKind` that each is reported as.
 
 use actix::MailboxError;
 use thiserror::Error;

@@ -12,7 +12,7 @@ use crate::calendar::utc;
 use crate::item::TableSchema;
 use crate::messages::admin::BACKUP_WARNING;
 
-/// A scheduled backup is overdue after two intervals and this time, in which it can be taken.
+/// A scheduled backup is overdue after two intervals plus this time for taking it.
 const BACKUP_ALLOWANCE_S: u64 = 3_600;
 
 /// An archive is behind after three intervals and this time. A table without writes gets a segment
@@ -22,7 +22,7 @@ const LAG_ALLOWANCE: Duration = Duration::from_secs(600);
 /// How long `status` mentions a gap in an archive.
 const GAP_SHOWN_MS: u64 = 86_400_000;
 
-/// Runs for as long as the node does. It never waits for the location, which may hang.
+/// Runs for as long as the node does. It never accesses the location, because that may hang.
 pub(super) async fn monitor(backups: Rc<Backups>) {
     loop {
         publish(&backups);

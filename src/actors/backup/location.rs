@@ -15,10 +15,9 @@ use crate::storage::{Batch, Persist, Space, Storage};
 /// A client is waiting for the answer, so a request to a bucket is repeated only for this long.
 const BRIEF_RETRY_TIME: Duration = Duration::from_secs(3);
 
-/// Begins what a node remembers of the folders that its cluster has written to.
+/// The key prefix under which a node records the folders that its cluster has written to.
 const KNOWN_PREFIX: &[u8] = b"backup-folder/";
 
-/// A folder, or a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupLocation {
     /// A folder of this machine.
@@ -32,7 +31,7 @@ pub enum BackupLocation {
 pub use BackupLocation as Place;
 
 impl BackupLocation {
-    /// The one that the configuration names.
+    /// Returns the configured backup location.
     #[must_use]
     pub fn configured(config: &Config) -> Option<Self> {
         match config.backup_bucket() {
@@ -41,14 +40,14 @@ impl BackupLocation {
         }
     }
 
-    /// Where the buckets of exports and imports are: on the server if the configuration has a key
-    /// for one, and else beside the backups.
+    /// Returns where the buckets of exports and imports are: on the S3 server if a key for one is
+    /// configured, and otherwise beside the backups.
     #[must_use]
     pub fn of_buckets(config: &Config) -> Option<Self> {
         Self::on_server(config, "", "").or_else(|| Self::configured(config))
     }
 
-    /// Opens a bucket of [`of_buckets`](Self::of_buckets). None is ever created on a server.
+    /// Opens a bucket in [`of_buckets`](Self::of_buckets). `creates` has no effect on an S3 server.
     pub(super) fn open_bucket(self, name: &str, creates: bool) -> Result<Folder, FolderError> {
         match self {
             Self::Folder(_) => self.open()?.as_bucket(name, creates),
@@ -72,7 +71,7 @@ impl BackupLocation {
         Some(Self::Bucket(settings, backup.s3_key_file.clone()?))
     }
 
-    /// Opens it. This waits for the disk.
+    /// Opens the location. This blocks on the disk.
     fn open(&self) -> Result<Folder, FolderError> {
         self.open_with(None)
     }
@@ -99,8 +98,8 @@ fn credential_in(key_file: &Path) -> Result<Box<dyn Fn() -> AwsCredential + Send
     }))
 }
 
-/// A location, with this node's memory of whether it was written to. A folder that was, and is
-/// empty now, is refused even for reading, because its disk may not be mounted. All calls block.
+/// A location, with this node's record of whether it was written to. A used folder that is now
+/// empty is refused even for reading, because its disk may not be mounted. All calls block.
 #[derive(Clone)]
 pub(super) struct GuardedLocation {
     pub(super) location: BackupLocation,
@@ -108,12 +107,12 @@ pub(super) struct GuardedLocation {
 }
 
 impl GuardedLocation {
-    /// Opens it for a task, which waits minutes for a bucket that is busy.
+    /// Opens the location for a task, which retries a busy bucket for minutes.
     pub(super) fn open(&self) -> Result<Folder, FolderError> {
         self.guarded(self.location.open()?)
     }
 
-    /// Opens it to answer a client, which learns of an outage within seconds.
+    /// Opens the location for a waiting client, which learns of an outage within seconds.
     pub(super) fn open_briefly(&self) -> Result<Folder, FolderError> {
         self.guarded(self.location.open_with(Some(BRIEF_RETRY_TIME))?)
     }
@@ -125,7 +124,7 @@ impl GuardedLocation {
         Ok(folder)
     }
 
-    /// Opens it for writing. A folder without a marker gets one, unless it `is_used` already.
+    /// Opens the location for writing. A folder without a marker gets one, unless it `is_used`.
     pub(super) fn open_and_mark(&self, is_used: bool) -> Result<Folder, BackupError> {
         let folder = self.location.open()?;
         if self.path().is_some() {
@@ -140,7 +139,8 @@ impl GuardedLocation {
         Some(std::path::absolute(self.path()?).ok()?.components().collect::<PathBuf>().display().to_string())
     }
 
-    /// A node that cannot read its memory assumes that the folder was written to.
+    /// Whether the folder was written to. If the record cannot be read, the node assumes that it
+    /// was.
     pub(super) fn is_used(&self) -> bool {
         self.key().is_some_and(|key| !matches!(self.storage.get(Space::Meta, &key), Ok(None)))
     }
@@ -154,7 +154,7 @@ impl GuardedLocation {
         Ok(())
     }
 
-    /// Does not create a folder that is missing.
+    /// Records the folder as used if it has a marker or a backup. A missing folder is not created.
     pub(super) fn remember_if_marked(&self) -> Result<(), BackupError> {
         if self.path().is_some_and(Path::is_dir) {
             self.location.open()?.refuse_if_exchanged()?;

@@ -1,9 +1,9 @@
 //! Begins a new archive of a table whose archive was lost with a node.
 //!
 //! The node that writes an archive reads every member's log in each interval. A member whose log is
-//! not read asks all members whether their locations have the archive. If none has, the first by
-//! name that has a location begins a new one. It gets a new id, so that the old one ends should its
-//! node come back, and two archives never share the logs.
+//! not read asks all members whether their locations have the archive. If none has it, the first
+//! member by name that has a location begins a new one. That gets a new id, so the old archive ends
+//! if its node comes back, and two archives never share the logs.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use crate::item::{Archiving, TableSchema};
 use crate::messages::archive::{ArchivePresence, ChangeLogError, FindArchive};
 use crate::messages::backup::FailureKind;
 
-/// An archive is unattended after this many intervals. A node that shares the location steps in
+/// An archive is unattended after this many intervals. A node that shares the location takes over
 /// sooner.
 const UNATTENDED_INTERVALS: u32 = 6;
 
-/// How many intervals to wait for a member that may have the archive and cannot tell. Replacing the
-/// archive leaves a gap, while the member could still fetch all changes from the logs.
+/// How many intervals to wait for a member that may have the archive and does not reply. Replacing
+/// the archive leaves a gap, whereas that member could still fetch all changes from the logs.
 const DOUBT_INTERVALS: u32 = 60;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,8 +54,8 @@ pub(super) async fn replace_lost_archives(backups: Rc<Backups>) {
     }
 }
 
-/// Another node writes the archive again. If this node sees the archive, its own rounds say whether
-/// it fails here.
+/// Clears the failure, because another node writes the archive again. If this node sees the
+/// archive, its own rounds decide whether it fails here.
 fn forget_failure(backups: &Backups, id: u64) {
     if let Some(known) = backups.archives.borrow().get(&id).filter(|known| known.head.borrow().is_none()) {
         known.failure.take();
@@ -79,15 +79,15 @@ async fn replace_if_lost(
     }
     let waits_for_all = unattended < backups.parts.archive_interval * DOUBT_INTERVALS;
     if successor(&survey(backups, id).await, waits_for_all) == Some(&backups.view().local) {
-        // A try that fails leaves an empty archive behind, so the next one waits.
+        // A failed attempt leaves an empty archive behind, so delay the next one.
         backups.log_reads.borrow_mut().insert(id, Instant::now());
         replace(backups, table, days).await?;
     }
     Ok(())
 }
 
-/// Whether no member that can tell has the archive, and no node works on it. An operator who turns
-/// the archive on again does not want to wait for the other members.
+/// Whether no replying member has the archive, and no node works on it. This does not wait for
+/// silent members, because an operator has asked to turn the archive on again.
 pub(super) async fn is_lost(backups: &Backups, id: u64) -> bool {
     let answers = survey(backups, id).await;
     let is_certain = answers.iter().all(|(_, presence)| presence.is_some());
@@ -111,7 +111,7 @@ fn successor(answers: &[(NodeId, Option<ArchivePresence>)], waits_for_all: bool)
     first(Some(ArchivePresence::Missing)).filter(|_| !may_exist && !is_cut_off)
 }
 
-/// Each member's answer, in the order of their names; `None` from one that cannot tell.
+/// Returns each member's reply in name order, with `None` for an error or a timeout.
 async fn survey(backups: &Backups, archive: u64) -> Vec<(NodeId, Option<ArchivePresence>)> {
     let local = &backups.view().local.clone();
     let asked = backups.members().into_iter().map(|node| async move {
@@ -131,7 +131,7 @@ pub(super) async fn find_archive(backups: &Backups, asked: FindArchive) -> Resul
     own_presence(backups, asked.archive).await.map_err(|error| ChangeLogError::Storage { reason: error.to_string() })
 }
 
-/// It opens the location for writing, because an empty mount point proves nothing.
+/// Opens the location for writing, which runs the mount guard: an empty mount point proves nothing.
 async fn own_presence(backups: &Backups, id: u64) -> Result<ArchivePresence, BackupError> {
     if backups.parts.place.is_none() {
         return Ok(ArchivePresence::NoLocation);
@@ -144,7 +144,7 @@ async fn own_presence(backups: &Backups, id: u64) -> Result<ArchivePresence, Bac
     match open(backups, &place, id).await {
         Ok(Some(_)) => Ok(ArchivePresence::Present),
         Ok(None) => Ok(ArchivePresence::Missing),
-        // Not one of its segments is sound.
+        // All of its segments are damaged.
         Err(error) if error.kind() == FailureKind::Damaged => Ok(ArchivePresence::Missing),
         Err(error) => Err(error),
     }

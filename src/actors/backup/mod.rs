@@ -1,4 +1,4 @@
-//! Takes backups, keeps archives, and restores both. `src/backup` says what they are on a disk.
+//! Takes backups, maintains archives, and restores both. `src/backup` defines their files.
 
 mod archive_name;
 mod archive_round;

@@ -19,7 +19,7 @@ use crate::backup::Folder;
 use crate::messages::LinkError;
 use crate::messages::backup::ShareBackupFolder;
 
-/// A member that has not answered by then counts as one that knows nothing.
+/// A member that has not replied by then counts as not knowing the folder.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens the location for a new backup or archive, and marks it if it is a new folder.
@@ -61,7 +61,7 @@ pub(super) async fn answer_member(backups: &Backups, question: ShareBackupFolder
     answer.await.map_err(|_| LinkError::Stopped)
 }
 
-/// Remembers a folder that was marked while this node was down, or by an earlier version.
+/// Records a folder that was marked while this node was down, or by an earlier version.
 pub(super) async fn look_for_marker(backups: Rc<Backups>) {
     if let Ok(location) = backups.location() {
         // The first task that needs the folder reports why it cannot be used.

@@ -1,4 +1,4 @@
-//! This node's log of changes, as the node that archives them sees it. The shards write it.
+//! Serves this node's change log to the node that archives it. The shards write the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::storage::{Batch, ScanRange, Space, Storage};
 /// How many entries are read, or deleted, at once.
 pub(super) const PAGE: usize = 1_024;
 
-/// An answer is closed once it holds so many bytes: half of the smallest frame.
+/// The size at which a reply is cut off: half of the smallest frame.
 const PAGE_BYTES: u64 = 512 * 1024;
 
-/// Begins the key of the last segment for which entries of an archive were deleted.
+/// The key prefix for the last segment that has taken entries from this log, for each archive.
 const SEGMENT_PREFIX: &[u8] = b"archived/";
 
 /// The last changes of a dropped table wait this long for its archive, which is the longest time
@@ -37,7 +37,7 @@ fn failed(reason: impl ToString) -> ChangeLogError {
     ChangeLogError::Storage { reason: reason.to_string() }
 }
 
-/// The log of a table that was dropped is still shown, because no write is missing from it.
+/// Also serves the log of a dropped table, because no write is missing from it.
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
     let is_unfilled = !backups.parts.unfilled.partitions().is_empty();
     let page = read_page(backups, asked.archive, asked.after).await?;
@@ -87,7 +87,7 @@ fn page_of(storage: &dyn Storage, archive: u64, after: Option<&[u8]>) -> Result<
 pub(super) async fn forget_changes(backups: &Backups, asked: ForgetChanges) -> Result<(), ChangeLogError> {
     let (mut mark, mut deletes, mut bytes) = (Batch::default(), Batch::default(), 0);
     mark.put(Space::Meta, segment_key(asked.archive), asked.segment.to_be_bytes().to_vec());
-    // A full disk refuses the mark, and needs the deletes all the more.
+    // Commit the mark separately, because a full disk refuses it and still needs the deletes.
     let _ = backups.commit(mark).await;
     let prefix = log_entry::prefix(asked.archive);
     for key in asked.entries.into_iter().filter(|key| key.starts_with(&prefix)) {
@@ -101,7 +101,7 @@ pub(super) async fn forget_changes(backups: &Backups, asked: ForgetChanges) -> R
 }
 
 pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<HeldSlice, ChangeLogError> {
-    // The node has lost its disk since it showed its log in this round.
+    // The node has lost its disk since its log was read in this round.
     if backups.parts.unfilled.contains(asked.partition) {
         return Err(failed("it has lost its disk and is not filled yet"));
     }
@@ -119,13 +119,13 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
 struct Backlog {
     bytes: u64,
     newest_ms: u64,
-    /// The table went on without the archive, so no node will fetch the entries.
+    /// The archive was turned off or replaced, so no node will fetch the entries.
     is_turned_off: bool,
 }
 
-/// Counts the log anew, because writes that were refused have been counted too. Returns the
-/// archives in it that no table has now. The entries of those that were `orphaned` at the last call
-/// already are deleted, unless an archive still waits for the last changes of a dropped table.
+/// Recounts the log's size, because refused writes were counted too. Returns the archives in the
+/// log that belong to no table now. Deletes the entries of those that were already `orphaned` at
+/// the last call, unless an archive still waits for the last changes of a dropped table.
 pub(super) async fn tidy_up(
     backups: &Backups,
     orphaned: &BTreeSet<u64>,
@@ -162,7 +162,7 @@ async fn discard(backups: &Backups, archive: u64) -> Result<(), ChangeLogError> 
         if after.is_none() {
             return Ok(());
         }
-        // No archive has this segment: a node that asks later learns that changes are missing.
+        // No archive has this segment, so a later reader learns that changes are missing.
         forget_changes(backups, ForgetChanges { archive, segment: u64::MAX, entries }).await?;
     }
 }

@@ -1,4 +1,4 @@
-//! What other members do with backups at the moment.
+//! Finds out which backup tasks other members are running.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::backup::{BackupTask, ReadBackupWork};
 
-/// A member that has not answered by then is passed over.
+/// A member that has not replied by then is skipped.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The open tasks of the other members, with their numbers.
@@ -26,7 +26,7 @@ pub(super) async fn peer_tasks(backups: &Backups) -> Vec<(NodeId, u64, BackupTas
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Whether a node works on this task. One that is up and answers too late may do so.
+/// Whether a node runs this task. A reachable node that does not reply is assumed to run it.
 pub(super) async fn is_running_on(backups: &Backups, node: &NodeId, number: u64) -> bool {
     if *node == backups.view().local {
         return backups.tasks.borrow().get(&number).is_some_and(|(_, progress)| !progress.is_over());

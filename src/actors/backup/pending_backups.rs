@@ -35,7 +35,7 @@ pub(super) struct ClientRequest<'a> {
     pub(super) table: &'a str,
 }
 
-/// Takes a new backup. Its `progress` has a percentage as long as the request is accepted.
+/// Takes a new backup. `progress` has a percentage unless the request is refused.
 pub(super) async fn take_requested(
     backups: &Backups,
     ClientRequest { task, name, title, table }: ClientRequest<'_>,
@@ -104,7 +104,7 @@ pub(super) fn task_of(backups: &Backups, note: &PendingBackup) -> Option<BackupT
     Some(BackupTask::Create { name: note.name.to_string(), tables: vec![table], title: note.title.clone() })
 }
 
-/// The notes in this node's location on which no member that answers is working.
+/// Returns the pending backups in this node's location that no replying member is working on.
 pub(super) async fn abandoned(backups: &Backups) -> Result<Vec<PendingBackup>, BackupError> {
     let Ok(location) = backups.location() else { return Ok(Vec::new()) };
     let cluster = backups.cluster();

@@ -12,7 +12,7 @@ use crate::item::{RestoreOrigin, RestoreSource, TableId, TableName, TableSchema,
 use crate::messages::backup::BackupSummary;
 use crate::messages::cluster::View;
 
-/// Asks for tables of a backup.
+/// A request to restore tables from a backup.
 pub(super) struct RestoreRequest<'a> {
     pub(super) backup: &'a str,
     /// Each table with its new name. An empty list asks for all tables under their own names.

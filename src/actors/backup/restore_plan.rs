@@ -1,4 +1,4 @@
-//! Decides what a restore does with each of its tables, and which changes of the metadata say so.
+//! Decides what a restore does with each of its tables, and builds the metadata changes for it.
 //!
 //! ```text
 //!   no table ── claim ──▶ restoring, run 1 ── conclude ──▶ served
@@ -15,9 +15,9 @@ use super::error::RestoreError;
 use crate::item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableId, TableSchema};
 use crate::metadata::TableChange;
 
-/// A table that is asked for.
+/// A table to restore.
 pub(super) struct Target {
-    /// It has the new name, and the expiry of the original.
+    /// The schema, with the new name and the expiry settings of the original.
     pub(super) schema: TableSchema,
     pub(super) origin: RestoreOrigin,
 }
@@ -32,7 +32,7 @@ pub(super) struct Run {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
     Missing,
-    /// `kv` is always there. It is restored in place, if it is empty.
+    /// `kv` always exists. It is restored in place if it is empty.
     BuiltIn,
     /// An earlier run may have written some of its items.
     Unfinished,
@@ -56,8 +56,9 @@ pub(super) fn unfinished(tables: &[TableSchema]) -> BTreeSet<u64> {
 }
 
 impl Run {
-    /// `present` has the target's name. A request repeats a restore, and does not collide with it,
-    /// if that was among the `unfinished` ones when the request arrived.
+    /// Plans one table. `present` is the existing table with the target's name. A request repeats
+    /// an earlier restore, instead of colliding with it, if that restore was `unfinished` when the
+    /// request arrived.
     pub(super) fn plan(
         &self,
         Target { mut schema, origin }: Target,
@@ -120,7 +121,7 @@ pub(super) fn claim(tables: &[PlannedTable]) -> TableChange {
     TableChange::Guarded { bindings, changes }
 }
 
-/// Has a claimed table served, now that it holds all of its `items`.
+/// Returns the change that puts a claimed table into service, once it holds all `items`.
 pub(super) fn conclude(table: &TableSchema, items: u64) -> TableChange {
     let record = amended(table, |restore| (restore.items, restore.last_error) = (Some(items), None));
     TableChange::configure_bound(table, vec![record, SettingChange::Restored])

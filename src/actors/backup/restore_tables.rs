@@ -1,5 +1,5 @@
-//! Carries out the plan of a restore or an import: claims the tables, checks the source, fills each
-//! table, and has it served.
+//! Executes the plan of a restore or an import: claims the tables, checks the source, fills each
+//! table, and puts it into service.
 //!
 //! Checking a source takes as long as reading it. So the tables are created first, and clients see
 //! that they are coming. They are dropped again if the check fails.
@@ -25,8 +25,8 @@ use crate::metadata::{CommandError, TableChange};
 /// How long this node may take to hear of a change that it has proposed.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause between two looks at the view.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// The interval at which the view is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The entries of each table of a plan, in its order.
 pub(super) type Sources = Vec<Box<dyn Entries>>;
@@ -35,7 +35,7 @@ pub(super) fn run_of(backups: &Backups, progress: &Progress) -> Run {
     Run { number: progress.number(), node: backups.view().local.to_string() }
 }
 
-/// Plans a restore that was asked for when the cluster looked like `asked_in`.
+/// Plans a restore. `asked_in` is the cluster view from when the request arrived.
 pub(super) async fn plan_restore(
     backups: &Backups,
     targets: Vec<Target>,
@@ -46,7 +46,7 @@ pub(super) async fn plan_restore(
         (backups.view(), run_of(backups, progress), restore_plan::unfinished(&asked_in.tables));
     let mut plan = Vec::with_capacity(targets.len());
     for mut target in targets {
-        // A restored table is not the table that was backed up.
+        // A restored table gets its own identity, and is not archived.
         let settings = &mut target.schema.settings;
         settings.created_ms = backups.now_ms();
         settings.uuid = u128::from(backups.draw()) << 64 | u128::from(backups.draw());
@@ -63,7 +63,7 @@ pub(super) async fn plan_restore(
     Ok(plan)
 }
 
-/// A table is taken over only from a node that does not work on it.
+/// Fails if another node is still filling the table.
 async fn refuse_if_under_way(backups: &Backups, table: &TableSchema) -> Result<(), BackupError> {
     let fills_it = |number: u64, task: &BackupTask| match table.unfinished_restore() {
         Some(restore) => restore.run == number,
@@ -77,7 +77,7 @@ async fn refuse_if_under_way(backups: &Backups, table: &TableSchema) -> Result<(
     }
 }
 
-/// Restores the tables of a plan from what `checked` returns, and tells how many keys each has.
+/// Restores the tables of a plan from the sources that `checked` returns. Returns their key counts.
 pub(super) async fn restore_tables(
     backups: &Backups,
     plan: &[PlannedTable],
@@ -139,7 +139,7 @@ pub(super) async fn import_into(
     imported
 }
 
-/// Returns the tables as they are once this run has them.
+/// Claims the tables for this run, and returns their schemas once the view shows the claim.
 async fn claim(backups: &Backups, plan: &[PlannedTable]) -> Result<Vec<TableSchema>, BackupError> {
     backups.clients()?;
     let claimed = backups.tables().send(ChangeTables { change: restore_plan::claim(plan) }).await?;
@@ -154,7 +154,7 @@ async fn claim(backups: &Backups, plan: &[PlannedTable]) -> Result<Vec<TableSche
                 None if began.elapsed() < PROPAGATION_TIMEOUT => {}
                 None => return Err(RestoreError::NotKnownYet { table: schema.name.clone() }.into()),
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         });
     }
     Ok(tables)
@@ -173,7 +173,7 @@ async fn prepare(
     checked.await
 }
 
-/// Takes back the tables that this run has begun. Those of earlier runs stay unfinished.
+/// Undoes the claims that this run has made first. Tables of earlier runs stay unfinished.
 async fn give_up(backups: &Backups, plan: &[PlannedTable], tables: &[TableSchema], error: BackupError) -> BackupError {
     if matches!(error, BackupError::Stopping) {
         return error;
@@ -231,7 +231,7 @@ async fn leave_unfinished(backups: &Backups, table: &TableSchema, cause: BackupE
     RestoreError::Unfinished { table: table.name.clone(), cause: Box::new(cause) }.into()
 }
 
-/// Shows operators of every node why the restore of this table stands still.
+/// Stores in the metadata why the restore of this table is stalled, so that every node shows it.
 pub(super) async fn record_error(backups: &Backups, table: &TableSchema, error: &BackupError) {
     let text = error.to_string();
     if table.unfinished_restore().is_some_and(|restore| restore.last_error.as_ref() != Some(&text)) {

@@ -1,7 +1,7 @@
 //! Resumes restores and imports whose task has ended before they were finished.
 //!
-//! The node that a table's record names resumes it. If that node has left the cluster, every node
-//! with a location for backups tries, and the first claim wins.
+//! The node named in the table's restore record resumes it. If that node has left the cluster,
+//! every node with a backup location tries, and the first claim wins.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use super::transfers::run_transfer;
 use crate::item::{Restore, RestoreSource};
 use crate::messages::backup::{BackupSummary, BackupTask};
 
-/// The time between two looks for interrupted restores. It is also the first pause between tries.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between two checks for interrupted restores, and the first pause between tries.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause between two tries doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -43,7 +43,7 @@ impl Resumptions {
                 && !has_task(backups, restore)
                 && last.is_none_or(|(at, pause)| at.elapsed() >= pause)
             {
-                let pause = last.map_or(LOOK_INTERVAL, |(_, pause)| PAUSE_MAX.min(pause * 2));
+                let pause = last.map_or(POLL_INTERVAL, |(_, pause)| PAUSE_MAX.min(pause * 2));
                 self.0.insert(restore.id, (Instant::now(), pause));
                 due.push(restore.id);
             }
@@ -81,7 +81,7 @@ pub(super) async fn resume_restore(
         .unzip();
     let resumed = fill(backups, &plan, progress).await;
     if let Err(error) = &resumed {
-        // A run that has claimed its tables has recorded its error itself, and this is refused.
+        // If the run had claimed its tables, it has recorded the error already and this is refused.
         for (table, _) in tables.into_iter().filter(|(_, restore)| is_own(backups, restore)) {
             record_error(backups, table, error).await;
         }

@@ -1,4 +1,4 @@
-//! What is done with the folder of backups.
+//! Runs backup tasks, and lists the backups in the location.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,15 @@ use crate::messages::admin::AdminError;
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 use crate::messages::cluster::View;
 
-/// Tells people what came of it. Backups and restores go one at a time.
+/// Runs a task and records its outcome in the log, the metrics and `status`. Backups and restores
+/// are serialized.
 pub(super) async fn run_task(
     backups: &Backups,
     task: BackupTask,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let is_apart = matches!(task, BackupTask::Archive { .. } | BackupTask::Transfer { .. });
-    // Tables may be dropped, created or restored while the task waits for its turn.
+    // Tables may be dropped, created or restored while the task waits for the lock.
     let asked_in = backups.view();
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
     let outcome = work_on(backups, &task, &asked_in, progress).await;
@@ -85,7 +86,7 @@ async fn create(
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let taken = take_backup(backups, request, progress).await?;
-    clear_up(backups).await;
+    delete_leftover_packs(backups).await;
     Ok(taken)
 }
 
@@ -100,8 +101,9 @@ async fn in_folder<T: Send + 'static>(
     Ok(done.await??)
 }
 
-/// What was left by a node that was killed. It takes room, and no backup fails because of it.
-async fn clear_up(backups: &Backups) {
+/// Deletes the packs that a killed node has left. They only cost disk space, so errors are just
+/// logged.
+async fn delete_leftover_packs(backups: &Backups) {
     let Ok(place) = backups.location() else { return };
     let cluster = backups.cluster();
     match backups.blocking(move || delete_own_left_over(&place.open_briefly()?, &cluster)).await {
@@ -126,7 +128,7 @@ pub(super) async fn show(backups: &Backups, name: &str) -> Result<Option<ShownBa
     }))
 }
 
-/// All backups, in the order of their instants.
+/// Lists all backups, oldest first.
 pub(super) async fn list(backups: &Backups) -> Result<Vec<BackupSummary>, AdminError> {
     let Catalog { manifests, unreadable, .. } = catalog(backups).await?;
     let with_problem = |(name, error): (BackupName, FolderError)| BackupSummary {

@@ -1,5 +1,5 @@
-//! Takes the backups that the configuration asks for, and deletes those that are kept no longer.
-//! Only the backups of this cluster count, whatever else lies in the folder.
+//! Takes scheduled backups, and deletes those that the retention rules do not keep. Backups of
+//! other clusters in the same folder are ignored.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -14,16 +14,16 @@ use super::tasks::Progress;
 use crate::backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
 use crate::messages::backup::BackupTask;
 
-/// The time between two looks at whether a backup is due.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval between two checks whether a backup is due.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The pause after a backup that could not be taken.
 const PAUSE: Duration = Duration::from_secs(300);
 
-/// Goes by a schedule.
+/// Runs a backup schedule.
 pub(super) struct Scheduled {
     schedule: Schedule,
-    /// The cluster's backups at the last look. The folder is read again only when one seems due.
+    /// The cluster's backups at the last check. The folder is read again only when one seems due.
     known: RefCell<Vec<BackupName>>,
     is_at_work: Cell<bool>,
     not_before: Cell<Option<Instant>>,
@@ -40,7 +40,7 @@ impl Scheduled {
             return;
         }
         self.is_at_work.set(true);
-        // Why it failed was said where it did.
+        // `run_task` has already logged why a backup failed.
         let failed = self.take_if_due(backups).await.is_err();
         self.not_before.set(failed.then(|| Instant::now() + PAUSE));
         self.is_at_work.set(false);
@@ -50,7 +50,7 @@ impl Scheduled {
         if !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
             return Ok(());
         }
-        // Where the folder cannot be read a backup is due, and its failure is shown.
+        // If the folder cannot be read, a backup counts as due, so that its failure is reported.
         let there = self.own_backups(backups).await.unwrap_or_default();
         let now_s = backups.now_ms() / 1_000;
         if let Some(last_s) = there.iter().filter_map(scheduled_at_s).filter(|at_s| *at_s <= now_s).max() {
@@ -80,7 +80,7 @@ impl Scheduled {
     }
 }
 
-/// Weeks of a schedule, with clocks that the test turns.
+/// Simulates weeks of a schedule with a manual clock.
 #[cfg(test)]
 pub(super) mod tests {
     use std::path::Path;
@@ -124,7 +124,7 @@ pub(super) mod tests {
         }
     }
 
-    /// One node that is a cluster, in a life of this number.
+    /// A single-node cluster. `life` numbers the start of the node, and seeds its ids.
     pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
         let (local, now_ms) = (NodeId::new("a").unwrap(), Arc::clone(now_ms));
         let member = Member { id: local.clone(), zone: None, weight: 1 };

@@ -1,11 +1,10 @@
-//! Has the members take their snapshots at one instant: all pause writes, take one, and resume.
+//! Makes the members take a consistent snapshot: all pause writes, take a snapshot, and resume.
 //!
 //! Every write that was acknowledged before is in the snapshots. A write that began afterwards is
 //! not, because none begins during the pause. A write that was under way may be in them or not.
 //!
-//! Members that cannot be reached are left out, as far as [`Coverage`] allows. They may be alive
-//! and go on coordinating writes. Those writes wait too, because a paused member takes none from a
-//! peer.
+//! Unreachable members are left out, as far as [`Coverage`] allows. They may be alive and still
+//! coordinate writes. Those writes wait too, because a paused member accepts none from a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -31,10 +30,10 @@ use crate::messages::together::Together;
 /// A try fails if a member has not answered by then.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// A member that has spoilt this many tries is left out of the next ones.
+/// A member that has made this many tries fail is left out of the next ones.
 const FAILURES_MAX: usize = 2;
 
-/// The pauses between tries. A member may be on its way back, or paused for another backup.
+/// The pauses between tries. A member may be reconnecting, or paused for another backup.
 const PAUSES: [Duration; 8] = [
     Duration::from_millis(200),
     Duration::from_millis(500),
@@ -54,7 +53,7 @@ pub(super) struct ClusterSnapshot {
     pub(super) members: Vec<NodeId>,
     /// The members that were left out.
     pub(super) absent: Vec<NodeId>,
-    /// The tables that were asked for, as they were at the instant.
+    /// The requested tables, as they were at the snapshot.
     pub(super) tables: Vec<TableSchema>,
     pub(super) coverage: Coverage,
 }
@@ -89,13 +88,13 @@ pub(super) fn check_reachable(view: &Arc<View>, only: &[String]) -> Result<(), B
     plan(view, only, |_| true).map(|_| ())
 }
 
-/// Between three and five quarters of `pause`. Nodes that begin backups together refuse each other,
-/// and with equal pauses they would meet again at every try.
+/// Returns 75 to 125 % of `pause`. Nodes that begin backups together refuse each other, and with
+/// equal pauses they would collide again at every try.
 fn jittered(pause: Duration, drawn: u64) -> Duration {
     pause.mul_f64(0.75 + (drawn % 1_000) as f64 / 2_000.0)
 }
 
-/// Who takes part in one try.
+/// The members and tables of one try.
 struct Plan {
     members: Vec<NodeId>,
     absent: Vec<NodeId>,
@@ -163,12 +162,12 @@ async fn on_all<F: Future<Output = Result<(), HeldError>>>(
         }
     });
     let (own, told) = tokio::join!(own, join_all(asked));
-    // A peer comes first, because a silent one may be the reason why this node's pause has run out.
+    // Report a peer's error first, because a silent peer may be why this node's pause timed out.
     told.into_iter().collect::<Result<(), _>>()?;
     own.map_err(|error| BarrierError::Member { node: local, error })
 }
 
-/// Releases the snapshots. A member that does not hear this releases its own later.
+/// Releases the snapshots. A member that misses this message releases its own after a timeout.
 pub(super) fn release(backups: &Backups, number: u64) {
     backups.snapshots().release(number);
     for peer in backups.peers.borrow().values() {

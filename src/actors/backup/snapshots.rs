@@ -31,27 +31,27 @@ use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, hel
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 
-/// A node goes on by itself after this time: the node that takes the backup may be gone.
+/// A node resumes writes by itself after this time, because the node that takes the backup may be
+/// gone.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// An instant that is not read for this time is released: it keeps room on the disk from being
-/// freed.
+/// A snapshot that is not read for this long is released, because it pins disk space.
 const UNREAD_MAX: Duration = Duration::from_secs(600);
 
 /// How many records of one kind are read at once.
 const PAGE: usize = 256;
 
-/// An answer is closed once it holds so many bytes.
+/// The size at which a reply is cut off.
 const SLICE_BYTES: usize = 2 * 1024 * 1024;
 
-/// What this node keeps.
+/// The snapshots that this node holds.
 pub(super) struct Snapshots {
     storage: Arc<dyn Storage>,
     blocking: Blocking,
     frame_max_bytes: usize,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
-    /// The instant that this node stands still for.
+    /// The number of the snapshot for which writes are paused.
     paused_for: Cell<Option<u64>>,
     unfilled: Arc<Unfilled>,
     held: RefCell<BTreeMap<u64, HeldSnapshot>>,
@@ -84,7 +84,7 @@ impl Snapshots {
         }
     }
 
-    /// Answered once it does.
+    /// Pauses writes and deletions. Returns once all shards have confirmed.
     pub(super) async fn pause_writes(self: Rc<Self>, number: u64) -> Result<(), HeldError> {
         if self.paused_for.get().is_some() {
             return Err(HeldError::Busy);
@@ -98,15 +98,15 @@ impl Snapshots {
                 warn!("the node that takes a backup did not answer in time: resuming writes");
             }
         });
-        // What a shard could not delete stays, which is as good.
+        // A deletion that a shard failed to commit is harmless, because the records stay.
         for settled in join_all(self.shards.iter().map(|shard| shard.send(DeleteNothing(true)))).await {
             settled.map(|_| ()).map_err(|_| LinkError::Stopped)?;
         }
         if self.paused_for.get() == Some(number) { Ok(()) } else { Err(HeldError::GoneOn) }
     }
 
-    /// Takes a snapshot. Each of the `members` takes one backup at a time, so further snapshots
-    /// were abandoned by nodes that have died. The one that was read longest ago makes room.
+    /// Takes a snapshot. Each of the `members` takes one backup at a time, so any further snapshots
+    /// were abandoned by dead nodes. The least recently read one is evicted.
     pub(super) fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
         if self.paused_for.get() != Some(number) {
             return Err(HeldError::GoneOn);
@@ -121,7 +121,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Whether it has stood still until now.
+    /// Resumes writes. Returns whether they were still paused for this snapshot.
     pub(super) fn resume_writes(&self, number: u64) -> bool {
         if self.paused_for.get() != Some(number) {
             return false;
@@ -157,7 +157,7 @@ impl Snapshots {
         self.storage.release(number);
     }
 
-    /// Releases what is not read any more.
+    /// Releases the snapshots that have not been read for `UNREAD_MAX`.
     pub(super) fn release_unread(&self) {
         let unread: Vec<u64> = {
             let held = self.held.borrow();
@@ -177,7 +177,7 @@ fn read_held(
     read_records(storage, Some(*number), &held_prefix(*partition, table.as_deref()), after.as_ref())
 }
 
-/// Records, and what was kept of them for other nodes: at the instant `number`, or as they are now.
+/// Reads records together with their hints, from the snapshot `number` or from the live storage.
 pub(super) fn read_records(
     storage: &dyn Storage,
     number: Option<u64>,
@@ -231,7 +231,7 @@ fn slice(page: ScanPage, record_key: impl Fn(Bytes) -> Option<RecordKey>) -> Hel
     slice
 }
 
-/// The nodes for which something was kept. Each costs one look, however much that is.
+/// Returns the nodes for which hints are stored. It costs one seek for each node.
 fn hint_targets(storage: &dyn Storage, number: Option<u64>) -> Result<Vec<NodeId>, HeldError> {
     let (mut targets, mut from) = (Vec::new(), Vec::new());
     loop {

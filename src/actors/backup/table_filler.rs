@@ -42,7 +42,7 @@ pub(super) struct TableFiller<'a> {
     binding: TableBinding,
 }
 
-/// What a table holds, in a form that can be compared.
+/// The key count and the digest of a table.
 #[derive(Default)]
 pub(super) struct Content {
     pub(super) keys: u64,
@@ -70,7 +70,7 @@ impl<'a> TableFiller<'a> {
         Ok(Self { backups, clients: backups.clients()?, table, binding: TableBinding::of(table) })
     }
 
-    /// `reach` is told which of the source's parts is being read, and how many there are.
+    /// Puts all entries of `source`. `reach` receives the current part and the number of parts.
     pub(super) async fn put_all(
         &self,
         mut source: Box<dyn Entries>,
@@ -215,7 +215,7 @@ impl<'a> TableFiller<'a> {
         }
     }
 
-    /// So many replicas include one that has acknowledged each put.
+    /// The read quorum that overlaps every write quorum.
     fn overlapping_r(&self) -> u8 {
         let view = self.backups.view();
         view.quorum_for(view.table(self.table.name.as_str())).meeting()

@@ -1,5 +1,5 @@
-//! Takes a backup: an instant that all members keep, and what they know of it together, partition
-//! by partition.
+//! Takes a backup: has the members take a snapshot, and merges their records partition by
+//! partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::item::{Intent, TableId, TableSchema};
 use crate::messages::backup::{BackupSummary, HeldSlice};
 use crate::messages::cluster::View;
 
-/// Asks for a new backup.
+/// A request for a new backup.
 pub(super) struct BackupRequest<'a> {
     pub(super) name: &'a str,
     /// The name that a client of the DynamoDB API has given it.
@@ -34,7 +34,7 @@ pub(super) struct BackupRequest<'a> {
 }
 
 impl BackupRequest<'_> {
-    /// Each table that the request has named must be among these, and be whole.
+    /// Checks that each requested table is among `tables`, and is not being restored.
     fn check_tables(&self, tables: &[TableSchema]) -> Result<(), BackupError> {
         for name in self.tables {
             let named = self.asked_in.table(name).ok_or_else(|| BackupError::NoSuchTable { table: name.clone() })?;

@@ -1,4 +1,4 @@
-//! How far a task is, as an operator is told.
+//! The progress of a task, as operators see it.
 
 use std::cell::RefCell;
 
@@ -6,7 +6,7 @@ use super::error::BackupError;
 use crate::backup::Manifest;
 use crate::messages::backup::{BackupProgress, BackupSummary};
 
-/// The task writes it, and an operator reads it.
+/// The progress that a task writes and an operator reads.
 #[derive(Default)]
 pub(super) struct Progress {
     number: u64,
@@ -31,7 +31,7 @@ impl Progress {
         self.state.borrow_mut().items += items;
     }
 
-    /// So many parts of all are done.
+    /// Records that `done` of `all` parts are finished.
     pub(super) fn reach(&self, done: u32, all: u32) {
         self.state.borrow_mut().percent =
             Some(u8::try_from(u64::from(done) * 100 / u64::from(all.max(1))).unwrap_or(100));

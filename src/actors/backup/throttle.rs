@@ -10,10 +10,10 @@ use crate::dynamo::latency::Served;
 use crate::messages::backup::HeldSlice;
 use crate::metrics::Metrics;
 
-/// How often it looks at the requests.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the throttle samples the client load.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Fewer reads, or writes, in that time do not count as load.
+/// Fewer reads or writes than this in one interval do not count as load.
 const REQUESTS_MIN: u64 = 10;
 
 /// How fast a table is copied while the node has no clients.
@@ -44,7 +44,7 @@ impl<'a> Throttle<'a> {
     }
 
     async fn spend(&mut self, spent: [u64; 2]) {
-        if self.seen.0.elapsed() >= LOOK_INTERVAL {
+        if self.seen.0.elapsed() >= POLL_INTERVAL {
             let served = self.metrics.served();
             self.pace.observe(served.since(&self.seen.1).quantiles_s(0.99, REQUESTS_MIN));
             self.seen = (Instant::now(), served);

@@ -1,4 +1,4 @@
-//! Carries out exports and imports, and says how they stand.
+//! Runs exports and imports, and reports their state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +24,7 @@ pub(super) async fn in_register<T: Send + 'static>(
     backups.blocking(move || work(&Register::of_cluster(&place.open()?, &cluster)?)).await?.map_err(BackupError::from)
 }
 
-/// Carries out a transfer that is in the register, and enters its end. An import that is
-/// `resumed` has its table already.
+/// Runs a registered transfer, and records its end. A `resumed` import already has its table.
 pub(super) async fn run_transfer(
     backups: &Backups,
     id: u64,
@@ -104,7 +103,7 @@ fn import_record(backups: &Backups, id: u64) -> Option<Restore> {
     records.find(|restore| restore.origin.source == RestoreSource::Import(id)).cloned()
 }
 
-/// One transfer, or all.
+/// Returns the transfer `id`, or all transfers for `None`.
 pub(super) async fn show_transfers(backups: &Backups, id: Option<u64>) -> Result<Vec<Transfer>, BackupError> {
     let read = move |register: &Register| id.map_or_else(|| register.all(), |id| register.find(id).map(Vec::from_iter));
     let mut found = in_register(backups, read).await?;
@@ -116,15 +115,15 @@ pub(super) async fn show_transfers(backups: &Backups, id: Option<u64>) -> Result
     Ok(found)
 }
 
-/// How a transfer stands whose first task no longer runs. An import that has its table is resumed.
-/// Any other transfer has failed.
+/// Works out the end of a transfer whose first task is not running. An import that has its table is
+/// resumed. Any other transfer has failed.
 async fn end_without_task(backups: &Backups, transfer: &Transfer) -> Result<Option<TransferEnd>, BackupError> {
     let Transfer { id, ref node, began_ms, .. } = *transfer;
     if !transfer.is_export() && !backups.catch_up_with_metadata().await {
         return Ok(None);
     }
     let record = import_record(backups, id);
-    // It may have ended meanwhile.
+    // The transfer may have ended meanwhile.
     let registered = in_register(backups, move |register| register.find(id)).await?.and_then(|again| again.end);
     let end = TransferEnd { at_ms: began_ms, ..TransferEnd::default() };
     Ok(match record {

@@ -1,4 +1,4 @@
-//! The segments of one archive in their folder.
+//! Reads, appends and deletes the segment files of one archive.
 
 use std::io::ErrorKind;
 
@@ -13,17 +13,17 @@ pub struct Chain {
     pub(super) folder: Folder,
 }
 
-/// The end of an archive.
+/// The newest state of an archive.
 #[derive(Clone, Debug)]
 pub struct Head {
-    /// What its last whole segment says, with the number of its last segment.
+    /// The heading of the last readable segment, with the number of the last segment.
     pub heading: Heading,
     /// Why the last segment cannot be read.
     pub damage: Option<String>,
     hash: Hash,
 }
 
-/// What reading all segments has shown.
+/// The result of reading all segments.
 #[derive(Debug, Default)]
 pub(crate) struct Inspection {
     pub(crate) bytes: u64,
@@ -39,17 +39,13 @@ fn file_name(number: u64) -> String {
     format!("{number:012}.changes")
 }
 
-/// Whether the error shows that a segment is missing, or is not what was written.
+/// Whether the error proves that a segment is missing or corrupt.
 pub(crate) fn is_damage(error: &FolderError) -> bool {
     error.finding() != Finding::Unknown
 }
 
 impl Chain {
-    /// The ids of all archives in a place for backups.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where the place cannot be read.
+    /// Returns the ids of all archives in a backup location.
     pub fn ids(place: &Folder) -> Result<Vec<u64>, FolderError> {
         let names = match place.within(ARCHIVES) {
             Err(error) if error.is(ErrorKind::NotFound) => Vec::new(),
@@ -59,30 +55,22 @@ impl Chain {
         Ok(names.iter().filter_map(id).collect())
     }
 
-    /// Opens an archive.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where there is none.
+    /// Opens an existing archive.
     pub fn open(place: &Folder, id: u64) -> Result<Self, FolderError> {
         Ok(Self { id, folder: place.within(&format!("{ARCHIVES}/{id:016x}"))? })
     }
 
-    /// Begins an archive with a segment that has no changes.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it cannot be written.
+    /// Creates an archive whose first segment has no changes.
     pub fn create(place: &Folder, id: u64, heading: Heading) -> Result<Head, FolderError> {
         let chain = Self { id, folder: place.create_within(&format!("{ARCHIVES}/{id:016x}"))? };
         chain.put(Segment { before: Hash::default(), heading, changes: Vec::new() })
     }
 
-    /// Its end; `None`: it has no segment. An end that was `known` saves listing all files.
+    /// Returns the head, or `None` if there is no segment. A `known` head saves listing all files.
     ///
     /// # Errors
     ///
-    /// [`FolderError`] where no segment can be read.
+    /// Fails if there are segments and none of them can be read.
     pub fn head(&self, known: Option<Head>) -> Result<Option<Head>, FolderError> {
         if let Some(known) = known
             && self.has(known.heading.timeline.segment)?
@@ -112,11 +100,7 @@ impl Chain {
         damage.map_or(Ok(None), Err)
     }
 
-    /// Adds a segment behind `head`; `None`: another node has added one first.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it cannot be written.
+    /// Adds a segment after `head`. Returns `None` if another node has added one first.
     pub fn append(
         &self,
         head: &Head,
@@ -125,17 +109,13 @@ impl Chain {
     ) -> Result<Option<Head>, FolderError> {
         match self.put(Segment { before: head.hash, heading, changes }) {
             Err(error) if error.is(ErrorKind::AlreadyExists) => Ok(None),
-            // The name was free because others have gone on, and deleted what was there.
+            // The name was free only because other nodes have advanced and deleted that segment.
             Ok(_) if !self.has(head.heading.timeline.segment)? => Ok(None),
             added => added.map(Some),
         }
     }
 
-    /// Deletes the segments before this one, oldest first.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`]: some are left.
+    /// Deletes the segments before `first`, oldest first.
     pub fn delete_before(&self, first: u64) -> Result<(), FolderError> {
         for number in self.numbers()?.into_iter().take_while(|number| *number < first) {
             match self.folder.delete(&file_name(number)) {
@@ -147,16 +127,12 @@ impl Chain {
     }
 
     /// Deletes the archive.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`]: something is left.
     pub fn delete(self, place: &Folder) -> Result<(), FolderError> {
         self.delete_before(u64::MAX)?;
         place.within(ARCHIVES)?.delete_folder(&format!("{:016x}", self.id))
     }
 
-    /// Reads every segment that a restore may need. Returns their bytes, and what is wrong.
+    /// Reads every segment that a restore may need. Returns their size and the problems found.
     #[must_use]
     pub fn check(&self, head: &Head) -> (u64, Vec<String>) {
         match self.inspect(head) {
@@ -165,10 +141,10 @@ impl Chain {
         }
     }
 
-    /// Like [`check`](Self::check). It fails if a segment cannot be fetched, which proves no
-    /// damage.
+    /// Like [`check`](Self::check), but fails if a segment cannot be fetched, because that does not
+    /// prove damage.
     pub(crate) fn inspect(&self, head: &Head) -> Result<Inspection, FolderError> {
-        /// Enough to see what has happened, however many files are missing.
+        /// Bounds the report when many files are missing.
         const PROBLEMS_MAX: usize = 20;
         let (mut found, mut before, mut sound_until_ms) = (Inspection::default(), None, None);
         for number in head.heading.timeline.first_needed()..=head.heading.timeline.segment {
@@ -192,7 +168,7 @@ impl Chain {
         Ok(found)
     }
 
-    /// Reads a segment that has to follow the one with the hash `before`, and leaves its own there.
+    /// Reads a segment, checks that it follows the hash in `before`, and stores its own hash there.
     pub(super) fn read_next(&self, number: u64, before: &mut Option<Hash>) -> Result<Segment, FolderError> {
         let expected = before.take();
         let (segment, hash) = self.read(number)?;
@@ -226,7 +202,7 @@ impl Chain {
         }
     }
 
-    /// In order, because the names are equally long.
+    /// Returns the segment numbers in ascending order. The names sort so because of their padding.
     fn numbers(&self) -> Result<Vec<u64>, FolderError> {
         let number = |name: &String| name.get(..12)?.parse().ok().filter(|number| file_name(*number) == *name);
         Ok(self.folder.names()?.iter().filter_map(number).collect())

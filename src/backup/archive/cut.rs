@@ -1,9 +1,9 @@
-//! Decides which transactions belong to a time, so that none is restored in part.
+//! Decides which transactions a point-in-time restore includes, so that none is restored in part.
 //!
-//! Clocks differ, so a decision may bear an earlier time than the intents that led to it, and a
-//! later one than the writes that followed it. A committed transaction belongs to the time if its
-//! decision does, or if one of its items has gone on past its intent. All its intents come with it,
-//! which may take other items past the intents of other transactions.
+//! Clocks differ, so a decision may be stamped earlier than the intents that led to it, or later
+//! than the writes that followed it. A committed transaction is included if its decision is stamped
+//! by the restore time, or if one of its items has moved past its intent by then. All its intents
+//! are included with it, which may move other items past the intents of other transactions.
 
 use std::collections::BTreeMap;
 
@@ -15,27 +15,27 @@ use crate::dynamo::versions::version::ReplicaId;
 use crate::item::{Decision, Intent, TransactionId};
 use crate::messages::archive::LoggedChange;
 
-/// As [`Version::rank`].
+/// Orders versions like [`Version::rank`].
 type Rank = (u64, HlcTime, ReplicaId);
 
-/// What is known of a transaction's end.
+/// The newest known decision of a transaction.
 #[derive(Clone, Copy, Debug)]
 struct Outcome {
     rank: Rank,
     decision: Decision,
-    /// A node had stored this decision by the time.
+    /// A node had stored this decision by the restore time.
     is_in_time: bool,
 }
 
-/// The transactions around one time.
+/// The transactions around the restore time.
 #[derive(Debug, Default)]
 pub(super) struct Cut {
     outcomes: BTreeMap<TransactionId, Outcome>,
-    /// Intents that were stored after the time.
+    /// Intents that were stored after the restore time.
     later: BTreeMap<TransactionId, Vec<LoggedChange>>,
-    /// The last intent at each item of those that were committed after the time.
+    /// For each item, the last intent of each transaction that committed after the restore time.
     doubtful: BTreeMap<RecordKey, BTreeMap<TransactionId, Rank>>,
-    /// How far each of those items had come by the time.
+    /// The newest version of each of those items at the restore time.
     reached: BTreeMap<RecordKey, Rank>,
 }
 
@@ -50,7 +50,7 @@ fn intent(change: &LoggedChange) -> Option<(TransactionId, Rank)> {
 }
 
 impl Cut {
-    /// Takes in the record of a transaction.
+    /// Adds a change of a transaction's record.
     pub(super) fn add_record(&mut self, change: &LoggedChange, is_in_time: bool) {
         let (Some((record, decision)), Some((rank, _))) = (decided(&change.siblings), newest(change)) else { return };
         let outcome = Outcome { rank, decision, is_in_time };
@@ -62,15 +62,15 @@ impl Cut {
         }
     }
 
-    /// Takes in a change of an item that was stored after the time.
+    /// Adds a change of an item that was stored after the restore time.
     pub(super) fn add_later(&mut self, change: LoggedChange) {
         if let Some((transaction, _)) = intent(&change) {
             self.later.entry(transaction).or_default().push(change);
         }
     }
 
-    /// Call it when all is added. Where it returns true, the changes from before the time have to
-    /// be shown to [`see_intent`](Self::see_intent), and then to [`see_item`](Self::see_item).
+    /// Call this after all changes are added. If it returns true, pass the changes from before the
+    /// restore time to [`see_intent`](Self::see_intent), and then to [`see_item`](Self::see_item).
     pub(super) fn has_doubts(&mut self) -> bool {
         let later = std::mem::take(&mut self.later);
         later.values().flatten().for_each(|change| self.see_intent(change));
@@ -93,7 +93,7 @@ impl Cut {
         }
     }
 
-    /// The transactions that are committed at the time, and the later intents that come with them.
+    /// Returns the included transactions, and their intents from after the restore time.
     pub(super) fn close(mut self) -> (Decisions, Vec<LoggedChange>) {
         let in_time =
             self.outcomes.iter().filter(|(_, known)| known.decision == Decision::Committed && known.is_in_time);

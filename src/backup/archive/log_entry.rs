@@ -1,9 +1,9 @@
-//! An entry of the log that a node keeps for archives, in the keyspace of metadata.
+//! An entry of a node's change log, which is stored in the metadata keyspace.
 //!
 //! ```text
-//!   changes/ archive time life shard count bytes   ──▶ the record's key and versions
-//!   changes/ archive second                        ──▶ nothing: changes were not logged
-//!   changes/ archive MAX                           ──▶ nothing: the table went on without it
+//!   changes/ archive time generation shard count bytes ──▶ the record's key and versions
+//!   changes/ archive second                            ──▶ empty: changes were not logged
+//!   changes/ archive MAX                               ──▶ empty: turned off or replaced
 //! ```
 
 use bytes::Bytes;
@@ -12,10 +12,10 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::archive::LoggedChange;
 
-/// Begins the keys of all entries.
+/// The key prefix of all entries.
 pub const LOG_PREFIX: &[u8] = b"changes/";
 
-/// What a key takes, about.
+/// The approximate size of a key.
 const KEY_BYTES: u64 = 64;
 
 fn key_of(words: &[u64]) -> Bytes {
@@ -27,13 +27,14 @@ fn word(key: &[u8], at: usize) -> u64 {
     words.get(at).copied().map_or(0, u64::from_be_bytes)
 }
 
-/// Begins the keys of one archive.
+/// Returns the key prefix of one archive's entries.
 #[must_use]
 pub fn prefix(archive: u64) -> Bytes {
     key_of(&[archive])
 }
 
-/// The key and the value for a change. No other entry has the same life, shard and count.
+/// Returns the key and value for a change. The generation (`life`), shard and count together make
+/// the key unique.
 #[must_use]
 pub fn of_change(
     archive: u64,
@@ -45,7 +46,7 @@ pub fn of_change(
     [key_of(&[archive, at_ms, life, shard, count, KEY_BYTES + value.len() as u64]), value.into()]
 }
 
-/// The key and the value that stand for all changes of a second that were not logged.
+/// Returns the key and value that mark a second in which changes were not logged.
 #[must_use]
 pub fn of_gap(archive: u64, at_ms: u64) -> [Bytes; 2] {
     [key_of(&[archive, at_ms - at_ms % 1_000]), Bytes::new()]
@@ -57,7 +58,7 @@ pub(crate) fn end_key(archive: u64) -> Bytes {
     key_of(&[archive, u64::MAX])
 }
 
-/// What an entry says; `None`: changes are missing.
+/// Decodes an entry. `None` means that changes are missing.
 #[must_use]
 pub fn change(key: &[u8], value: &[u8]) -> Option<LoggedChange> {
     let (record, siblings) = rmp_serde::from_slice(value).ok()?;
@@ -76,7 +77,7 @@ pub fn time_ms(key: &[u8]) -> u64 {
     word(key, 1)
 }
 
-/// What an entry counts toward the limit of the log.
+/// The bytes that an entry counts toward the size limit of the log.
 #[must_use]
 pub fn bytes(key: &[u8]) -> u64 {
     word(key, 5)

@@ -1,28 +1,29 @@
-//! An archive: all that a table has been, so that it can be restored as it was at any time.
+//! An archive: the history of a table, for point-in-time recovery.
 //!
 //! ```text
 //!   archives/ID/NUMBER.changes    segments; each names the hash of the one before, and ends with
 //!                                 its own
 //!
 //!   1 2 3 4 5 6 7 8 9 ...
-//!   └base┘      └base┘            now and then all records are copied, between the changes
+//!   └base┘      └base┘            periodic copies of all records, among the changes
 //! ```
 //!
-//! A change is a whole record with its versions, and the time at which a node stored it. Records
-//! merge in any order and any number of times. So the table at a time is the merge of a base and of
-//! all changes up to that time, and a base need not be of one instant.
+//! A change is a whole record with its versions, and the time at which a node stored it. Merging
+//! records is commutative and idempotent. So the table at a given time is the merge of a base and
+//! all changes up to that time, and a base need not be a consistent snapshot.
 //!
-//! A segment is never replaced. So where several nodes share the place, only one of them adds each.
+//! A segment is never replaced. So if several nodes share the location, only one of them succeeds
+//! in adding each segment.
 //!
 //! | file | idea |
 //! |---|---|
 //! | `log_entry` | a change as a node keeps it until it is archived |
-//! | `timeline` | which times can be restored, when a base is due, and what may go |
-//! | `segment` | the bytes of a segment |
+//! | `timeline` | which times can be restored, when a base is due, and what can be deleted |
+//! | `segment` | the file format of a segment |
 //! | `chain` | the segments of one archive in their folder |
-//! | `replay` | the table at a time |
+//! | `replay` | rebuilds the table at a point in time |
 //! | `cut` | which transactions belong to that time |
-//! | `spill` | brings the changes of each key together, in little memory |
+//! | `spill` | groups the changes by key, in bounded memory |
 
 mod chain;
 mod cut;

@@ -1,4 +1,4 @@
-//! The table of an archive as it was at a time.
+//! Rebuilds an archived table as it was at a point in time.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,10 +16,10 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Conflict, TableSchema};
 
-/// So many bytes of changes are in memory at once, about.
+/// Roughly how many bytes of changes are in memory at once.
 const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Gives the entries that a table had at a time.
+/// Yields the entries that a table had at a point in time.
 #[derive(Debug)]
 pub struct Replay {
     conflict: Conflict,
@@ -30,11 +30,11 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// Reads and checks all segments that this time needs. A large table takes room in `scratch`.
+    /// Reads and checks all segments that `at_ms` needs. A large table spills to `scratch`.
     ///
     /// # Errors
     ///
-    /// [`FolderError`] where the archive does not hold that time, or is damaged.
+    /// Fails if the archive does not cover that time, or is damaged.
     pub fn of(chain: &Chain, head: &Head, at_ms: u64, scratch: &Path) -> Result<Self, FolderError> {
         Self::within(chain, head, at_ms, scratch, MEMORY_BYTES)
     }

@@ -1,4 +1,5 @@
-//! The bytes of a segment: a mark, the packed heading and changes, and the SHA-256 of both.
+//! The file format of a segment: a magic line, the compressed heading and changes, and the SHA-256
+//! of both.
 
 use std::io::{self, Read as _, Write as _};
 
@@ -13,19 +14,18 @@ use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
 use crate::messages::archive::LoggedChange;
 
-/// Begins a segment, and names its format.
+/// The first bytes of a segment, which name its format.
 const MARK: &[u8] = b"slipring changes 1\n";
 
-/// No segment is larger, packed or unpacked.
+/// The maximum size of a segment, compressed or not.
 pub(super) const MAX_SEGMENT_BYTES: u64 = 256 * 1024 * 1024;
 
 /// A SHA-256.
 pub(super) type Hash = [u8; 32];
 
-/// What each segment says of its archive, so that the last one is enough to go on.
+/// The state of the archive. Every segment repeats it, so a writer needs only the last segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heading {
-    /// The cluster.
     pub cluster: String,
     /// The table, whose settings name the archive.
     pub table: TableSchema,
@@ -58,7 +58,7 @@ impl Segment {
         Ok((file, hash))
     }
 
-    /// Nothing is unpacked before the hash is right.
+    /// Verifies the hash before it decompresses anything.
     pub(super) fn from_file(file: &[u8]) -> Result<(Self, Hash), String> {
         let signed = file.split_last_chunk().filter(|(body, hash)| Hash::from(Sha256::digest(body)) == **hash);
         let (body, hash) = signed.ok_or("it was cut or changed after it was written")?;

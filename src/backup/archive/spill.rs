@@ -9,13 +9,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::messages::archive::LoggedChange;
 
-/// However large an archive claims to be.
+/// Bounds the number of bins, however large an archive claims to be.
 const BINS_MAX: u64 = 4_096;
 
 #[derive(Debug)]
 pub(super) struct Spill {
     folder: PathBuf,
-    /// It has no name, so nothing is left of it when the node is killed.
+    /// The file is anonymous, so a killed node leaves nothing behind.
     file: Option<File>,
     file_bytes: u64,
     bins: Vec<Bin>,
@@ -31,7 +31,7 @@ struct Bin {
 }
 
 impl Spill {
-    /// For about `bytes` of changes. What exceeds `memory_bytes` goes to a file in `folder`.
+    /// Makes bins for about `bytes` of changes. Changes beyond `memory_bytes` spill to `folder`.
     pub(super) fn new(folder: &Path, bytes: u64, memory_bytes: u64) -> Self {
         let bins = (0..bytes.div_ceil(memory_bytes).clamp(1, BINS_MAX)).map(|_| Bin::default()).collect();
         Self { folder: folder.to_owned(), file: None, file_bytes: 0, bins, held_bytes: 0, memory_bytes }
@@ -66,7 +66,7 @@ impl Spill {
         Ok(())
     }
 
-    /// Shows the changes of a bin, in the order in which they were added.
+    /// Passes the changes of a bin to `see`, in the order in which they were added.
     pub(super) fn read(&self, bin: usize, mut see: impl FnMut(&LoggedChange)) -> io::Result<()> {
         for (offset, bytes) in &self.bins[bin].written {
             let mut part = vec![0; *bytes];

@@ -1,4 +1,4 @@
-//! Archives in real folders, with rounds that the tests make up.
+//! Tests of archives in real folders, with synthetic rounds.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,19 +24,19 @@ fn node(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-/// Three members have shown all, and W is 2.
+/// A round in which the logs of three members were read to their ends, with W = 2.
 fn round(now_ms: u64, changes: Vec<LoggedChange>) -> Round {
     let shown_ms = ["a", "b", "c"].map(|name| (node(name), now_ms)).into();
     Round { began_ms: now_ms, ended_ms: now_ms + 1, shown_ms, w: 2, changes, ..Round::default() }
 }
 
-/// With a base, if one is due.
+/// Advances the timeline, and completes a base if one is due.
 fn advance(timeline: &mut Timeline, mut round: Round) -> Vec<LoggedChange> {
     round.base = timeline.base_due(&round, 1).map(|_| BaseStep::Done);
     timeline.advance(round, 1)
 }
 
-/// It can be restored from 11 to 20.
+/// A timeline that can be restored from 11 to 20 ms.
 fn begun() -> Timeline {
     let mut timeline = Timeline::default();
     for now_ms in [10, 20] {
@@ -86,7 +86,7 @@ impl Archive {
         self.head = self.chain.append(&self.head, heading, changes).unwrap().unwrap();
     }
 
-    /// With so little memory that most goes through a file.
+    /// Replays with so little memory that most changes spill to a file.
     fn at(&self, at_ms: u64) -> Result<BTreeMap<u8, u8>, String> {
         let replay = Replay::within(&self.chain, &self.head, at_ms, self.folder.path(), 1_000);
         let mut replay = replay.map_err(|error| error.to_string())?;
@@ -102,9 +102,9 @@ impl Archive {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Each write comes a second time from a replica that is late.
+    /// A lagging replica logs each write a second time.
     #[test]
-    fn any_time_is_as_the_table_was(writes in prop::collection::vec((0..6_u8, any::<Option<u8>>(), 0..300_u64), 1..30), at_ms in 11..450_u64) {
+    fn a_replay_matches_the_table_at_any_time(writes in prop::collection::vec((0..6_u8, any::<Option<u8>>(), 0..300_u64), 1..30), at_ms in 11..450_u64) {
         let (mut archive, mut model, mut logged) = (Archive::new(), BTreeMap::new(), Vec::new());
         for (number, (key, written, late_ms)) in (10..).zip(writes) {
             logged.extend([0, late_ms].map(|late| change("kv", &[key], number, 10 * number + late, written.and_then(value))));
@@ -119,7 +119,7 @@ proptest! {
         prop_assert_eq!(archive.at(at_ms), Ok(model));
     }
 
-    /// The steps of transfers follow each other, and bear any times.
+    /// The transfers run one after another, but their steps have arbitrary time stamps.
     #[test]
     fn no_transaction_is_restored_in_part(transfers in prop::collection::vec((0..4_u8, 1..4_u8, prop::array::uniform5(100..200_u64)), 1..8)) {
         let (mut archive, mut balances) = (Archive::new(), [100; 4]);
@@ -150,7 +150,7 @@ proptest! {
 }
 
 #[test]
-fn a_time_is_held_once_enough_members_have_shown_it() {
+fn a_time_is_restorable_once_enough_logs_have_reached_it() {
     let mut timeline = begun();
     for (now_ms, away, until_ms) in [(30, &["a"][..], 30), (40, &["a", "b"], 30), (50, &["b"], 50)] {
         let mut round = round(now_ms, Vec::new());

@@ -1,8 +1,9 @@
-//! Decides which times of an archive can be restored, when a base is due, and what may go.
+//! Decides which times of an archive can be restored, when a base is due, and which segments can be
+//! deleted.
 //!
 //! An acknowledged write is in the logs of W members. So the archive is *complete* up to a time
-//! once all members but W - 1 have shown their logs up to it. That time can be restored a round
-//! later, when the archive also has the causes of what it holds: see `cut`.
+//! once the logs of all but W - 1 members have been read up to it. That time can be restored a
+//! round later, when the archive also has the causes of its changes: see `cut`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,22 +15,22 @@ use crate::messages::archive::LoggedChange;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// A clock that goes back by more has been set: times from before and after do not compare.
+/// A clock that goes back further was reset, so earlier and later times are not comparable.
 const STEP_BACK_MAX_MS: u64 = 5_000;
 
 /// A cause is stamped at most this much later than its effect, however far clocks may be apart.
 const CAUSES_WITHIN_MS: u64 = 120_000;
 
-/// An archive ages by at most this with each segment, so that a clock that leaps deletes nothing.
+/// The most that one segment ages an archive, so that a clock jump deletes nothing.
 const AGE_STEP_MAX_MS: u64 = 3_600_000;
 
 /// A table without changes gets a segment this often.
 const QUIET_MS: u64 = 300_000;
 
-/// A base is due once the changes behind the last one are as large as it, and at least this ...
+/// A base is due once the changes since the last base exceed both its size and this minimum.
 const CHANGES_MIN_BYTES: u64 = 64 * 1024 * 1024;
 
-/// ... or lie in this many segments. Both bound what a restore reads.
+/// A base is also due after this many segments. Both limits bound what a restore reads.
 const SEGMENTS_MAX: u64 = 5_000;
 
 /// What an archive holds, up to and including one segment.
@@ -48,10 +49,10 @@ pub struct Timeline {
     age_ms: u64,
     /// Bytes of all changes so far.
     bytes: u64,
-    /// Those that may have changes in their logs, former members included.
+    /// The nodes whose logs may hold changes, including former members.
     members: BTreeSet<NodeId>,
     bases: Vec<Base>,
-    /// A base that is being copied: where it begins, and where it goes on.
+    /// The base that is being copied: where it begins, and where the copy resumes.
     copying: Option<(Position, BaseCursor)>,
     #[serde(default, skip_serializing_if = "Incidents::is_empty")]
     incidents: Incidents,
@@ -73,7 +74,7 @@ impl Incidents {
     }
 }
 
-/// A place in the archive.
+/// A position in the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Position {
     segment: u64,
@@ -88,44 +89,44 @@ struct Base {
     end: Position,
     from_ms: u64,
     until_ms: u64,
-    /// The archive's age when changes went missing, so that `until_ms` grows no more.
+    /// The archive's age when changes were lost. From then on `until_ms` stays fixed.
     closed_at: Option<u64>,
 }
 
-/// Where the copy of a base goes on.
+/// Where the copy of a base resumes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BaseCursor {
-    /// Counts the partitions of the transactions' records, and then those of the table.
+    /// The current partition. It counts those of the transactions table first, then the table's.
     pub step: u32,
-    /// After this record.
+    /// The last record that was copied from that partition.
     pub after: Option<RecordKey>,
 }
 
-/// How far a round has come with a base.
+/// How far a round has copied a base.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BaseStep {
-    /// It goes on here.
+    /// The next round resumes here.
     Reached(BaseCursor),
-    /// All is copied.
+    /// The base is complete.
     Done,
 }
 
-/// What the members have shown when they were asked once.
+/// The result of reading the logs of all members once.
 #[derive(Clone, Debug, Default)]
 pub struct Round {
-    /// Before the first was asked.
+    /// The time before the first request.
     pub began_ms: u64,
-    /// After the last had answered.
+    /// The time after the last reply.
     pub ended_ms: u64,
-    /// Up to which time each member has shown its log; 0 for one that has not answered.
+    /// The time up to which each member's log was read; 0 for a member that did not reply.
     pub shown_ms: BTreeMap<NodeId, u64>,
-    /// On so many members an acknowledged write is.
+    /// How many members have each acknowledged write.
     pub w: usize,
-    /// Changes are lost.
+    /// Whether changes were lost.
     pub has_gap: bool,
-    /// From the logs, and for a base.
+    /// The changes from the logs, and the records copied for a base.
     pub changes: Vec<LoggedChange>,
-    /// `None`: nothing was copied.
+    /// The progress of the base; `None` if nothing was copied.
     pub base: Option<BaseStep>,
 }
 
@@ -172,16 +173,16 @@ impl Timeline {
         Some((base.begin.segment, self.bytes.saturating_sub(base.begin.bytes)))
     }
 
-    /// Segments before this one may go.
+    /// Returns the oldest segment that is still needed. Earlier ones can be deleted.
     #[must_use]
     pub fn first_needed(&self) -> u64 {
         let begin = self.bases.first().map(|base| base.begin).or(self.copying.as_ref().map(|(begin, _)| *begin));
         begin.map_or(self.segment, |begin| begin.segment)
     }
 
-    /// Where this round copies a base from, if it does. A base can do without W - 1 members. It
-    /// waits for a round in which the logs of the others were read to their ends, because an old
-    /// entry could bring back an item that the base lacks.
+    /// Returns the cursor from which this round should copy a base, if one is due. Up to W - 1
+    /// members may be absent. The logs of the others must have been read to their ends, because an
+    /// old entry could bring back an item that the base lacks.
     #[must_use]
     pub fn base_due(&self, round: &Round, days: u16) -> Option<BaseCursor> {
         let has_backlog = round.shown_ms.values().any(|shown| (1..round.began_ms).contains(shown));
@@ -217,7 +218,7 @@ impl Timeline {
         open.or(self.copying.as_ref().map(|(begin, _)| *begin)).is_some_and(|begin| begin.segment <= segment)
     }
 
-    /// The newest segment that was found damaged, as long as some time needs it.
+    /// The newest segment that was found damaged, unless retention has passed it.
     pub(crate) fn damaged_segment(&self) -> Option<u64> {
         self.incidents.damaged_segment.filter(|segment| *segment >= self.first_needed())
     }
@@ -233,20 +234,21 @@ impl Timeline {
                 && (self.complete_ms < self.changed_ms || round.began_ms >= self.complete_ms + QUIET_MS))
     }
 
-    /// Whether no time from here on can be restored without a new base.
+    /// Whether the round leaves a gap, so that later times need a new base.
     #[must_use]
     pub fn is_broken_by(&self, round: &Round) -> bool {
         round.has_gap || self.departed(round) >= round.w.max(1) || self.is_set_back(round)
     }
 
-    /// Takes a round in as the next segment, and returns the changes of that segment.
+    /// Records a round as the next segment, and returns the changes of that segment.
     pub fn advance(&mut self, round: Round, days: u16) -> Vec<LoggedChange> {
         if self.is_broken_by(&round) {
             self.close(&round);
         }
-        // No wrong clock moves a change into a time that is complete, or into the future.
+        // A wrong clock must not move a change into a completed time or into the future.
         let earliest = self.complete_ms + 1;
-        // A round ends after it has begun, whatever the clock did: the causes need the next one.
+        // Even if the clock went back, a round ends after it began. Otherwise its time could be
+        // restored before the next round has fetched the causes.
         let ended_ms = round.ended_ms.max(round.began_ms + 1).max(earliest);
         let complete_ms = self.complete_after(&round);
         if round.base.is_some() && self.copying.is_none() {
@@ -325,7 +327,7 @@ impl Timeline {
         }
     }
 
-    /// The last base that can be used always stays.
+    /// Forgets the bases outside the retention period, but never the last usable one.
     fn forget_older_than(&mut self, kept_ms: u64) {
         while let [oldest, next, ..] = &self.bases[..]
             && next.is_usable()
@@ -336,7 +338,7 @@ impl Timeline {
     }
 }
 
-/// Each state of a record once, with the time of the replica that had it first.
+/// Keeps each state of a record once, with the time of the replica that stored it first.
 fn distinct(mut changes: Vec<LoggedChange>, earliest: u64, latest: u64) -> Vec<LoggedChange> {
     changes.sort_by(|one, other| (&one.key, one.at_ms).cmp(&(&other.key, other.at_ms)));
     let mut seen = BTreeSet::new();

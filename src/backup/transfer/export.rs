@@ -7,8 +7,8 @@
 //!                         manifest-summary.json     written last
 //! ```
 //!
-//! Each manifest has its MD5 beside it twice: in base64 as `.md5`, which the service writes, and in
-//! hex as `.checksum`, which is the name in the service's guide.
+//! Each manifest has two files with its MD5: `.md5` in base64, as DynamoDB writes it, and
+//! `.checksum` in hex, as DynamoDB's guide names it.
 
 use std::io::Write as _;
 
@@ -42,7 +42,7 @@ struct ItemFiles {
 ///
 /// # Errors
 ///
-/// [`FolderError`]. What is left then has no summary.
+/// A failed export leaves files behind, but no summary.
 pub fn export(
     bucket: &Folder,
     transfer: &Transfer,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::backup::folder::{Folder, FolderError};
 
-/// The most files and folders of an import, as in DynamoDB.
+/// The maximum number of files and folders in an import, as in DynamoDB.
 pub(super) const FILES_MAX: usize = 50_000;
 
 /// Enough for a line of 1 KiB on each file.

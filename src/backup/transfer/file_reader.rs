@@ -10,7 +10,7 @@ use super::export_manifests::is_same_md5;
 use super::listing::InputFile;
 use crate::backup::folder::{Folder, FolderError};
 
-/// So many bytes are fetched at once.
+/// How many bytes are fetched at once.
 const PART_BYTES: u64 = 4 * 1024 * 1024;
 
 const GZIP_MARK: &[u8] = b"\x1F\x8B";
@@ -24,7 +24,8 @@ struct Parts {
     check: Option<(Md5, String)>,
 }
 
-/// The text of a file. Its errors wrap a [`FolderError`] where the bucket has failed.
+/// Opens a file and decompresses it if needed. The reader's errors wrap a [`FolderError`] if the
+/// bucket has failed.
 pub(super) fn open_text(bucket: &Folder, file: &InputFile, is_gzip: bool) -> Result<Box<dyn Read + Send>, FolderError> {
     let folder = bucket.within(&file.folder)?;
     let left = 0..folder.file_bytes(&file.name)?;

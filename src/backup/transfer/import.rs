@@ -1,7 +1,7 @@
 //! Reads the items of all files whose names begin with a prefix.
 //!
-//! As in DynamoDB, a record that is no item of the table is counted and passed over, and the
-//! columns of CSV are texts unless they are keys. A file that cannot be read ends the import.
+//! As in DynamoDB, a record that is not a valid item is counted and skipped, and CSV columns are
+//! strings unless they are keys. A file that cannot be read ends the import.
 
 use std::io;
 
@@ -33,12 +33,12 @@ pub struct Import {
 }
 
 impl Import {
-    /// Finds the files and reads them once, so that nothing is imported of damaged ones. Also
-    /// returns what they hold.
+    /// Finds the files and reads them once, so that a damaged file is found before anything is
+    /// imported. Also returns the counts of their items.
     ///
     /// # Errors
     ///
-    /// [`FolderError`] where a file cannot be read, or an export differs from its manifests.
+    /// Fails if a file cannot be read, or an export differs from its manifests.
     pub fn checked(
         bucket: Folder,
         prefix: &str,
@@ -63,7 +63,7 @@ impl Import {
         Records::open(text, &self.form, &self.table).map_err(|error| self.unreadable(error))
     }
 
-    /// An error of the bucket stays what it is, because an outage does not mean a damaged file.
+    /// Passes an error of the bucket through, because an outage does not mean a damaged file.
     fn unreadable(&self, error: io::Error) -> FolderError {
         error.downcast().unwrap_or_else(|error| self.bucket.invalid(&self.current().path(), &error))
     }

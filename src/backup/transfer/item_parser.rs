@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use crate::item::{AttributeValue, Item, MAX_ITEM_BYTES, value_from_dynamodb_json};
 
 /// The bytes that the item may still take. Each part is charged at most its size, so
-/// [`Item::validate`] has the last word.
+/// [`Item::validate`] makes the exact check.
 struct Budget(Cell<usize>);
 
 /// The object around the item.
@@ -22,7 +22,7 @@ struct Line<'a>(&'a Budget);
 /// The attributes of the item or of a map.
 struct Attributes<'a>(&'a Budget);
 
-/// A value behind its type, such as `{"N": "1"}`.
+/// A value with its type tag, such as `{"N": "1"}`.
 struct Typed<'a>(&'a Budget);
 
 struct List<'a>(&'a Budget);

@@ -22,7 +22,7 @@ pub(super) struct InputFile {
     pub(super) expected: Option<ListedFile>,
 }
 
-/// What lies under a prefix.
+/// The files and exports under a prefix.
 #[derive(Default)]
 struct Listing {
     files: Vec<InputFile>,
@@ -53,7 +53,7 @@ pub(super) fn find_files(bucket: &Folder, prefix: &str) -> Result<Vec<InputFile>
 fn list(bucket: &Folder, prefix: &str) -> Result<Listing, FolderError> {
     let (top, _) = prefix.split_at(prefix.rfind('/').map_or(0, |slash| slash + 1));
     let mut listing = Listing::default();
-    // The service's guide has users name the folder `data` of an export.
+    // DynamoDB's guide tells users to name the folder `data` of an export.
     if let Some(parent) = top.strip_suffix(ITEMS_FOLDER).filter(|parent| parent.is_empty() || parent.ends_with('/'))
         && entries(bucket, parent)?.files.iter().any(|name| marks_an_export(name))
     {

@@ -9,7 +9,7 @@
 //! | `file_reader` | fetches a file part by part, and checks its MD5 |
 //! | `records` | the items of a file in DynamoDB JSON or CSV |
 //! | `item_parser` | parses an item within the memory that an item may take |
-//! | `register` | remembers the transfers, beside the backups |
+//! | `register` | records the transfers in the backup location |
 
 mod export;
 mod export_manifests;

@@ -28,7 +28,7 @@ pub(super) struct Record {
 pub(super) enum RecordError {
     #[error("it has more values than an item can hold")]
     TooManyValues,
-    /// The parser counts lines from the beginning of the record, so its place is left out.
+    /// The parser counts lines from the start of the record, so its position is left out.
     #[error("it is not an item in DynamoDB JSON: {}", without_place(.0))]
     Json(#[from] serde_json::Error),
     #[error("it has text after the closing quote of a cell")]

@@ -1,4 +1,4 @@
-//! Remembers exports and imports: one file when each begins, and one when it ends.
+//! Records exports and imports: one file when a transfer begins, and one when it ends.
 
 use std::io::ErrorKind;
 
@@ -8,23 +8,19 @@ use crate::messages::transfer::Transfer;
 const BEGUN: &str = ".begun";
 const ENDED: &str = ".ended";
 
-/// A larger file is of no transfer.
+/// The maximum size of a transfer's file.
 const MAX_BYTES: u64 = 16 * 1024 * 1024;
 
-/// The transfers of all nodes that share a place for backups.
+/// The transfers of all nodes that share a backup location.
 #[derive(Debug)]
 pub struct Register {
     folder: Folder,
-    /// The transfers whose cluster is unknown, because an earlier version has entered them.
+    /// The transfers that an earlier version recorded without their cluster.
     unowned: Option<Box<Self>>,
 }
 
 impl Register {
     /// Opens the register that belongs to no cluster, or creates it.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where that is not allowed.
     pub fn open(place: &Folder) -> Result<Self, FolderError> {
         Ok(Self { folder: place.create_within(TRANSFERS)?, unowned: None })
     }
@@ -35,12 +31,7 @@ impl Register {
         Ok(Self { folder: unowned.folder.create_within(cluster)?, unowned: Some(Box::new(unowned)) })
     }
 
-    /// Writes down the beginning or the end of a transfer. Returns false where that was done
-    /// before.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it cannot be written.
+    /// Records the beginning or the end of a transfer. Returns false if it was already recorded.
     pub fn enter(&self, transfer: &Transfer) -> Result<bool, FolderError> {
         if let Some(unowned) = &self.unowned
             && unowned.find(transfer.id)?.is_some()
@@ -56,10 +47,6 @@ impl Register {
     }
 
     /// The transfer with this id.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where it cannot be read.
     pub fn find(&self, id: u64) -> Result<Option<Transfer>, FolderError> {
         for name in [ENDED, BEGUN].map(|suffix| format!("{id:016x}{suffix}")) {
             match self.folder.whole(&name, MAX_BYTES) {
@@ -75,10 +62,6 @@ impl Register {
     }
 
     /// All transfers, oldest first.
-    ///
-    /// # Errors
-    ///
-    /// [`FolderError`] where one cannot be read.
     pub fn all(&self) -> Result<Vec<Transfer>, FolderError> {
         let names = self.folder.names()?;
         let ids = names.iter().filter_map(|name| u64::from_str_radix(name.strip_suffix(BEGUN)?, 16).ok());

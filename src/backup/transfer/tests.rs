@@ -24,7 +24,7 @@ fn items(mut import: Import) -> Vec<Value> {
     entries.map(|entry| item_to_dynamodb_json(&Item::from_bytes(&entry.values()[0].item).unwrap())).collect()
 }
 
-/// Exports what the file `lines` holds.
+/// Exports the items in the file `lines`.
 fn export_to(bucket: &Path, prefix: &str) -> Result<TransferEnd, String> {
     let transfer = Transfer {
         id: 1,
@@ -89,7 +89,7 @@ fn columns_are_texts_unless_they_are_keys_and_bad_records_are_counted() {
 }
 
 #[test]
-fn what_is_damaged_or_lies_outside_is_refused_by_name() {
+fn damaged_files_and_paths_outside_the_bucket_are_refused() {
     let (bucket, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let bucket = bucket.path();
     std::fs::write(bucket.join("lines"), r#"{"Item": {"key": {"S": "a"}}}"#).unwrap();

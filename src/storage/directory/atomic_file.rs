@@ -8,31 +8,31 @@ use std::path::{Path, PathBuf};
 /// Suffix of the file that is written first. One that a crash left behind is overwritten.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// Writes `bytes` as the whole contents of `path`, durably: it has reached the disk on return.
+/// Replaces the contents of `path` with `bytes`, atomically and durably.
 ///
 /// # Errors
 ///
-/// The file then has its old or its new contents, whole.
+/// After an error the file has either its old or its new contents.
 pub fn atomic_write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = temporary_path(path);
     let replaced = write_new(&temporary, bytes).and_then(|()| std::fs::rename(&temporary, path));
     if replaced.is_err() {
-        // Where the disk is full it would keep its room from others.
+        // The temporary file would take space on a disk that may be full.
         let _ = std::fs::remove_file(&temporary);
     }
     replaced?;
-    // The rename itself lives in the directory.
+    // The rename is durable only once the directory is synced.
     sync_directory(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// On the disk when it returns: the new name must not point to contents that are not there yet.
+/// Writes and syncs a file, because the rename must not expose contents that are not durable yet.
 fn write_new(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).open(path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }
 
-/// The most that a device writes whole or not at all, in bytes.
+/// The most bytes that a device writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 /// Like [`atomic_write`], but on a full device it writes over the file in place, if the new
@@ -40,8 +40,8 @@ const SECTOR_BYTES: usize = 512;
 ///
 /// # Errors
 ///
-/// The file then has its old or its new contents, whole.
-pub(crate) fn write_without_room(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// After an error the file has either its old or its new contents.
+pub(crate) fn write_even_if_disk_full(path: &Path, bytes: &[u8]) -> io::Result<()> {
     match atomic_write(path, bytes) {
         Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
             let file = OpenOptions::new().write(true).open(path).map_err(|_| error)?;

@@ -2,22 +2,21 @@
 //!
 //! ```text
 //! LOCK       locked for as long as the node runs
-//! IDENTITY   format, node, directory id, generation of the current life
+//! IDENTITY   format, node, directory id, current generation
 //! CLUSTER    other state files, see StateFile
-//! engine/    the engine's own
+//! engine/    the engine's files
 //! ```
 //!
-//! The order matters: look before touching (a directory that is not ours stays as it is), lock
-//! before reading, and write the new generation before anyone can use it. Between `claim` and
-//! `begin` the owner reads what the directory says; a start that is refused there has changed
-//! nothing in it.
+//! The order matters. Inspect before changing anything, so that a foreign directory stays
+//! untouched. Lock before reading. Write the new generation before it is used. Between `claim` and
+//! `begin` the caller reads the state files, and a start that is refused there has changed nothing.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use super::atomic_file::{TEMPORARY_SUFFIX, sync_directory, write_without_room};
+use super::atomic_file::{TEMPORARY_SUFFIX, sync_directory, write_even_if_disk_full};
 use super::identity::{Identity, next_generation};
 use super::permissions::forbidden;
 use crate::storage::{OpenError, StateFileError, atomic_write};
@@ -26,10 +25,10 @@ const LOCK: &str = "LOCK";
 const IDENTITY: &str = "IDENTITY";
 const ENGINE: &str = "engine";
 
-/// What a file system puts into an empty directory by itself.
+/// The folder that some file systems create in an otherwise empty directory.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Where `slipring-node playground` keeps its nodes, beside what a node without arguments writes.
+/// The folder of `slipring-node playground`. It lies in the default data directory.
 const PLAYGROUND: &str = "playground";
 
 /// A small file of the node's own state.
@@ -57,12 +56,12 @@ pub struct DataDirectory {
     _lock: File,
 }
 
-/// A data directory that this process has locked, and in which it has not begun a life yet. Nothing
-/// in it has changed.
+/// A data directory that this process has locked, before a new generation has begun. Nothing in it
+/// has changed.
 #[derive(Debug)]
 pub struct ClaimedDirectory {
     root: PathBuf,
-    /// As the last life left it, or newly drawn.
+    /// The identity from the last start, or a new one.
     identity: Identity,
     fresh: bool,
     lock: File,
@@ -76,24 +75,16 @@ impl ClaimedDirectory {
     }
 
     /// The contents of a state file, or `None` if it was never written.
-    ///
-    /// # Errors
-    ///
-    /// [`StateFileError::Read`].
     pub fn read_file(&self, name: StateFile) -> Result<Option<Vec<u8>>, StateFileError> {
         read_state_file(&self.root, name)
     }
 
     /// Starts a new generation.
-    ///
-    /// # Errors
-    ///
-    /// See [`OpenError`].
     pub fn begin(mut self) -> Result<DataDirectory, OpenError> {
         self.identity.generation = mint_generation(&self.root, self.identity.generation)?;
         let path = self.root.join(IDENTITY);
         // A node on a full device still serves reads.
-        write_without_room(&path, self.identity.encode().as_bytes())
+        write_even_if_disk_full(&path, self.identity.encode().as_bytes())
             .map_err(|source| OpenError::from_io(path, source))?;
         Ok(DataDirectory { root: self.root, identity: self.identity, fresh: self.fresh, _lock: self.lock })
     }
@@ -105,16 +96,16 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// See [`OpenError`]; a directory that is refused is left as it was.
+    /// A directory that is refused is left as it was.
     pub fn open(path: impl AsRef<Path>, node_name: &str) -> Result<Self, OpenError> {
         Self::claim(path, node_name)?.begin()
     }
 
-    /// Locks the data directory of `node_name`, or creates it (mode 0700), and reads whose it is.
+    /// Locks the data directory of `node_name`, or creates it (mode 0700), and checks its identity.
     ///
     /// # Errors
     ///
-    /// See [`OpenError`]; a directory that is refused is left as it was.
+    /// A directory that is refused is left as it was.
     pub fn claim(path: impl AsRef<Path>, node_name: &str) -> Result<ClaimedDirectory, OpenError> {
         let root = path.as_ref().to_path_buf();
         let io_error = |source| OpenError::from_io(root.clone(), source);
@@ -138,14 +129,14 @@ impl DataDirectory {
         Ok(ClaimedDirectory { root, identity, fresh, lock })
     }
 
-    /// A random number that tells this directory from every other, also one of the same node.
+    /// A random number that distinguishes this directory from all others, even of the same node.
     #[must_use]
     pub const fn directory_id(&self) -> u64 {
         self.identity.directory
     }
 
-    /// The number of this life of the node: larger than all before, and never used twice even when
-    /// the directory has been restored from an older copy.
+    /// The number of this start of the node. It is larger than all earlier ones, and is not reused
+    /// even if the directory was restored from an older copy.
     #[must_use]
     pub const fn generation(&self) -> u64 {
         self.identity.generation
@@ -164,7 +155,7 @@ impl DataDirectory {
         self.root.join(ENGINE)
     }
 
-    /// Whether this open has created it: the node has no data yet.
+    /// Whether this open created the directory, so that the node has no data yet.
     #[must_use]
     pub const fn fresh(&self) -> bool {
         self.fresh
@@ -174,17 +165,13 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// [`StateFileError::Write`]; the file then has its old or its new contents.
+    /// After an error the file has either its old or its new contents.
     pub fn write_file(&self, name: StateFile, bytes: &[u8]) -> Result<(), StateFileError> {
         let path = self.root.join(name.name());
         atomic_write(&path, bytes).map_err(|source| StateFileError::Write { path, source })
     }
 
     /// The contents of a state file, or `None` if it was never written.
-    ///
-    /// # Errors
-    ///
-    /// [`StateFileError::Read`].
     pub fn read_file(&self, name: StateFile) -> Result<Option<Vec<u8>>, StateFileError> {
         read_state_file(&self.root, name)
     }
@@ -214,7 +201,7 @@ fn create_directory(root: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// A directory without identity is ours only if nothing is in it but what an interrupted first open
+/// Refuses a directory without an identity, unless it holds only what an interrupted first open
 /// leaves behind.
 fn refuse_if_not_ours(root: &Path) -> Result<(), OpenError> {
     let io_error = |source| OpenError::from_io(root.to_path_buf(), source);
@@ -274,7 +261,7 @@ fn random<T>(root: &Path, draw: impl FnOnce() -> Result<T, getrandom::Error>) ->
     draw().map_err(|error| OpenError::Io { path: root.to_path_buf(), source: io::Error::other(error.to_string()) })
 }
 
-/// Opening a data directory: what is made, what is refused, and what is left alone.
+/// Tests of opening a data directory.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -359,9 +346,9 @@ mod tests {
         assert!(DataDirectory::open(folder.path(), "a").is_ok());
     }
 
-    /// Which file lies in the folder, and what the refusal says.
+    /// Each case has a file name, its contents, and the expected error.
     #[test]
-    fn what_is_not_ours_or_not_readable_is_refused_and_left_alone() {
+    fn a_foreign_or_unreadable_directory_is_refused_and_left_alone() {
         let valid_with = |from: &str, to: &str| VALID.replace(from, to);
         let newer = "format_version = 2\nshape = 3\n".to_owned();
         let no_number = "is damaged (directory is not";
@@ -413,7 +400,7 @@ mod tests {
         assert!(matches!(from(std::io::ErrorKind::StorageFull), OpenError::Io { .. }));
     }
 
-    /// Whatever another user has left is refused at once, and not when the engine meets it.
+    /// Files that another user has left are refused at once, not when the engine reaches them.
     #[test]
     fn files_of_another_user_are_refused_by_name() {
         let folder = folder_with(&[]);

@@ -1,4 +1,4 @@
-//! What a data directory says about itself: whose it is, and which life of its node this is.
+//! The identity of a data directory: its node, its random id and its generation.
 
 use std::path::Path;
 
@@ -28,7 +28,7 @@ struct IdentityFile {
     epoch: String,
 }
 
-/// Only what every format has, so that a newer one can be named instead of called damaged.
+/// The field that all formats share, so that a newer format is not reported as damage.
 #[derive(serde::Deserialize)]
 struct FormatOnly {
     format_version: u64,
@@ -53,7 +53,7 @@ impl Identity {
         )
     }
 
-    /// Reads the file `path` with the contents `text`, which lies in the data directory `root`.
+    /// Parses `text`, the contents of the file `path` in the data directory `root`.
     pub(crate) fn decode(root: &Path, path: &Path, text: &str) -> Result<Self, OpenError> {
         let corrupt = |reason: String| OpenError::CorruptIdentity { path: path.to_path_buf(), reason };
         let format: FormatOnly = toml::from_str(text).map_err(|error| corrupt(error.message().to_owned()))?;
@@ -76,10 +76,10 @@ impl Identity {
     }
 }
 
-/// The generation of the next life: one more in the upper 32 bits, `random` in the lower.
+/// Returns the next generation: a counter in the upper 32 bits, and `random` in the lower.
 ///
-/// The counter alone is not enough: a directory restored from a copy would count the same lives
-/// again, and two different writes would carry the same dot. Random bits alone would not grow.
+/// The counter alone is not enough, because a directory restored from a copy would repeat its
+/// numbers, and two different writes would carry the same dot. Random bits alone would not grow.
 pub(crate) const fn next_generation(last: u64, random: u32) -> Option<u64> {
     match ((last >> 32) as u32).checked_add(1) {
         Some(counter) => Some((counter as u64) << 32 | random as u64),

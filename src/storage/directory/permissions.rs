@@ -1,15 +1,15 @@
-//! Whether this user may work with all files of a data directory, as it may not after a start as
-//! another user.
+//! Checks that this user can access all files of a data directory. That may not be so after a start
+//! as another user.
 //!
-//! The engine would find out one file after the other, and name none.
+//! The engine would fail on one file after another, without naming any.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 
-/// Returns the first file or folder, in the order of their paths, that this user may not use, and
-/// why. What is not there can be created.
+/// Returns the first file or folder, in path order, that this user may not access, with the error.
+/// Missing paths pass, because they can be created.
 pub(crate) fn forbidden(mut paths: Vec<PathBuf>) -> Option<(PathBuf, io::Error)> {
     paths.sort_unstable();
     paths.into_iter().find_map(|path| {

@@ -1,11 +1,11 @@
-//! One opening of fjall: its keyspaces, and the threads that look after them.
+//! One open instance of fjall: its keyspaces, and the threads that maintain them.
 //!
 //! ```text
-//! open: nothing left half created ─ journals whole ─ fjall recovers ─ options of today ─ Reclaimer
+//! open: remove if half created ─ repair journals ─ fjall recovers ─ renew options ─ Reclaimer
 //! ```
 //!
-//! An error can end fjall's threads for good: a flush that meets a full device does. `FjallStorage`
-//! then drops this value and opens another one in its place.
+//! An error can end fjall's threads permanently, for example when a flush meets a full device.
+//! `FjallStorage` then drops this value and opens a new one.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,9 +24,9 @@ use crate::storage::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
 /// The engine while it is open. Dropping it stops its threads; unsynced commits reach the operating
 /// system.
 pub(crate) struct Engine {
-    /// The first field, so that it is dropped first: its threads work with the others.
+    /// This field must be dropped first, because its threads use the others.
     pub(crate) reclaimer: Reclaimer,
-    /// Before the database, too, which they belong to.
+    /// The snapshots must also be dropped before the database that they belong to.
     held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
     pub(crate) database: Database,
     records: Keyspace,
@@ -41,8 +41,7 @@ impl Engine {
         let (database, keyspaces) = match open_keyspaces(path, options)? {
             (database, keyspaces) if stored_options::are_current(&keyspaces) => (database, keyspaces),
             outdated => {
-                // fjall goes by the options that it has read, and it must not have the files open
-                // while they change.
+                // fjall keeps using the options that it read, so close it before they are changed.
                 drop(outdated);
                 stored_options::renew(path);
                 open_keyspaces(path, options)?
@@ -64,12 +63,12 @@ impl Engine {
         }
     }
 
-    /// States of the database that are kept, by their numbers.
+    /// Returns the held snapshots, keyed by their numbers.
     pub(crate) fn held(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Snapshot>>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Applies the batch whole.
+    /// Applies the batch atomically.
     pub(crate) fn write(&self, batch: &Batch, mode: PersistMode) -> fjall::Result<()> {
         let mut engine_batch =
             fjall::OwnedWriteBatch::with_capacity(self.database.clone(), batch.len()).durability(Some(mode));
@@ -87,9 +86,9 @@ impl Engine {
         engine_batch.commit()
     }
 
-    /// Turns write buffers into tables, so that their journals can go and garbage is compacted
-    /// away.
-    pub(crate) fn flush_what_waits(&self) -> fjall::Result<()> {
+    /// Starts flushing the write buffers, so that their journals can be deleted and garbage is
+    /// compacted away.
+    pub(crate) fn flush_write_buffers(&self) -> fjall::Result<()> {
         for space in Space::ALL {
             let keyspace = self.keyspace(space);
             if keyspace.tree.sealed_memtable_count() == 0 && keyspace.tree.active_memtable().size() > 0 {

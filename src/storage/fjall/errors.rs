@@ -1,4 +1,4 @@
-//! What fjall says, in the words of the storage contract.
+//! Translates fjall's errors into those of the `Storage` trait.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,21 +8,18 @@ use fjall::LsmError;
 
 use crate::storage::{CommitError, ReadError, Space};
 
-/// An engine that was not opened.
+/// Why the engine could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineOpenError {
-    /// Another process has it open. It is as it was.
+    /// Another process has the engine open. Nothing was changed.
     #[error("the engine in {} is in use by another process", path.display())]
     Locked {
-        /// The engine's folder.
         path: PathBuf,
     },
     /// The device or the file system failed. The files are as a crash would have left them.
     #[error("opening the engine in {} failed: {source}", path.display())]
     Io {
-        /// The engine's folder.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// A journal is damaged before batches that may have been acknowledged. Nothing was changed.
@@ -36,9 +33,7 @@ pub enum EngineOpenError {
     /// Its files are damaged, or of an unknown version. Nothing was changed that was acknowledged.
     #[error("the engine in {} is damaged: {source}; move the data directory away and let the node copy its partitions from the others", path.display())]
     Damaged {
-        /// The engine's folder.
         path: PathBuf,
-        /// What the engine said.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }
@@ -51,8 +46,8 @@ fn into_io(error: fjall::Error) -> Result<io::Error, fjall::Error> {
     }
 }
 
-/// Whether the device, or this user's share of it, was full.
-pub(crate) fn is_out_of_room(error: &fjall::Error) -> bool {
+/// Whether the device or this user's quota was full.
+pub(crate) fn is_disk_full(error: &fjall::Error) -> bool {
     match error {
         fjall::Error::Io(source) | fjall::Error::Storage(LsmError::Io(source)) => {
             matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)

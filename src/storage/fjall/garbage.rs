@@ -1,37 +1,36 @@
-//! Decides when space that was overwritten or deleted is worth collecting while the device has
-//! room.
+//! Decides when to collect overwritten and deleted values while the device has free space.
 //!
-//! Three kinds of garbage lie in an engine's files. *Stale* values belong to entries that a
-//! compaction has dropped. *Hidden* ones are still referred to by entries of the last level that
-//! something newer above them replaces or deletes: how many there are shows only when they are
-//! merged, but not more than there are newer entries. The engine by itself merges only as much as
-//! keeps reads fast, and then up to half of what it stores may be garbage.
+//! An engine's files hold three kinds of garbage. *Stale* values belong to entries that a
+//! compaction has dropped. *Hidden* values belong to entries of the last level that a newer entry
+//! replaces or deletes. Only a merge reveals their number, but it is at most that of the newer
+//! entries. The third kind is the deletion markers themselves. On its own the engine merges only
+//! enough to keep reads fast, and then up to half of what it stores may be garbage.
 //!
-//! The decision is a value: the time and what the files hold are arguments.
+//! The decision is pure: the time and the statistics of the files are arguments.
 
 use std::time::Duration;
 
 /// Less garbage than this is left where it is, in bytes.
 const MIN_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Part of the files that may be garbage while writes come in. As much again may come while it is
-/// collected ...
+/// The fraction of the files that may be garbage under write load. As much again may build up
+/// during a collection.
 const PART_UNDER_LOAD: f64 = 0.12;
 
-/// ... and once there have been none for [`QUIET`]: then a collection disturbs no one.
+/// The fraction after [`QUIET`] without writes, when a collection disturbs no client.
 const PART_AT_REST: f64 = 0.1;
 
 const QUIET: Duration = Duration::from_secs(10);
 
-/// Items that are new hide nothing. Where the last collection has found little hidden, at least
-/// this part of the newer entries counts nevertheless: overwriting may have begun.
+/// The minimum fraction of newer entries that is assumed to hide older ones. New items hide
+/// nothing, so the last collection may have found less, but overwriting may have begun since.
 const HIDING_MIN: f64 = 0.4;
 
-/// How often garbage is looked for while nothing is written ...
+/// How often garbage is checked for while nothing is written.
 const QUIET_ROUND: Duration = Duration::from_secs(1);
 
-/// ... and while something is: in a second, writes can turn a seventh of a small table into
-/// garbage.
+/// How often it is checked for under load. In one second, writes can turn a seventh of a small
+/// table into garbage.
 const BUSY_ROUND: Duration = Duration::from_millis(100);
 
 /// What the files of a keyspace hold.
@@ -41,7 +40,7 @@ pub(crate) struct Contents {
     pub(crate) bytes: u64,
     /// Bytes of values that no entry refers to.
     pub(crate) stale_bytes: u64,
-    /// Bytes of tables that deletions take.
+    /// Bytes that deletion markers take in tables.
     pub(crate) deletion_bytes: u64,
     /// Entries above the last level, and in memory.
     pub(crate) newer_entries: u64,
@@ -52,7 +51,7 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    /// What is garbage if this part of the newer entries hides others.
+    /// Estimates the garbage, if the fraction `hiding` of the newer entries hides older ones.
     fn garbage_bytes(self, hiding: f64) -> u64 {
         let entries = (self.newer_entries + self.last_entries).max(1);
         let hidden_entries = (self.newer_entries.min(self.last_entries) as f64 * hiding) as u64;
@@ -62,26 +61,25 @@ impl Contents {
     }
 }
 
-/// Remembers what the last collection left, so that what cannot be collected yet is not tried again
-/// and again.
+/// Decides when a collection is due. It remembers the result of the last one, so that uncollectable
+/// garbage is not retried in a loop.
 #[derive(Debug)]
 pub(crate) struct CollectionSchedule {
-    /// What was left, if the last collection gave nothing back.
+    /// The contents after the last collection, if it freed nothing.
     left: Option<Contents>,
-    /// The last write that was seen, and when it was new.
+    /// The newest write, and when it was first seen.
     written: Option<(Option<u64>, Duration)>,
-    /// Part of the newer entries that hide others, by the last collection.
+    /// The fraction of newer entries that hid older ones in the last collection.
     hiding: f64,
 }
 
 impl CollectionSchedule {
-    /// Nothing has been collected yet.
     pub(crate) const fn new() -> Self {
         Self { left: None, written: None, hiding: 1.0 }
     }
 
-    /// Whether the garbage is worth a collection now. `now` is any clock that never goes back; ask
-    /// once a second or more often.
+    /// Whether the garbage is worth a collection now. `now` is any monotonic clock. Call this at
+    /// least once a second.
     pub(crate) fn is_due(&mut self, now: Duration, found: Contents) -> bool {
         let is_new = self.written.is_none_or(|(last_write, _)| last_write != found.last_write);
         if is_new {
@@ -91,15 +89,14 @@ impl CollectionSchedule {
         let part = if is_quiet { PART_AT_REST } else { PART_UNDER_LOAD };
         let limit = ((found.bytes as f64 * part) as u64).max(MIN_BYTES);
         let garbage = found.garbage_bytes(if is_quiet { 1.0 } else { self.hiding });
-        // Writes beside a collection hide what it gained, so it is tried once more when they have
-        // ended.
+        // Concurrent writes mask what a collection gained, so retry once after they have ended.
         let left = self.left.filter(|left| !is_quiet || left.last_write == found.last_write);
-        // A collection merges all that is there. What hides garbage after it was written meanwhile,
-        // and is new.
+        // A collection merges everything. So hidden garbage after it comes from later writes, and
+        // only the stale bytes count as left over.
         garbage >= limit && left.is_none_or(|left| garbage >= left.stale_bytes.saturating_add(limit / 4))
     }
 
-    /// A collection has ended.
+    /// Records the result of a collection.
     pub(crate) fn collected(&mut self, before: Contents, after: Contents) {
         let hidden = (before.newer_entries + before.last_entries).saturating_sub(after.last_entries);
         let most_hidden = before.newer_entries.min(before.last_entries).max(1);
@@ -111,15 +108,15 @@ impl CollectionSchedule {
     }
 }
 
-/// Says when to look next.
+/// Chooses the pause between two maintenance rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Rounds {
     last_write: Option<u64>,
 }
 
 impl Rounds {
-    /// The pause after a round that has found this write to be the last one. `is_held_up`: there is
-    /// garbage that could not be collected. To find that out takes a look at each table.
+    /// Returns the pause after a round that saw `last_write`. `is_held_up` means that garbage could
+    /// not be collected. The pause is long then, because finding that out inspects every table.
     pub(crate) fn pause(&mut self, last_write: Option<u64>, is_held_up: bool) -> Duration {
         let is_written = std::mem::replace(&mut self.last_write, last_write) != last_write;
         if is_written && !is_held_up { BUSY_ROUND } else { QUIET_ROUND }
@@ -152,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_clean_or_small_is_left_alone() {
+    fn a_clean_or_small_keyspace_is_not_collected() {
         let mut schedule = CollectionSchedule::new();
         let small = Contents { bytes: 20 * MIB, stale_bytes: 15 * MIB, ..clean() };
         for seconds in 0..100 {
@@ -174,7 +171,7 @@ mod tests {
         assert!(!schedule.is_due(at(70), stale(102, 59)));
     }
 
-    /// Deletes take hardly any room, and each hides a value below.
+    /// Deletes take hardly any space, but each hides a value below.
     #[test]
     fn newer_entries_may_hide_as_many_values() {
         let mut schedule = CollectionSchedule::new();
@@ -195,8 +192,8 @@ mod tests {
         assert!(schedule.is_due(at(2), newer(140_000)));
     }
 
-    /// The deletions of nine tenths of the items take a fifth of the room that the last tenth
-    /// takes.
+    /// The deletion markers for nine tenths of the items take a fifth of the space of the last
+    /// tenth.
     #[test]
     fn deletions_that_hide_nothing_any_more_go_too() {
         let few_left = Contents { bytes: 150 * MIB, last_entries: 100_000, ..clean() };
@@ -208,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_gave_nothing_back_is_tried_again_only_when_there_is_more() {
+    fn a_fruitless_collection_is_repeated_only_with_more_garbage() {
         let stale = |mib| Contents { stale_bytes: mib * MIB, ..clean() };
         let mut schedule = CollectionSchedule::new();
         assert!(schedule.is_due(at(0), stale(300)));

@@ -11,11 +11,11 @@ use std::path::Path;
 use super::errors::{EngineOpenError, open_error};
 use super::journal_tail;
 
-/// What the file `version` of a created engine holds at least, in bytes.
+/// The minimum size of the file `version` in a fully created engine.
 const VERSION_BYTES: u64 = 4;
 
-/// Removes the folder of an engine whose creation did not come to its end. An engine that lost its
-/// `version` file later has tables or commits: it is an error, and stays as it is.
+/// Removes the folder of an engine whose creation was interrupted. An engine that lost its
+/// `version` file later has tables or commits. It is reported as damaged and left alone.
 pub(crate) fn remove(engine: &Path) -> Result<(), EngineOpenError> {
     let failed = |error: io::Error| open_error(engine, error.into());
     if !engine.try_exists().map_err(failed)? || is_created(engine).map_err(failed)? {

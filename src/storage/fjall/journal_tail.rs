@@ -1,12 +1,12 @@
-//! A journal's end after a crash: torn, and cut off, or rotten, and refused.
+//! Checks the journals after a crash. A torn tail is truncated, and earlier corruption is refused.
 //!
-//! fjall drops a last batch whose bytes end early, but two things it gets wrong:
+//! fjall drops a truncated last batch, but it mishandles two cases:
 //!
-//! - A power loss may leave a hole *within* the last batch: pages reach the disk in any order, and
-//!   what did not reads as zeros. Such a batch has an end marker and a wrong checksum, and fjall
-//!   refuses to open at all. It was never acknowledged as durable, so it is cut off here.
-//! - A rotten byte in the middle of a journal may make an item undecodable. fjall then cuts off all
-//!   that follows, acknowledged or not, and says nothing. Here that is an error: a person must
+//! - A power loss may leave a hole *within* the last batch, because pages reach the disk in any
+//!   order and missing ones read as zeros. Such a batch has an end marker and a wrong checksum, and
+//!   fjall refuses to open at all. It was never acknowledged as durable, so it is truncated here.
+//! - A corrupt byte in the middle of a journal may make an item undecodable. fjall then silently
+//!   drops all that follows, acknowledged or not. Here that is an error, because an operator must
 //!   decide.
 //!
 //! So the journals are checked before fjall opens them. They look like this (fjall 3.1,
@@ -21,7 +21,7 @@
 //! clear   4 | keyspace u64
 //! ```
 //!
-//! A broken batch at the very end is torn; one *before* a whole batch is rotten.
+//! A broken batch at the very end is *torn*. One before an intact batch is *rotten*.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -44,19 +44,19 @@ pub(crate) struct Rot {
     pub(crate) offset: u64,
 }
 
-/// What is behind the whole batches at the front of a journal.
+/// What follows the intact batches at the front of a journal.
 #[derive(Debug, PartialEq, Eq)]
 enum Tail {
     /// Nothing but padding.
     Clean,
-    /// A broken batch, and no whole one behind it.
+    /// A broken batch, with no intact one after it.
     Torn { offset: usize },
-    /// A broken batch, and a whole one behind it.
+    /// A broken batch, with an intact one after it.
     Rotten { offset: usize },
 }
 
-/// Allocated bytes of the journals. Read from the file system: the engine's own count waits for a
-/// running commit.
+/// Returns the allocated bytes of the journals. It asks the file system, because the engine's own
+/// count waits for a running commit.
 pub(crate) fn journal_bytes(engine: &Path) -> u64 {
     let sizes = journals(engine).into_iter().flatten().filter_map(|(_, journal)| std::fs::metadata(journal).ok());
     sizes.map(|metadata| metadata.blocks() * 512).sum()
@@ -72,9 +72,8 @@ pub(crate) fn has_commits(engine: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Cuts off a batch that was refused because the device had no room for it, and what is left of it.
-/// `refused` is its sequence number. Nothing was committed after it, because fjall writes no more
-/// then.
+/// Truncates the remains of a batch that was refused because the device was full. `refused` is its
+/// sequence number. Nothing was committed after it, because fjall stops writing then.
 pub(crate) fn take_back(engine: &Path, refused: u64) -> io::Result<()> {
     for journal in journals(engine)?.into_values() {
         let bytes = std::fs::read(&journal)?;
@@ -92,14 +91,14 @@ pub(crate) fn take_back(engine: &Path, refused: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Everything in the journals reaches the disk, also where fjall itself writes no more.
+/// Syncs all journals. This works even after fjall has stopped writing.
 pub(crate) fn sync(engine: &Path) -> io::Result<()> {
     journals(engine)?.values().try_for_each(|journal| OpenOptions::new().write(true).open(journal)?.sync_data())
 }
 
-/// Checks the journals in the engine's folder, and cuts a torn tail off the newest. With
-/// `cut_rot_in_newest` also a rotten one: what a power loss leaves of several unsynced batches
-/// looks the same.
+/// Checks the journals in the engine's folder, and truncates a torn tail of the newest.
+/// `cut_rot_in_newest` truncates a rotten tail too, because a power loss with several unsynced
+/// batches looks the same.
 pub(crate) fn repair(engine: &Path, cut_rot_in_newest: bool) -> io::Result<Option<Rot>> {
     if !is_known_format(engine)? {
         return Ok(None);
@@ -142,9 +141,9 @@ fn journals(engine: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     Ok(found)
 }
 
-/// The journal as it is on the disk. After a sync that failed, Linux keeps pages in memory that
-/// never got there, and shows them to every reader: this start would go by them, and the next one,
-/// after a power loss, could not.
+/// Reads the journal from the disk, not from the page cache. After a failed sync, Linux keeps
+/// serving pages that never reached the disk. This start would rely on them, and they would be gone
+/// after a power loss.
 fn read_from_disk(journal: &Path) -> io::Result<Vec<u8>> {
     let mut file = OpenOptions::new().read(true).write(true).open(journal)?;
     forget_pages(&file)?;
@@ -153,8 +152,7 @@ fn read_from_disk(journal: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Makes the system forget what it keeps of a file in memory. What a killed process has left there
-/// is written first.
+/// Evicts a file from the page cache, after writing the dirty pages that a killed process left.
 fn forget_pages(file: &File) -> io::Result<()> {
     file.sync_data()?;
     Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?)
@@ -191,7 +189,7 @@ fn tail(journal: &[u8]) -> Tail {
     }
 }
 
-/// No batch ends in a zero.
+/// Strips the trailing zeros. That is safe because no batch ends in a zero.
 fn without_padding(mut journal: &[u8]) -> &[u8] {
     // Whole pages first: a new journal is 64 MiB of zeros.
     while let Some((front, [0, ..])) = journal.split_last_chunk::<4096>()
@@ -203,7 +201,7 @@ fn without_padding(mut journal: &[u8]) -> &[u8] {
     &journal[..used.map_or(0, |last| last + 1)]
 }
 
-/// What follows the whole and intact batch at the front of `journal`.
+/// Returns the bytes after the first batch of `journal`, or `None` if that batch is broken.
 fn skip_batch(journal: &[u8]) -> Option<&[u8]> {
     let mut rest = journal;
     if *rest.split_off_first()? != 1 {

@@ -6,8 +6,8 @@ use std::path::Path;
 /// Limits of control groups, version 2 and version 1. A container sees its own here.
 const LIMITS: [&str; 2] = ["sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
-/// The part of the memory that the engine's cache takes by default. The system's page cache stands
-/// behind it, so a small one costs little.
+/// The engine's cache takes 1/16 of the memory by default. A small cache costs little, because the
+/// page cache backs it.
 const CACHE_PART: u64 = 16;
 
 /// Where the memory is not known, the cache has this size, in bytes.
@@ -25,7 +25,7 @@ fn memory_bytes(root: &Path) -> Option<u64> {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
         total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
     });
-    // No limit reads as the word `max`, or as a number beyond any machine's memory.
+    // An absent limit reads as the word `max`, or as a number beyond any machine's memory.
     let limits = LIMITS.iter().filter_map(|name| read(name)?.trim().parse().ok());
     limits.chain(machine).min()
 }

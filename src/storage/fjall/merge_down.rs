@@ -1,9 +1,9 @@
 //! Merges a keyspace level by level while writes go on.
 //!
-//! fjall brings new tables from level 0 into the first level that holds anything. While that one is
-//! being merged it brings none, and commits wait once there are too many of them: they would be
-//! refused, because with ten million items a merge into the last level takes a minute. So level 1
-//! is filled then, and fjall goes on from there.
+//! fjall compacts new tables from level 0 into the first non-empty level. While that level is being
+//! merged it compacts none, and commits wait once there are too many. They would time out, because
+//! with ten million items a merge into the last level takes a minute. So this module moves them to
+//! level 1 meanwhile, and fjall continues from there.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,26 +14,26 @@ use fjall::{AbstractTree, Database, Keyspace};
 use lsm_tree::SeqNo;
 use lsm_tree::compaction::PullDown;
 
-/// How often a look is taken at level 0 during a merge.
-const LOOK: Duration = Duration::from_millis(100);
+/// How often level 0 is checked during a merge.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// fjall merges so many runs of level 0 by itself, unless the next level is busy.
+/// fjall merges level 0 by itself at this many runs, unless the next level is busy.
 const WAITING_RUNS: usize = 6;
 
-/// Merges each level into the next, down to the last. Unlike a compaction of all at once it stops
-/// neither flushes nor the compactions of other levels. Returns whether it came through: a level
-/// that fjall is compacting itself is left to it.
+/// Merges each level into the next, down to the last. Unlike a major compaction, this blocks
+/// neither flushes nor the compactions of other levels. Returns whether it finished. It stops at a
+/// level that fjall is compacting itself.
 ///
-/// It skips no level, not even an empty one: fjall could put something there in the same instant,
-/// which would then hide what is newer and lies below.
+/// Tables never skip a level, not even an empty one. fjall could put older entries there at the
+/// same moment, and they would hide the newer ones below.
 pub(crate) fn merge_down(database: &Database, keyspace: &Keyspace, is_stopping: &AtomicBool) -> fjall::Result<bool> {
     let tables_of =
         |level| keyspace.tree.current_version().level(level).map(|tables| tables.list_ids()).unwrap_or_default();
     let last = keyspace.tree.current_version().level_count() - 1;
     for level in 0..last {
         let tables = [tables_of(level), tables_of(level + 1)];
-        // The last level is merged by itself, too: that rewrites files of values of which much is
-        // stale.
+        // Merge into the last level even from an empty one, because that rewrites stale value
+        // files.
         let is_last = level + 1 == last && keyspace.tree.stale_blob_bytes() > 0 && !tables[1].is_empty();
         if tables[0].is_empty() && !is_last {
             continue;
@@ -51,14 +51,14 @@ pub(crate) fn merge_down(database: &Database, keyspace: &Keyspace, is_stopping: 
 fn merge_beside_flushes(database: &Database, keyspace: &Keyspace, level: usize) -> fjall::Result<()> {
     let merge = || keyspace.tree.compact(Arc::new(PullDown(level as u8, level as u8 + 1)), oldest_read(database));
     if level < 2 {
-        // Level 1 takes part, and is small.
+        // Level 1 takes part in this merge, so it cannot take new tables. But it is small.
         return Ok(merge()?);
     }
     let (running, ended) = channel::<()>();
     std::thread::scope(|threads| {
         let opener = std::thread::Builder::new().name("upkeep-level-1".to_owned());
         let opener = opener.spawn_scoped(threads, move || {
-            while ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if is_held_up(keyspace, level)
                     && let Err(error) = keyspace.tree.compact(Arc::new(PullDown(0, 1)), oldest_read(database))
                 {
@@ -75,14 +75,14 @@ fn merge_beside_flushes(database: &Database, keyspace: &Keyspace, level: usize) 
     })
 }
 
-/// Whether fjall leaves level 0 alone, because the first level that holds anything is being merged.
+/// Whether level 0 is piling up because the first non-empty level is being merged.
 fn is_held_up(keyspace: &Keyspace, merged: usize) -> bool {
     let version = keyspace.tree.current_version();
     let has_way = (1..merged).any(|level| version.level(level).is_some_and(|tables| !tables.is_empty()));
     !has_way && keyspace.tree.l0_run_count() >= WAITING_RUNS
 }
 
-/// What no read can ask for any more may go.
+/// Returns the sequence number below which no reader needs old versions.
 fn oldest_read(database: &Database) -> SeqNo {
     database.supervisor.snapshot_tracker.get_seqno_safe_to_gc()
 }
@@ -122,8 +122,7 @@ mod tests {
         }
     }
 
-    /// A gate that is shut until this is dropped, also where the test fails: or the merge would
-    /// never end.
+    /// Keeps a gate shut until it is dropped, so that the merge ends even if the test fails.
     struct Shut<'a>(&'a Gate);
 
     impl<'a> Shut<'a> {
@@ -184,7 +183,7 @@ mod tests {
         let database = database.with_compaction_filter_factories(factories).open().unwrap();
         let keyspace = database.keyspace("records", || keyspace_options(Space::Records)).unwrap();
         let is_stopping = AtomicBool::new(false);
-        // Each round meets all keys, so that no table can simply be moved.
+        // Each round writes all keys, so that no table can simply be moved.
         let write = |round: u32| {
             (0..100_u32).for_each(|key| keyspace.insert(key.to_be_bytes(), round.to_be_bytes()).unwrap());
             keyspace.rotate_memtable_and_wait().unwrap();

@@ -1,4 +1,4 @@
-//! How the fjall engine is set up, and why with these numbers.
+//! The settings of the fjall engine, and the reasons for their values.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ const MIB: u64 = 1024 * 1024;
 /// failed.
 pub(crate) const MAX_SEALED_BUFFERS: usize = 3;
 
-/// Background threads of the engine. The first only flushes: it puts a compaction that it meets
-/// back into the queue, again and again, until another thread takes it. Each flush asks for as many
-/// compactions as there are threads, of which one has work to do. So with two threads the first
-/// spins for as long as the second compacts; the third thread takes the rest.
+/// Background threads of the engine. The first only flushes: it keeps putting a compaction back
+/// into the queue until another thread takes it. Each flush queues one compaction for each thread,
+/// and only one of them has work to do. So with two threads the first spins for as long as the
+/// second compacts. The third thread drains the queue.
 const WORKER_THREADS: usize = 3;
 
 /// Files that the engine keeps open for reads, at most.
@@ -30,33 +30,32 @@ const OPEN_FILES: usize = 400;
 /// Whether filters and indexes of tables stay in memory: 1.6 bytes for each item. Otherwise a read
 /// fetches and checks whole blocks of them, which grow with the table, and a read of ten million
 /// items takes 14 times as long.
-pub(crate) const KEEP_ALL: bool = true;
+pub(crate) const PIN_BLOCKS: bool = true;
 
-/// Whether filters and indexes are divided. What stays in memory needs no division.
-pub(crate) const NEVER: bool = false;
+/// Whether filters and indexes are partitioned. They stay in memory, so they need not be.
+pub(crate) const PARTITION_BLOCKS: bool = false;
 
-/// Size of a table. Tables hold keys and where their values lie: a write buffer becomes a table of
-/// about a thirteenth of its size. The first level holds four tables of this size, so it is about
-/// as large as what is merged into it; a much larger one would be written anew for a few keys.
+/// The target size of a table. Tables hold keys and pointers to their values, so a write buffer
+/// becomes a table of about a thirteenth of its size. The first level holds four tables, which is
+/// about as much as is merged into it. A much larger level would be rewritten for a few keys.
 pub(crate) const TABLE_BYTES: u64 = 4 * MIB;
 
 /// The smallest journal limit that fjall accepts, in bytes.
 const MIN_JOURNAL_BYTES: u64 = 64 * MIB;
 
-/// What the engine may take of memory and disk.
+/// The engine's limits for memory and disk.
 ///
-/// With the defaults it takes, beside its indexes and filters (about 2 bytes for each item), at
-/// most the cache (32 MiB) and four write buffers of 16 MiB of a keyspace under load. Beside the
-/// items, journals and what waits for compaction take up to about 300 MiB of the device: do not run
-/// it on less than 1 GiB.
+/// With the defaults, the engine's memory is at most the cache (32 MiB), four write buffers of 16
+/// MiB for a keyspace under load, and about 2 bytes for each item in indexes and filters. Journals
+/// and pending compactions take up to about 300 MiB of disk beside the items, so the device needs
+/// at least 1 GiB.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
-    /// Bytes of blocks and values kept in memory for reads. The operating system's page cache
-    /// stands behind it, so a small one costs little.
+    /// Bytes of blocks and values kept in memory for reads. A small cache costs little, because the
+    /// operating system's page cache backs it.
     pub cache_bytes: u64,
-    /// A keyspace's write buffer is flushed to a table when it is larger than a size between half
-    /// of this and all of it, in bytes. Smaller means less memory and a faster start, and more
-    /// compaction.
+    /// A keyspace's write buffer is flushed at a random size between half and all of this many
+    /// bytes. A smaller value means less memory and a faster start, but more compaction.
     pub write_buffer_bytes: u64,
     /// Journals on disk, in bytes, before the keyspaces that hold them back are flushed. At least
     /// 64 MiB. It bounds what a start has to replay.
@@ -69,10 +68,10 @@ pub struct EngineOptions {
     /// A commit that has waited this long for flushes is refused with
     /// [`CommitError::Stalled`](crate::storage::CommitError::Stalled).
     pub stall_limit: Duration,
-    /// Open also when the newest journal is damaged before its last batch, and drop what follows.
-    /// Right with [`Durability::Interval`](crate::storage::Durability::Interval), where a power loss can
-    /// leave several torn batches; wrong with `Always`, where it hides that acknowledged puts are
-    /// lost.
+    /// Whether to open even if the newest journal is damaged before its last batch, and drop what
+    /// follows. This is right with [`Durability::Interval`](crate::storage::Durability::Interval),
+    /// where a power loss can tear several batches. With `Always` it would hide the loss of
+    /// acknowledged puts.
     pub cut_rotten_tail: bool,
 }
 
@@ -93,14 +92,15 @@ impl Default for EngineOptions {
 impl EngineOptions {
     pub(crate) fn database(&self, path: &Path) -> DatabaseBuilder<Database> {
         Database::builder(path)
-            // fjall counts the bytes of values and blocks only. The allocator rounds them up and
-            // keeps those of each thread apart, so that what one thread reads and another drops
-            // leaves holes: with 2 to 16 threads that makes 1.8 to 2.6 times as much.
+            // fjall counts only the bytes of values and blocks. The allocator rounds them up and
+            // has a heap for each thread, which fragments when one thread frees what another has
+            // read. With 2 to 16 threads the real use is 1.8 to 2.6 times the count.
             .cache_size(self.cache_bytes / 5 * 2)
             .worker_threads(WORKER_THREADS)
             .max_cached_files(Some(self.open_files))
-            // To check a journal, fjall packs its values again. Another release of the packer may
-            // pack them otherwise, and what a killed node has acknowledged would count as damaged.
+            // fjall verifies a journal by compressing its values again. Another release of the
+            // compressor may produce other bytes, and acknowledged writes would then count as
+            // damaged.
             .journal_compression(CompressionType::None)
             .max_journaling_size(self.journal_bytes.max(MIN_JOURNAL_BYTES))
     }
@@ -109,20 +109,18 @@ impl EngineOptions {
 /// Records are separated from their keys (from 1 KiB up), which halves the write amplification.
 /// Hints, metadata and index entries are small or short-lived: a plain tree suits them.
 ///
-/// What is changed here must be added to `stored_options`, or keyspaces that exist keep what they
-/// have.
+/// Add any change here to `stored_options` too, or existing keyspaces keep their old options.
 ///
-/// fjall never rotates a write buffer by itself here: `FjallStorage` does so on the committing
-/// thread. fjall's own way queues a rotation with every commit past the limit; when that queue is
-/// full, its workers wait for room in the queue that only they drain, and nothing is ever flushed
-/// again.
+/// With these options fjall never rotates a write buffer itself. `FjallStorage` does so on the
+/// committing thread, because fjall queues a rotation with every commit past the limit. When that
+/// queue is full, fjall's workers block on the queue that only they drain, and flushes deadlock.
 pub(crate) fn keyspace_options(space: Space) -> KeyspaceCreateOptions {
     let options = KeyspaceCreateOptions::default()
         .max_memtable_size(u64::MAX)
-        .filter_block_pinning_policy(PinningPolicy::all(KEEP_ALL))
-        .index_block_pinning_policy(PinningPolicy::all(KEEP_ALL))
-        .filter_block_partitioning_policy(PartitioningPolicy::all(NEVER))
-        .index_block_partitioning_policy(PartitioningPolicy::all(NEVER))
+        .filter_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
+        .index_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
+        .filter_block_partitioning_policy(PartitioningPolicy::all(PARTITION_BLOCKS))
+        .index_block_partitioning_policy(PartitioningPolicy::all(PARTITION_BLOCKS))
         .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)));
     match space {
         Space::Records => {

@@ -1,40 +1,39 @@
 //! Decides when garbage is collected on a full device, and whether there is room for it.
 //!
 //! fjall collects garbage only after a flush. A device that refuses puts soon has nothing left to
-//! flush, or a trickle of deletes that reaches no garbage. Left to itself it would keep what was
-//! overwritten or deleted for ever, and refuse puts for ever. So the storage starts a reclaim,
-//! which `Reclaimer` carries out.
+//! flush, or only a trickle of deletes that reaches no garbage. fjall would then keep its garbage,
+//! and puts would be refused forever. So the storage starts a *reclaim*, which `Reclaimer` runs.
 //!
-//! The decision is a value: the time and the situation are arguments.
+//! The decision is pure: the time and the situation are arguments.
 
 use std::time::Duration;
 
-/// To free less than this is not worth a reclaim, in bytes. With more than this in write buffers,
-/// their flush comes first.
+/// A reclaim that frees less than this counts as fruitless. Larger write buffers are flushed before
+/// a reclaim starts.
 const MIN_GAIN_BYTES: u64 = 1024 * 1024;
 
-/// A reclaim that freed nothing is followed by another one not sooner than this, if something has
-/// changed since ...
+/// The pause after a fruitless reclaim, if the situation has changed since.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// ... and not sooner than this, if nothing has. Not never: a scan may have held on to the garbage.
+/// The pause if nothing has changed. A retry can still help, because a scan may have pinned the
+/// garbage.
 const PAUSE_UNCHANGED: Duration = Duration::from_secs(60);
 
-/// A compaction rewrites a value file of which at least this part is garbage ...
+/// A compaction may rewrite a value file if at least this fraction of it is garbage.
 pub(crate) const MIN_STALE_PART: f32 = 0.25;
 
-/// ... and of those only this part, the oldest ones, rounded down. It bounds the room that a
-/// compaction takes.
+/// It rewrites only this fraction of those files, oldest first and rounded down. That bounds the
+/// disk space that a compaction needs.
 pub(crate) const REWRITTEN_PART: f32 = 0.5;
 
 /// Room for manifests, filters and the ends of files, in bytes.
 const OVERHEAD_BYTES: u64 = 1024 * 1024;
 
-/// What a reclaim has to go on.
+/// The state of the device and the engine on which a reclaim is decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Situation {
     pub(crate) free_bytes: u64,
-    /// Write buffers that have yet to be flushed. Seldom none at all: deletes go on.
+    /// Bytes of unflushed write buffers. This is seldom 0, because deletes continue.
     pub(crate) unflushed_bytes: u64,
     /// Whether one of fjall's own compactions is running.
     pub(crate) is_compacting: bool,
@@ -43,12 +42,12 @@ pub(crate) struct Situation {
 }
 
 impl Situation {
-    /// Less room counts as well: fjall's own compactions leave superseded files behind.
+    /// Less free space is a change too, because fjall's own compactions leave superseded files.
     fn has_changed_since(self, then: Self) -> bool {
         self.last_write != then.last_write || self.free_bytes.abs_diff(then.free_bytes) >= MIN_GAIN_BYTES
     }
 
-    /// Whether the engine is done with what it does by itself.
+    /// Whether the engine has finished its own flushes and compactions.
     const fn is_settled(self) -> bool {
         self.unflushed_bytes < MIN_GAIN_BYTES && !self.is_compacting
     }
@@ -58,19 +57,19 @@ impl Situation {
     }
 }
 
-/// One reclaim at a time: at once while they free something, after a pause when the last one did
-/// not.
+/// Allows one reclaim at a time. The next may start at once if the last one freed space, and
+/// otherwise after a pause.
 #[derive(Debug, Default)]
 pub(crate) struct ReclaimSchedule {
     /// The situation in which the running one was started.
     running: Option<Situation>,
-    /// When the last one ended, and what it left, if it freed nothing.
+    /// When the last reclaim ended and the situation then, if it freed nothing.
     fruitless: Option<(Duration, Situation)>,
 }
 
 impl ReclaimSchedule {
-    /// Whether a reclaim shall start now; if so, it counts as running. `now` is any clock that
-    /// never goes back.
+    /// Whether a reclaim should start now. If so, it counts as running. `now` is any monotonic
+    /// clock.
     pub(crate) fn start(&mut self, now: Duration, situation: Situation) -> bool {
         let is_due = self.running.is_none()
             && situation.is_settled()
@@ -94,7 +93,7 @@ impl ReclaimSchedule {
         is_free
     }
 
-    /// The running reclaim has ended. Returns how many bytes are free that were not.
+    /// Records the end of the running reclaim. Returns the bytes freed.
     pub(crate) fn end(&mut self, now: Duration, situation: Situation) -> u64 {
         let freed = self.running.take().map_or(0, |started| situation.gain_since(started));
         self.fruitless = (freed < MIN_GAIN_BYTES).then_some((now, situation));
@@ -106,7 +105,7 @@ impl ReclaimSchedule {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ValueFile {
     pub(crate) bytes: u64,
-    /// What tables refer to.
+    /// The bytes that tables still refer to.
     pub(crate) live_bytes: u64,
 }
 
@@ -116,17 +115,16 @@ impl ValueFile {
     }
 }
 
-/// The most that a compaction of a whole keyspace can take on the device before it gives anything
-/// back: all tables once more, and what is live in the value files that it may rewrite. `files`
-/// begins with the oldest one.
+/// Returns the most extra space that a major compaction needs before it frees any: a copy of all
+/// tables, and the live bytes of the value files that it may rewrite. `files` is oldest first.
 ///
-/// fjall measures staleness before compression, so that files around the limit may count or not.
+/// fjall measures staleness before compression, so files near the limit may or may not count.
 pub(crate) fn room_needed(table_bytes: u64, files: &[ValueFile]) -> u64 {
     let may_be_stale = |file: &&ValueFile| file.is_stale(MIN_STALE_PART * 0.5);
     let candidates = files.iter().filter(may_be_stale).count();
     // Rounds like fjall does.
     let rewritten = (candidates as f32 * REWRITTEN_PART) as usize;
-    // It takes the oldest ones, so none that is younger than so many that are stale in any case.
+    // fjall takes the oldest files, so it stops once it has `rewritten` that are surely stale.
     let surely_stale = files.iter().enumerate().filter(|(_, file)| file.is_stale(MIN_STALE_PART * 1.5));
     let end = surely_stale.map(|(index, _)| index + 1).nth(rewritten.saturating_sub(1)).unwrap_or(files.len());
     let mut live_bytes: Vec<u64> = files[..end].iter().filter(may_be_stale).map(|file| file.live_bytes).collect();
@@ -134,8 +132,8 @@ pub(crate) fn room_needed(table_bytes: u64, files: &[ValueFile]) -> u64 {
     OVERHEAD_BYTES + table_bytes + live_bytes.iter().take(rewritten).sum::<u64>()
 }
 
-/// Whether a compaction may take `needed_bytes`: three quarters of what the write buffers that have
-/// yet to be flushed leave free. The gate keeps that room from deletes meanwhile.
+/// Whether a compaction may take `needed_bytes`. It may use three quarters of the space that is
+/// free after the pending flushes. Meanwhile the gate keeps deletes from using that space.
 pub(crate) const fn has_room(needed_bytes: u64, situation: Situation) -> bool {
     needed_bytes <= situation.free_bytes.saturating_sub(situation.unflushed_bytes) / 4 * 3
 }
@@ -162,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_engine_does_by_itself_comes_first() {
+    fn a_reclaim_waits_for_flushes_and_compactions() {
         let mut schedule = ReclaimSchedule::default();
         assert!(!schedule.start(at(0), Situation { is_compacting: true, ..free(10) }));
         assert!(!schedule.start(at(0), Situation { unflushed_bytes: MIB, ..free(10) }));

@@ -1,16 +1,16 @@
 //! Collects garbage and keeps journals within their limit, on threads of its own.
 //!
 //! ```text
-//! in rounds ─▶ journals too large: flush what holds them back
-//!           └▶ CollectionSchedule ─▶ merge level by level ─ let go          while there is room
-//! commit refused, or asked to; all flushed
-//!           ─▶ ReclaimSchedule ─▶ thread: let go ─ compact all ─ let go
+//! in rounds ─▶ journals too large: flush the keyspaces that pin them
+//!           └▶ CollectionSchedule, if there is space ─▶ merge level by level ─ drop old versions
+//! after a refused commit or on request, once all is flushed
+//!           ─▶ ReclaimSchedule ─▶ thread: drop old versions ─ major compaction ─ drop them again
 //! ```
 //!
-//! Reads go on meanwhile, and writes while there is room for them beside the compaction. What is
-//! there to collect: values that were overwritten or deleted in tables that were never merged;
-//! value files in which nothing is in use any more, which fjall drops one compaction later than it
-//! could; and files of superseded versions, see `let_go`.
+//! Reads continue meanwhile, and so do writes while there is space for them beside the compaction.
+//! A reclaim collects overwritten or deleted values in tables that were never merged. It also
+//! collects unused value files, which fjall drops one compaction later than it could, and the files
+//! of superseded versions (see `drop_old_versions`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,31 +30,30 @@ use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_neede
 use crate::calendar::millis;
 use crate::storage::space_gate::{SpaceProbe, SpaceReading};
 
-/// A key that no one uses, for a delete that deletes nothing.
-const NOTHING: &[u8] = b"reclaim";
+/// An unused key. Writing it gives a keyspace something to flush.
+const UNUSED_KEY: &[u8] = b"reclaim";
 
-/// Journals are let go once less than one part in this many is left of their limit: writes go on
-/// until the next round, and until the flush is done.
+/// Journals are released once less than `1 / MARGIN` of their limit is left, because writes
+/// continue until the next round and during the flush.
 const MARGIN: u64 = 8;
 
-/// Journals and garbage are not looked at for so long after an error, which a full device brings
-/// again and again.
+/// Maintenance pauses this long after an error, because a full device would repeat it constantly.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(30);
 
 /// fjall begins a new journal with the first flush after the present one holds 64 million bytes.
 /// Its last block counts whole here.
 const FULL_JOURNAL_BYTES: u64 = 64_000_000 + 64 * 1024;
 
-/// Room that the small write buffers take which are flushed to let journals go, in bytes.
+/// The disk space for the small flushes that release journals.
 const FLUSH_BYTES: u64 = 2 * 1024 * 1024;
 
-/// How often a reclaim flushes to let journals go.
+/// How many times a reclaim flushes to release journals.
 const FLUSH_TRIES: usize = 8;
 
-/// How long it waits for one of these flushes. One that has failed never ends.
+/// The timeout for one of these flushes, because a failed flush never ends.
 const FLUSH_WAIT: Duration = Duration::from_secs(10);
 
-/// How often it looks whether the flush is done.
+/// The interval at which the flush is polled.
 const FLUSH_POLL: Duration = Duration::from_millis(5);
 
 /// Starts reclaims, and looks after journals and garbage. Dropping it waits for a running
@@ -65,7 +64,7 @@ pub(crate) struct Reclaimer {
     rounds: Option<JoinHandle<()>>,
 }
 
-/// What the thread works with.
+/// The state that the maintenance thread and the reclaim thread share.
 struct Collector {
     database: Database,
     records: Keyspace,
@@ -109,12 +108,12 @@ impl Reclaimer {
             is_stopping: AtomicBool::new(false),
             stopped: (Mutex::default(), Condvar::new()),
         });
-        let goes_round = Arc::clone(&collector);
-        let rounds = std::thread::Builder::new().name("upkeep".to_owned()).spawn(move || goes_round.go_round())?;
+        let maintainer = Arc::clone(&collector);
+        let rounds = std::thread::Builder::new().name("upkeep".to_owned()).spawn(move || maintainer.run_maintenance())?;
         Ok(Self { collector, thread: Mutex::default(), rounds: Some(rounds) })
     }
 
-    /// Starts a reclaim, unless one is running or it would be of no use. Returns whether it has.
+    /// Starts a reclaim, unless one is running or it would be useless. Returns whether it started.
     pub(crate) fn start(&self) -> bool {
         let Ok(situation) = self.collector.situation() else {
             return false;
@@ -137,13 +136,13 @@ impl Reclaimer {
         }
     }
 
-    /// Free bytes that are not for others, because the running compaction may take them.
+    /// The free bytes that are reserved for the running compaction.
     pub(crate) fn claimed_bytes(&self) -> u64 {
         self.collector.claimed_bytes.load(Ordering::Relaxed)
     }
 
-    /// Waits for the thread before, which has reported its end if there is a new one, but may not
-    /// yet have let go of the engine.
+    /// Stores the new thread and joins the previous one, which may still use the engine after it
+    /// has reported its end.
     fn keep(&self, thread: Option<JoinHandle<()>>) {
         let before = std::mem::replace(&mut *self.thread.lock().unwrap_or_else(PoisonError::into_inner), thread);
         if before.is_some_and(|thread| thread.join().is_err()) {
@@ -169,9 +168,9 @@ impl Collector {
         self.stopped.1.notify_all();
     }
 
-    /// Until the engine is closed, or one of fjall's threads has failed: then the engine is opened
-    /// anew.
-    fn go_round(&self) {
+    /// Runs maintenance rounds until the engine is closed or poisoned. A poisoned engine is
+    /// reopened, with a new thread.
+    fn run_maintenance(&self) {
         let mut schedules = [const { CollectionSchedule::new() }; 4];
         let mut rounds = Rounds::default();
         let mut pause = rounds.pause(None, false);
@@ -188,7 +187,7 @@ impl Collector {
         }
     }
 
-    /// Waits for the next round. Returns whether there is one.
+    /// Sleeps for `pause`. Returns false if the engine is closing.
     fn pause(&self, pause: Duration) -> bool {
         let guard = self.stopped.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_running = |_: &mut ()| !self.is_stopping.load(Ordering::Relaxed);
@@ -196,10 +195,10 @@ impl Collector {
         !self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Lets journals go before they exceed their limit. fjall deletes its oldest journal once each
-    /// keyspace that had unflushed writes in it has a *table* with a later write. A keyspace whose
-    /// entries have all been deleted and compacted away has none, and holds every journal back
-    /// until its next write is flushed: so here is one.
+    /// Releases journals before they exceed their limit. fjall deletes its oldest journal once each
+    /// keyspace with unflushed writes in it has a *table* with a later write. A keyspace whose
+    /// entries were all deleted and compacted away has no table, and pins every journal until its
+    /// next write is flushed. So this makes such a write.
     fn bound_journals(&self) -> fjall::Result<()> {
         let sealed = self.database.journal_count() - 1;
         if sealed == 0 || journal_bytes(&self.path) <= self.journal_limit - self.journal_limit / MARGIN {
@@ -208,10 +207,11 @@ impl Collector {
         if has_room(FLUSH_BYTES, self.situation()?) { self.flush_all() } else { Ok(()) }
     }
 
-    /// On a full device a journal may take the room that a collection needs. fjall lets go only of
-    /// full ones, and without puts the present one would never be full. So one that is more than
-    /// half full is filled with zeros. They need room twice, because they pass through a table.
-    fn let_journals_go(&self) -> fjall::Result<()> {
+    /// Releases journals on a full device, where they may take the space that a collection needs.
+    /// fjall deletes only full journals, and without puts the current one never fills. So a journal
+    /// that is more than half full is padded with zeros. These need their space twice, because they
+    /// also pass through a table.
+    fn release_journals(&self) -> fjall::Result<()> {
         let is_full = self.database.journal_count() > 1;
         let missing = if is_full { 0 } else { FULL_JOURNAL_BYTES.saturating_sub(journal_bytes(&self.path)) };
         let needed_bytes = FLUSH_BYTES + 2 * missing;
@@ -221,7 +221,7 @@ impl Collector {
             return Ok(());
         }
         self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
-        let filled = if is_full { Ok(()) } else { self.meta.insert(NOTHING, vec![0; missing as usize]) };
+        let filled = if is_full { Ok(()) } else { self.meta.insert(UNUSED_KEY, vec![0; missing as usize]) };
         let flushed = filled.and_then(|()| self.flush_until_journals_are_gone());
         self.claimed_bytes.store(0, Ordering::Relaxed);
         flushed
@@ -250,20 +250,20 @@ impl Collector {
         [&self.records, &self.hints, &self.meta, &self.indexes]
     }
 
-    /// Has each keyspace write a table that is newer than all journals.
+    /// Makes each keyspace write a table that is newer than all journals.
     fn flush_all(&self) -> fjall::Result<()> {
         for keyspace in self.keyspaces() {
             // With more sealed buffers fjall would wait for flushes, for ever if they fail.
             if keyspace.tree.sealed_memtable_count() < MAX_SEALED_BUFFERS {
-                keyspace.remove(NOTHING)?;
+                keyspace.remove(UNUSED_KEY)?;
                 keyspace.rotate_memtable()?;
             }
         }
         Ok(())
     }
 
-    /// Returns whether garbage has to stay for now: its collection would take more room than there
-    /// is, or the engine is at work there itself.
+    /// Collects garbage where it is due. Returns whether some has to stay for now, because there is
+    /// too little space or fjall is compacting there itself.
     fn collect_while_there_is_room(&self, schedules: &mut [CollectionSchedule; 4]) -> fjall::Result<bool> {
         let mut is_held_up = false;
         for (keyspace, schedule) in self.keyspaces().into_iter().zip(schedules) {
@@ -272,7 +272,8 @@ impl Collector {
                 continue;
             }
             if keyspace.tree.active_memtable().len() as u64 > found.newer_entries / 2 {
-                // What hides the garbage is still in memory: the next round finds it in a table.
+                // The entries that hide the garbage are still in memory. Flush them for the next
+                // round.
                 keyspace.rotate_memtable()?;
                 continue;
             }
@@ -284,7 +285,7 @@ impl Collector {
             }
             self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
             let merged = merge_down(&self.database, keyspace, &self.is_stopping);
-            let merged = merged.and_then(|is_merged| if is_merged { self.let_go().map(|()| true) } else { Ok(false) });
+            let merged = merged.and_then(|is_merged| if is_merged { self.drop_old_versions().map(|()| true) } else { Ok(false) });
             self.claimed_bytes.store(0, Ordering::Relaxed);
             self.schedule().end(self.created_at.elapsed(), self.situation()?);
             if !merged? {
@@ -311,7 +312,7 @@ impl Collector {
         if let Err(error) = self.collect() {
             tracing::error!(%error, "garbage could not be collected");
         }
-        // A device that cannot be asked any more counts as one on which nothing was freed.
+        // If the probe fails, count nothing as freed.
         let situation = self.situation().unwrap_or(situation);
         let freed_bytes = self.schedule().end(self.created_at.elapsed(), situation);
         let took_ms = millis(started_at.elapsed());
@@ -319,11 +320,11 @@ impl Collector {
     }
 
     fn collect(&self) -> fjall::Result<()> {
-        self.let_journals_go()?;
-        self.let_go()?;
+        self.release_journals()?;
+        self.drop_old_versions()?;
         for keyspace in [&self.hints, &self.meta, &self.indexes, &self.records] {
-            // The first compaction finds out what is not in use any more; files with separated
-            // values that it finds are dropped and rewritten by the second.
+            // The first compaction finds the unused values. The second drops or rewrites their
+            // value files.
             let times = if keyspace.is_kv_separated() { 2 } else { 1 };
             for _ in 0..times {
                 if has_garbage(keyspace) {
@@ -339,12 +340,12 @@ impl Collector {
     }
 
     /// Deletes the files of superseded versions. fjall keeps a version of a tree, with all its
-    /// files, until a write that came later has been sealed, and no longer looks when writes stop:
-    /// so this is such a write.
-    fn let_go(&self) -> fjall::Result<()> {
+    /// files, until a later write has been sealed. It stops checking when writes stop, so this
+    /// makes such a write.
+    fn drop_old_versions(&self) -> fjall::Result<()> {
         // With more sealed buffers fjall would wait for flushes, for ever if they fail.
         if self.meta.tree.sealed_memtable_count() < MAX_SEALED_BUFFERS {
-            self.meta.remove(NOTHING)?;
+            self.meta.remove(UNUSED_KEY)?;
             self.meta.rotate_memtable()?;
         }
         Ok(())
@@ -357,14 +358,14 @@ impl Collector {
             tracing::warn!(keyspace, needed_bytes, free_bytes, "too little room to collect garbage");
         } else if !self.is_stopping.load(Ordering::Relaxed) {
             keyspace.major_compact()?;
-            self.let_go()?;
+            self.drop_old_versions()?;
         }
         Ok(())
     }
 
     fn situation(&self) -> io::Result<Situation> {
         let SpaceReading { free_bytes, .. } = (self.probe)()?;
-        // Not of the metadata: `let_go` writes there.
+        // The metadata keyspace does not count, because `drop_old_versions` writes there.
         let last_write = self.records.tree.get_highest_seqno().max(self.hints.tree.get_highest_seqno());
         Ok(Situation {
             free_bytes,
@@ -400,14 +401,14 @@ fn contents(keyspace: &Keyspace) -> Contents {
     }
 }
 
-/// Whether there is something that a compaction could find: the last level holds each key once.
+/// Whether a compaction could find garbage. The last level alone holds each key only once.
 fn has_garbage(keyspace: &Keyspace) -> bool {
     let version = keyspace.tree.current_version();
     let above_last_level = version.level_count() - 1;
     version.iter_levels().take(above_last_level).any(|level| !level.is_empty()) || keyspace.tree.stale_blob_bytes() > 0
 }
 
-/// The most that a compaction of the whole keyspace takes before it gives anything back.
+/// Returns the most extra space that a major compaction needs before it frees any.
 fn compaction_bytes(keyspace: &Keyspace) -> fjall::Result<u64> {
     let version = keyspace.tree.current_version();
     let mut live_bytes = BTreeMap::<_, u64>::new();

@@ -19,7 +19,7 @@ use fjall::{AbstractTree, Keyspace, PersistMode, Slice};
 use lsm_tree::Guard as _;
 
 use super::engine::Engine;
-use super::errors::{EngineOpenError, commit_error, is_damage, is_out_of_room, read_error};
+use super::errors::{EngineOpenError, commit_error, is_damage, is_disk_full, read_error};
 use super::journal_tail::{self, journal_bytes};
 use super::options::MAX_SEALED_BUFFERS;
 use super::snapshot::Snapshot;
@@ -32,45 +32,44 @@ use crate::storage::{
     SpaceReading, Storage, Usage, frame,
 };
 
-/// ... and while fewer than this many runs wait in level 0: from 20 on fjall slows commits down, at
-/// 30 it stops them.
+/// A write buffer is sealed only while level 0 has fewer runs than this. fjall slows commits down
+/// from 20 runs, and stops them at 30.
 const MAX_LEVEL_ZERO_RUNS: usize = 20;
 
-/// How often a commit that waits for a flush looks again.
+/// The polling interval of a commit that waits for a flush.
 const STALL_STEP: Duration = Duration::from_millis(1);
 
 /// Values up to this many bytes are copied out of the engine's 4 KiB blocks, so that a small value
 /// held by a caller does not keep a whole block in memory.
 const COPY_BYTES: usize = 4096;
 
-/// A refused commit flushes write buffers, so that their journals can go, only while this much room
-/// would be left: a flush that meets a full device ends fjall's threads.
+/// After a refused commit, write buffers are flushed to release their journals, but only if this
+/// much space would remain. A flush that meets a full device ends fjall's threads.
 const FLUSH_MARGIN_BYTES: u64 = 2 * 1024 * 1024;
 
-/// The engine is opened anew twice in this time at most: once while the device is still full, and
-/// once when it is not. If its threads fail more often, something else is wrong, and the node must
-/// stop.
+/// The engine is reopened at most twice in this time: once while the device is still full, and once
+/// after. If its threads fail more often, something else is wrong and the node must stop.
 const REOPENING_PAUSE: Duration = Duration::from_secs(5);
 
 /// The fjall engine. Dropping it stops its threads; unsynced commits reach the operating system.
 pub struct FjallStorage {
-    /// `None` only when it could not be opened anew: the node is stopping then.
+    /// `None` only if reopening failed, in which case the node is stopping.
     engine: RwLock<Option<Engine>>,
     path: PathBuf,
     options: EngineOptions,
     gate: Mutex<SpaceGate>,
     probe: Arc<SpaceProbe>,
     opened_at: Instant,
-    revival: Mutex<Revival>,
+    reopen_state: Mutex<ReopenState>,
     buffer_size: WriteBufferSize,
 }
 
-/// What is known of engines that were given up.
+/// The state that survives a reopening of the engine.
 #[derive(Debug, Default)]
-struct Revival {
-    /// The number of a commit that met a full device: its remains must not come back.
+struct ReopenState {
+    /// The sequence number of a commit that met a full device. Its remains must not be replayed.
     refused: Option<u64>,
-    /// When the last two were replaced, the older one first.
+    /// The times of the last two reopenings, the older one first.
     replaced: [Option<Instant>; 2],
     count: u64,
 }
@@ -78,20 +77,12 @@ struct Revival {
 impl FjallStorage {
     /// Opens the engine in the folder `path`, or creates it. Replays what was committed but not yet
     /// in tables.
-    ///
-    /// # Errors
-    ///
-    /// See [`EngineOpenError`].
     pub fn open(path: &Path, options: EngineOptions) -> Result<Self, EngineOpenError> {
         let probed = path.to_path_buf();
         Self::open_with_probe(path, options, Box::new(move || probe_device(&probed)))
     }
 
-    /// Like [`open`](Self::open), with another way to learn how much room there is.
-    ///
-    /// # Errors
-    ///
-    /// See [`EngineOpenError`].
+    /// Like [`open`](Self::open), with a custom probe for free disk space.
     pub fn open_with_probe(path: &Path, options: EngineOptions, probe: SpaceProbe) -> Result<Self, EngineOpenError> {
         let probe = Arc::new(probe);
         let engine = Engine::open(path, &options, &probe)?;
@@ -103,7 +94,7 @@ impl FjallStorage {
             options,
             probe,
             opened_at: Instant::now(),
-            revival: Mutex::default(),
+            reopen_state: Mutex::default(),
         })
     }
 
@@ -127,15 +118,15 @@ impl FjallStorage {
         self.gate.lock().unwrap_or_else(PoisonError::into_inner).admit(self.opened_at.elapsed(), request, &**self.probe)
     }
 
-    /// Makes room, if there is any to work in: turns write buffers into tables, so that their
-    /// journals can go and garbage is compacted away. With nothing left to flush the engine does no
-    /// more by itself: a reclaim does. Returns whether a reclaim has begun.
-    fn relieve(&self, engine: &Engine) -> fjall::Result<bool> {
+    /// Tries to free disk space, if enough is left to work in. It flushes the write buffers, so
+    /// that their journals can be deleted and garbage is compacted away. With nothing left to flush
+    /// the engine goes idle, so a reclaim takes over. Returns whether a reclaim has begun.
+    fn free_disk_space(&self, engine: &Engine) -> fjall::Result<bool> {
         let free_bytes = (self.probe)()?.free_bytes;
         if free_bytes < engine.database.write_buffer_size() + FLUSH_MARGIN_BYTES {
             return Ok(false);
         }
-        engine.flush_what_waits()?;
+        engine.flush_write_buffers()?;
         Ok(engine.reclaimer.start())
     }
 
@@ -157,7 +148,7 @@ impl FjallStorage {
         while keyspace.tree.sealed_memtable_count() >= MAX_SEALED_BUFFERS
             || keyspace.tree.l0_run_count() >= MAX_LEVEL_ZERO_RUNS
         {
-            // Notices workers that have failed: they will not flush any more.
+            // This fails if fjall's workers have failed, and so will never flush.
             engine.database.persist(PersistMode::Buffer)?;
             let waited = waiting_since.elapsed();
             if waited >= self.options.stall_limit {
@@ -171,13 +162,13 @@ impl FjallStorage {
         Ok(())
     }
 
-    /// One try. The engine is as it was after every refusal but `Final(Io)`.
+    /// Makes one attempt to commit. Every refusal except `Final(Io)` leaves the engine unchanged.
     fn try_commit(&self, batch: &Batch, mode: PersistMode) -> Result<(), Refusal> {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or(CommitError::ReadOnly)?;
         if let Err(refused) = self.admit(engine, batch) {
-            return match self.relieve(engine) {
-                // There is no room yet to open the engine anew.
+            return match self.free_disk_space(engine) {
+                // A poisoned engine is not reopened yet, because there is no space for that.
                 Ok(_) | Err(fjall::Error::Poisoned) => Err(refused.into()),
                 Err(error) => Err(error.into()),
             };
@@ -186,13 +177,13 @@ impl FjallStorage {
         let number = engine.database.seqno();
         engine
             .write(batch, mode)
-            .map_err(|error| if is_out_of_room(&error) { self.take_back(number, error) } else { Refusal::from(error) })
+            .map_err(|error| if is_disk_full(&error) { self.take_back(number, error) } else { Refusal::from(error) })
     }
 
-    /// Another program has taken the room between the look at the device and the write. What has
-    /// got into the journal is cut off at once, so that no later start finds it.
+    /// Undoes a write that failed because another program took the space after the probe. The part
+    /// that reached the journal is truncated at once, so that no later start replays it.
     fn take_back(&self, number: u64, error: fjall::Error) -> Refusal {
-        self.revival.lock().unwrap_or_else(PoisonError::into_inner).refused = Some(number);
+        self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).refused = Some(number);
         match journal_tail::take_back(&self.path, number) {
             Ok(()) => Refusal::Final(CommitError::DiskFull { free_bytes: 0, reserve_bytes: self.reserve_bytes() }),
             Err(cause) => {
@@ -206,24 +197,24 @@ impl FjallStorage {
         self.options.reserve_bytes.unwrap_or_default()
     }
 
-    /// Opens the engine anew after one of its threads has failed. All that was committed is in its
-    /// journals and tables, so nothing is lost; reads wait meanwhile, for as long as a start takes.
+    /// Reopens the engine after one of its threads has failed. Nothing is lost, because all commits
+    /// are in its journals and tables. Reads wait meanwhile, for as long as a start takes.
     fn reopen(&self) -> Result<(), CommitError> {
-        let mut revival = self.revival.lock().unwrap_or_else(PoisonError::into_inner);
-        if revival.replaced[0].is_some_and(|at| at.elapsed() < REOPENING_PAUSE) {
+        let mut reopen_state = self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner);
+        if reopen_state.replaced[0].is_some_and(|at| at.elapsed() < REOPENING_PAUSE) {
             return Err(CommitError::ReadOnly);
         }
         tracing::warn!("a thread of the storage engine has failed: reopening the engine");
         let mut engine = self.engine.write().unwrap_or_else(PoisonError::into_inner);
-        // Its lock and its threads must be gone first.
+        // The old engine must release its lock and stop its threads first.
         drop(engine.take());
-        if let Some(refused) = revival.refused.take() {
+        if let Some(refused) = reopen_state.refused.take() {
             journal_tail::take_back(&self.path, refused).map_err(CommitError::io)?;
         }
         let opened = Engine::open(&self.path, &self.options, &self.probe);
         *engine = Some(opened.map_err(|error| CommitError::io(io::Error::other(error)))?);
-        revival.replaced = [revival.replaced[1], Some(Instant::now())];
-        revival.count += 1;
+        reopen_state.replaced = [reopen_state.replaced[1], Some(Instant::now())];
+        reopen_state.count += 1;
         Ok(())
     }
 }
@@ -232,14 +223,14 @@ impl Drop for FjallStorage {
     fn drop(&mut self) {
         // Closing a journal writes what its buffer still holds of a refused commit.
         drop(self.engine.get_mut().unwrap_or_else(PoisonError::into_inner).take());
-        let refused = self.revival.get_mut().unwrap_or_else(PoisonError::into_inner).refused;
+        let refused = self.reopen_state.get_mut().unwrap_or_else(PoisonError::into_inner).refused;
         if let Some(Err(error)) = refused.map(|refused| journal_tail::take_back(&self.path, refused)) {
             tracing::error!(%error, "a refused write could not be taken back: the next start may find it");
         }
     }
 }
 
-/// Why a try to commit came to nothing.
+/// Why an attempt to commit failed.
 enum Refusal {
     /// A thread of the engine has failed before: nothing was written.
     Poisoned,
@@ -324,7 +315,7 @@ impl Storage for FjallStorage {
             match self.try_commit(batch, mode) {
                 Ok(()) => return Ok(()),
                 Err(Refusal::Final(error)) => return Err(error),
-                // The gate has let the batch in, so there is room to work in.
+                // The gate has admitted the batch, so there is enough space to reopen.
                 Err(Refusal::Poisoned) => self.reopen()?,
             }
         }
@@ -335,7 +326,7 @@ impl Storage for FjallStorage {
         let engine = self.engine();
         let synced = engine.as_ref().ok_or(CommitError::ReadOnly)?.database.persist(PersistMode::SyncData);
         match synced {
-            // It writes no more, but what it has written is in its journals.
+            // fjall has stopped writing, but its earlier commits are in the journals.
             Err(fjall::Error::Poisoned) => journal_tail::sync(&self.path).map_err(CommitError::io),
             other => other.map_err(commit_error),
         }
@@ -344,7 +335,7 @@ impl Storage for FjallStorage {
     fn collect_garbage(&self) -> bool {
         let engine = self.engine();
         engine.as_ref().is_some_and(|engine| {
-            self.relieve(engine).unwrap_or_else(|error| {
+            self.free_disk_space(engine).unwrap_or_else(|error| {
                 tracing::warn!(%error, "disk space of deleted data cannot be reclaimed now");
                 false
             })
@@ -363,7 +354,7 @@ impl Storage for FjallStorage {
             write_buffer_bytes,
             refuses_puts: reading.is_some_and(|reading| gate.refuses_puts(reading, write_buffer_bytes)),
             journal_bytes,
-            reopenings: self.revival.lock().unwrap_or_else(PoisonError::into_inner).count,
+            reopenings: self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).count,
         }
     }
 }
@@ -372,7 +363,7 @@ fn closed(space: Space) -> ReadError {
     ReadError::Io { space, source: Arc::new(io::Error::other("the storage engine is closed")) }
 }
 
-/// Reads an entry of a scan, and shows its key to a function before it reads the value.
+/// Reads an entry of a scan, and passes its key to a callback before it reads the value.
 type ReadEntry<E> = fn(E, &dyn Fn(&Slice) -> bool) -> fjall::Result<(Slice, Option<Slice>)>;
 
 fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
@@ -399,8 +390,7 @@ fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
 
 /// Key and verified value of a scanned entry; no value when it is damaged.
 fn open_entry<E>(space: Space, entry: E, read: ReadEntry<E>) -> fjall::Result<(Bytes, Option<Bytes>)> {
-    // An entry whose separated value is unreadable still has a readable key; this is the only way
-    // to it.
+    // The callback is the only way to get the key of an entry whose separated value is unreadable.
     let seen = std::cell::RefCell::new(None);
     let read = read(entry, &|key| {
         *seen.borrow_mut() = Some(Bytes::copy_from_slice(key));

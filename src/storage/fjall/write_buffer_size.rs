@@ -1,8 +1,8 @@
-//! When a write buffer is written to a table.
+//! Chooses the size at which a write buffer is flushed.
 //!
-//! Replicas take the same writes. If all buffers had one size, the replicas would write theirs at
-//! the same instant, and a put that waits for two of three disks would wait for a busy one. So each
-//! buffer has a size of its own, drawn by chance.
+//! Replicas take the same writes. With one fixed size they would all flush at the same moment, and
+//! a put that needs two of three disks would wait for a busy one. So each buffer gets a random
+//! size.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -25,16 +25,16 @@ impl WriteBufferSize {
         bytes > self.now.load(Ordering::Relaxed)
     }
 
-    /// A new buffer begins.
+    /// Draws the size of the next buffer.
     pub(crate) fn draw(&self) {
         // Without a random number the buffer is as large as it may be.
-        let chance = getrandom::u64().unwrap_or(u64::MAX);
-        self.now.store(between_half_and_all(self.largest, chance), Ordering::Relaxed);
+        let random = getrandom::u64().unwrap_or(u64::MAX);
+        self.now.store(between_half_and_all(self.largest, random), Ordering::Relaxed);
     }
 }
 
-fn between_half_and_all(largest: u64, chance: u64) -> u64 {
-    let part = chance as f64 / u64::MAX as f64;
+fn between_half_and_all(largest: u64, random: u64) -> u64 {
+    let part = random as f64 / u64::MAX as f64;
     (largest as f64 * (0.5 + part / 2.0)) as u64
 }
 
@@ -55,8 +55,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_buffer_is_neither_small_nor_too_large(largest in 1_u64 << 20..1 << 40, chance: u64) {
-            let size = between_half_and_all(largest, chance);
+        fn a_buffer_is_neither_small_nor_too_large(largest in 1_u64 << 20..1 << 40, random: u64) {
+            let size = between_half_and_all(largest, random);
             prop_assert!((largest / 2..=largest).contains(&size), "{size} of {largest}");
         }
     }

@@ -1,5 +1,5 @@
-//! The journal of [`MemoryStorage`](crate::storage::MemoryStorage): how batches look as bytes, and what is
-//! left of them when the bytes end in the middle.
+//! The journal of [`MemoryStorage`](crate::storage::MemoryStorage): the encoding of batches, and
+//! their recovery from truncated bytes.
 //!
 //! ```text
 //! batch   crc32 (of the rest) | body length u32 | body

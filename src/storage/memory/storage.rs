@@ -6,9 +6,8 @@
 //! crash  ──▶ current = durable + the whole batches at the front of what is left of the journal
 //! ```
 //!
-//! A handle is a cable to the disk: clones share it, so the disk outlives the node that wrote to
-//! it. Everything happens on the caller's thread and nothing depends on time, so a simulation
-//! replays exactly.
+//! Clones of a handle share the disk, so the disk outlives the node that wrote to it. Everything
+//! happens on the caller's thread and nothing depends on time, so a simulation replays exactly.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,18 +34,18 @@ pub struct MemoryStorage {
 
 #[derive(Default)]
 struct Disk {
-    /// What reads see.
+    /// The state that reads see.
     current: Tables,
-    /// What a crash cannot take away.
+    /// The state that survives a crash.
     durable: Tables,
-    /// What `current` was when it was to be kept.
+    /// Snapshots of `current`, keyed by their numbers.
     held: BTreeMap<u64, Tables>,
     /// Batches since the last sync, oldest first.
     unsynced: Vec<Vec<JournalWrite>>,
     full: bool,
-    /// The next commit or sync fails, and leaves open what became of it.
+    /// The next commit or sync fails with an unknown outcome.
     failing: bool,
-    /// One has failed: nothing is taken until the engine is opened again.
+    /// A commit or sync has failed, so writes are refused until the engine is reopened.
     read_only: bool,
 }
 
@@ -57,11 +56,11 @@ impl MemoryStorage {
         Self::default()
     }
 
-    /// The power fails and comes back: the engine is opened again on what the disk has kept.
+    /// Simulates a power loss, and reopens the engine on what the disk has kept.
     ///
-    /// All that was synced is kept. Of what was not, the disk keeps nothing in half of the cases
-    /// and else a front part, as `seed` decides. With `tear` that part may end within a batch,
-    /// which recovery then drops whole; without, it ends between two batches.
+    /// All synced batches are kept. Of the unsynced ones, the disk keeps none in half of the cases
+    /// and otherwise a prefix, as `seed` decides. With `tear` that prefix may end within a batch,
+    /// which recovery then drops. Without it, the prefix ends between two batches.
     pub fn crash(&self, seed: u64, tear: bool) {
         let mut disk = self.lock();
         let journal = disk.surviving_journal(&mut StdRng::seed_from_u64(seed), tear);
@@ -75,7 +74,7 @@ impl MemoryStorage {
         disk.read_only = false;
     }
 
-    /// Another disk with the same contents: what a crash at this instant could not take away.
+    /// Returns an independent disk with the synced contents of this one.
     #[must_use]
     pub fn copy(&self) -> Self {
         let durable = self.lock().durable.clone();
@@ -102,8 +101,7 @@ impl MemoryStorage {
         found.is_some_and(|frame| self.alter(space, key, |_| frame.clone()))
     }
 
-    /// Lets the disk be full, or not: while it is, commits with a put in them are refused and
-    /// nothing of them is applied.
+    /// Sets whether the disk is full. A full disk refuses every batch that contains a put.
     pub fn set_full(&self, full: bool) {
         self.lock().full = full;
     }
@@ -186,7 +184,7 @@ impl Disk {
         }
         let writes: Vec<_> = batch.writes().iter().map(journal_write).collect();
         if self.failing && !self.read_only {
-            // Written to the journal perhaps, never visible: the crash decides.
+            // The batch is never visible now. The next crash decides whether it survives.
             self.unsynced.push(writes);
             return self.refuse_if_broken();
         }
@@ -288,7 +286,7 @@ fn as_slice(bound: &std::ops::Bound<Vec<u8>>) -> std::ops::Bound<&[u8]> {
     bound.as_ref().map(Vec::as_slice)
 }
 
-/// The memory engine against a model: what reads see, and what a crash may take.
+/// Checks the reads and the crashes of the memory engine against a model.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -371,7 +369,7 @@ mod tests {
             self.visible = contents;
         }
 
-        /// Whether a write must fail, and how it ends.
+        /// Advances the model by one write. Returns whether that write must fail.
         fn write_fails(&mut self) -> bool {
             let fails = self.failing || self.broken;
             self.broken = fails;

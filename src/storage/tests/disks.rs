@@ -1,4 +1,4 @@
-//! The disks that the contract tests run on: one in memory, one in a folder with a played device.
+//! The disks that the contract tests run on: one in memory, and a folder with simulated free space.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ pub(crate) trait Disk {
     fn new() -> Self;
     /// Opens the engine, after the last one has been dropped.
     fn open(&self) -> Self::Engine;
-    /// Takes the power away, where that can be played.
+    /// Simulates a power loss, if this disk can.
     fn crash(&self);
     fn set_full(&self, full: bool);
     /// Flips a bit of a stored value.

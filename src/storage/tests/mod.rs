@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::{Batch, CommitError, MAX_KEY_BYTES, MAX_VALUE_BYTES, Persist, ReadError, ScanRange, Space, Storage, frame};
 use disks::{Disk, FolderDisk, MemoryDisk};
 use trees::{
-    trees_are_right_or_not_trusted_after_refusals, trees_say_what_the_records_say_after_every_crash,
+    trees_are_right_or_not_trusted_after_refusals, trees_match_the_records_after_every_crash,
     trees_that_have_rotted_are_not_trusted,
 };
 
@@ -216,7 +216,7 @@ fn empty_spaces_are_empty_also_after_a_restart<D: Disk>() {
     }
 }
 
-fn what_was_synced_survives<D: Disk>() {
+fn synced_writes_survive_a_crash<D: Disk>() {
     let disk = D::new();
     for life in 0..4_u8 {
         let engine = disk.open();
@@ -302,8 +302,8 @@ fn incompressible(bytes: usize) -> Vec<u8> {
     value
 }
 
-/// Also the journal is flushed and compacted meanwhile, and what was deleted collected.
-fn what_is_held_stays_as_it_was<D: Disk>() {
+/// A snapshot also survives flushes, compaction and garbage collection.
+fn a_snapshot_ignores_later_writes<D: Disk>() {
     let disk = D::new();
     let engine = disk.open();
     let held = |number| {
@@ -359,13 +359,13 @@ macro_rules! contract_of {
             pages_joined_are_the_whole_scan
             large_values_come_back_and_end_a_page_early
             empty_spaces_are_empty_also_after_a_restart
-            what_was_synced_survives
+            synced_writes_survive_a_crash
             a_sync_commit_carries_the_buffered_ones_before_it
             a_damaged_value_is_an_error_and_does_not_end_a_scan
             a_full_disk_refuses_writes_and_keeps_what_it_has
             usage_grows_with_what_is_stored
-            what_is_held_stays_as_it_was
-            trees_say_what_the_records_say_after_every_crash
+            a_snapshot_ignores_later_writes
+            trees_match_the_records_after_every_crash
             trees_are_right_or_not_trusted_after_refusals
             trees_that_have_rotted_are_not_trusted
         }

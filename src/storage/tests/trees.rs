@@ -1,6 +1,6 @@
-//! The part of the contract that trees of digests rest on: a batch is there as a whole after a
-//! crash, or not at all, and what has rotted is named. Trees and their records, written batch by
-//! batch, crashed and recovered, on whatever engine holds them.
+//! Tests the guarantees that Merkle trees rely on: a batch survives a crash entirely or not at all,
+//! and corrupt values are reported. Trees and their records are written, crashed and recovered on
+//! each engine.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::storage::{Batch, Persist, ScanRange, Space, Storage};
 
 const PARTITIONS: u8 = 4;
 
-/// Few, so that they are used again and again.
+/// There are few slots, so that they are reused often.
 const SLOTS: u64 = 8;
 
 /// Batches that wait for one sync.
@@ -44,7 +44,7 @@ fn stored(engine: &impl Storage, key: u8) -> Option<u64> {
 struct Life<'a, E> {
     engine: &'a E,
     log: TreeLog,
-    /// What each key will hold once all that is on its way is there.
+    /// The value of each key once all pending writes are committed.
     latest: BTreeMap<u8, u64>,
     ticket: u64,
 }
@@ -64,7 +64,7 @@ impl<'a, E: Storage> Life<'a, E> {
         self.latest.get(&key).copied().or_else(|| stored(self.engine, key))
     }
 
-    /// A record and what its tree has to write with it. Returns whether the engine took them.
+    /// Commits a record together with its tree's writes. Returns whether the engine accepted them.
     fn put(&mut self, key: u8, content: u64) -> bool {
         self.ticket += 1;
         let before = digest(key, self.held(key));
@@ -80,19 +80,19 @@ impl<'a, E: Storage> Life<'a, E> {
         self.engine.commit(&batch, Persist::Buffer).is_ok()
     }
 
-    /// The batches so far are on the disk.
+    /// Syncs all batches so far.
     fn sync(&mut self) {
         self.engine.sync().unwrap();
         self.log.settle(self.ticket, false);
     }
 
-    /// The last batch is not, and never will be.
+    /// Undoes the last batch in the tree, because the engine has refused it.
     fn take_back(&mut self, key: u8, content: u64) {
         self.log.settle(self.ticket, true);
         self.log.replace(&[key], partition(key), digest(key, Some(content)), digest(key, stored(self.engine, key)));
     }
 
-    /// The trees that are trusted say what the records say. Returns how many are.
+    /// Asserts that the trusted trees match the records. Returns how many trees are trusted.
     fn check(&self) -> usize {
         let mut expected = BTreeMap::from_iter((0..PARTITIONS).map(|at| (partition(at), [Digest::EMPTY; LEAVES])));
         for (key, _) in self.engine.scan(Space::Records, ScanRange::all(), usize::MAX).unwrap().entries {
@@ -106,7 +106,7 @@ impl<'a, E: Storage> Life<'a, E> {
 }
 
 /// `kill -9` between any two batches, or between a batch and its sync: nothing has to be rebuilt.
-pub(crate) fn trees_say_what_the_records_say_after_every_crash<D: Disk>() {
+pub(crate) fn trees_match_the_records_after_every_crash<D: Disk>() {
     let (disk, mut rng) = (D::new(), StdRng::seed_from_u64(7));
     for generation in 1..16 {
         let engine = disk.open();
@@ -144,7 +144,7 @@ pub(crate) fn trees_are_right_or_not_trusted_after_refusals<D: Disk>() {
     }
 }
 
-/// Whatever value of the trees has rotted: what is left of them is believed only where it is right.
+/// Whichever value of the trees is corrupt, only trees that are still correct are trusted.
 pub(crate) fn trees_that_have_rotted_are_not_trusted<D: Disk>() {
     let mut distrusted = 0;
     for seed in 0..8 {

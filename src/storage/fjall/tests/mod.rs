@@ -1,4 +1,4 @@
-//! What only the engine on a disk can show: damaged files, a full device, load.
+//! Tests that need the engine on disk: damaged files, a full device, load.
 
 mod upkeep;
 
@@ -18,7 +18,7 @@ pub(crate) fn open(path: &Path) -> FjallStorage {
     FjallStorage::open(path, EngineOptions::default()).unwrap()
 }
 
-/// Another value for each seed, which no compressor makes smaller (splitmix64).
+/// Returns incompressible bytes that differ for each seed (splitmix64).
 pub(crate) fn random_value(seed: u64, bytes: usize) -> Vec<u8> {
     let mut state = seed << 32;
     let mut value = Vec::with_capacity(bytes + 8);
@@ -96,9 +96,8 @@ fn a_hole_anywhere_in_the_last_batch_loses_that_batch_only() {
     }
 }
 
-/// A rotten batch in the middle may have been acknowledged: a person must decide. Left to itself,
-/// the engine would refuse to open for some of these places, and silently drop both batches for
-/// others.
+/// A corrupt batch in the middle may have been acknowledged, so an operator must decide. fjall
+/// alone would refuse to open for some of these offsets, and silently drop both batches for others.
 #[test]
 fn a_rotten_batch_before_a_whole_one_is_refused_and_left_alone() {
     let folder = tempfile::tempdir().unwrap();
@@ -147,7 +146,7 @@ pub(crate) fn files_of(folder: &Path, kind: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Flips a bit in the middle of each value in turn, in the file where separated values lie.
+/// Flips a bit in the middle of the file of separated values.
 #[test]
 fn a_bit_that_flips_in_a_value_file_damages_one_key() {
     let folder = tempfile::tempdir().unwrap();
@@ -207,8 +206,8 @@ fn write_buffers_stay_bounded_under_load() {
         engine.commit(&batch_of(keys, 2048), Persist::Buffer).unwrap();
         highest = highest.max(engine.usage().write_buffer_bytes);
     }
-    // 40 MiB were written. One active buffer and three sealed ones, each a batch too large, and
-    // those that are flushed but not yet counted off.
+    // 40 MiB were written. The bound covers one active and three sealed buffers, each one batch
+    // over its size, and flushed buffers that are still counted.
     assert!(highest < 12 << 20, "{highest}");
     for key in [0, 10_000, 320 * 64 - 1_u32] {
         let value = engine.get(Space::Records, &key.to_be_bytes()).unwrap().unwrap();
@@ -282,7 +281,7 @@ fn a_device_that_fills_up_refuses_writes_serves_reads_and_recovers_by_itself() {
     assert_latest(&open(&device.0.path().join("engine")), puts, keys);
 }
 
-/// There is no garbage here: only the journal can give room back.
+/// There is no garbage here, so only the journal can free space.
 #[test]
 fn a_journal_that_is_nearly_full_gives_its_room_back_on_a_full_device() {
     let Some(device) = SmallDevice::new(240) else {
@@ -310,11 +309,10 @@ fn a_journal_that_is_nearly_full_gives_its_room_back_on_a_full_device() {
     assert_latest(&open(&device.0.path().join("engine")), 14_501, 1 << 30);
 }
 
-/// Puts `puts` values in turn, each under the key that `key_of` names, as often as it takes until
-/// the small device has room for it.
+/// Puts `puts` values under the keys from `key_of`, and retries each until the device has space.
 fn overwrite_on_a_nearly_full_device(puts: u32, reserve_mib: u32, key_of: impl Fn(u32) -> u32) {
-    // Journals take up to 64 MiB and what is live 20: it fills up however fast garbage is
-    // collected.
+    // Journals take up to 64 MiB and live data 20 MiB, so the device fills even with fast
+    // collection.
     let Some(device) = SmallDevice::new(97 + reserve_mib) else {
         eprintln!("mounting a tmpfs is not allowed here");
         return;
@@ -357,8 +355,8 @@ fn overwriting_on_a_nearly_full_device_never_breaks_the_engine() {
     overwrite_on_a_nearly_full_device(40_000, 11, |put| put % 5_000);
 }
 
-/// Harder than in turn: every file of values keeps some that are still in use. So a collection
-/// may have to move all 20 MiB at once, and the reserve has to hold them.
+/// This is harder than sequential overwrites, because every value file keeps some live values. A
+/// collection may have to move all 20 MiB at once, and the reserve has to hold them.
 #[test]
 fn overwriting_at_random_on_a_nearly_full_device_never_breaks_the_engine() {
     let random = |put: u32| random_value(put.into(), 1)[0];
@@ -379,9 +377,8 @@ fn allocated_bytes(folder: &Path) -> u64 {
 
 const GARBAGE_KEYS: u32 = 2100;
 
-/// An engine on a played device that refuses puts, although three quarters of its values are
-/// garbage. All is flushed, and fjall sees no reason to compact: it would at four tables in level
-/// 0.
+/// An engine on a simulated device that refuses puts, although three quarters of its values are
+/// garbage. Everything is flushed, and fjall does not compact before level 0 has four tables.
 fn full_of_garbage(folder: &Path) -> FjallStorage {
     let device_bytes = Arc::new(AtomicU64::new(1 << 30));
     let played = (Arc::clone(&device_bytes), folder.to_path_buf());
@@ -392,7 +389,7 @@ fn full_of_garbage(folder: &Path) -> FjallStorage {
     let options = EngineOptions { reserve_bytes: Some(8 << 20), ..EngineOptions::default() };
     let engine = FjallStorage::open_with_probe(folder, options, probe).unwrap();
     for round in 0..4 {
-        // More than 8 MiB, so that the device is asked again before the next batch.
+        // More than 8 MiB, so that the device is probed again before the next batch.
         let mut batch = Batch::default();
         for key in 0..GARBAGE_KEYS {
             let value = random_value((round * GARBAGE_KEYS + key).into(), 4096);
@@ -423,8 +420,8 @@ fn a_device_full_of_garbage_takes_puts_again() {
     assert_latest(&engine, 4 * GARBAGE_KEYS, GARBAGE_KEYS);
 }
 
-/// The thread that collects must not outlive the engine: it would write into a folder that may
-/// belong to another one by then.
+/// The collecting thread must not outlive the engine, because its folder may belong to another
+/// engine by then.
 #[test]
 fn an_engine_that_is_dropped_while_it_collects_garbage_can_be_opened_again() {
     let folder = tempfile::tempdir().unwrap();

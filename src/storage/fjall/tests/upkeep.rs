@@ -1,6 +1,5 @@
-//! What the engine on a disk does by itself on an ordinary day: journals go, space comes back, a
-//! device that others have filled harms nothing for good, and folders of earlier releases are taken
-//! over.
+//! Tests of routine maintenance: journals are deleted, space is reclaimed, a device that others
+//! have filled does no lasting harm, and folders of earlier releases are upgraded.
 
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
@@ -20,12 +19,12 @@ use crate::storage::{
 const MIB: u64 = 1 << 20;
 
 /// Longer than any round of upkeep takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
     while !holds() {
-        assert!(since.elapsed() < PATIENCE, "{what}");
+        assert!(since.elapsed() < TEST_TIMEOUT, "{what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -135,8 +134,8 @@ fn fill_up(device: &SmallDevice) -> std::path::PathBuf {
     filler
 }
 
-/// An engine whose probe can be made to say that there is room where there is none: between two
-/// looks at the device another program may take all of it.
+/// Opens an engine whose probe can be made to report free space on a full device. In production,
+/// another program may take all space between two probes.
 fn open_deceived(path: &Path, deceived: &Arc<AtomicBool>) -> FjallStorage {
     let (lies, probed) = (Arc::clone(deceived), path.to_path_buf());
     let probe = move || {
@@ -294,8 +293,8 @@ fn keyspaces_of_an_earlier_release_get_the_options_of_this_one() {
     }
 }
 
-/// fjall checks a journal by packing its values again, which another release of the packer may do
-/// otherwise.
+/// fjall verifies a journal by compressing its values again, and another release of the compressor
+/// may produce other bytes.
 #[test]
 fn journals_hold_values_as_they_are() {
     let folder = tempfile::tempdir().unwrap();
