@@ -15,7 +15,7 @@ const SETTLING: Duration = Duration::from_secs(5);
 const IDLE: Duration = Duration::from_secs(120);
 
 /// A crash that is not detected within this time counts as taking this long.
-const PATIENCE: Duration = Duration::from_secs(300);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The packet loss while false alarms are counted.
 const LOSS_PERCENT: u32 = 30;
@@ -86,7 +86,7 @@ async fn death(cluster: &mut ObservedCluster, nodes: usize, seed: u64) -> Durati
     let victim = usize::try_from(seed).unwrap_or_default() % nodes;
     cluster.crash(victim, seed.is_multiple_of(2)).await;
     let mut missing: Vec<usize> = (0..nodes).filter(|at| *at != victim).collect();
-    let noticed = cluster.until(PATIENCE, async |cluster| {
+    let noticed = cluster.until(DETECTION_TIMEOUT, async |cluster| {
         while let Some(at) = missing.last() {
             if cluster.sees(*at, victim).await.is_none_or(|(state, _)| state != "down") {
                 return false;
@@ -95,7 +95,7 @@ async fn death(cluster: &mut ObservedCluster, nodes: usize, seed: u64) -> Durati
         }
         true
     });
-    noticed.await.unwrap_or(PATIENCE)
+    noticed.await.unwrap_or(DETECTION_TIMEOUT)
 }
 
 async fn false_alarms(cluster: &mut ObservedCluster, nodes: usize, hours: f64) -> [f64; 2] {

@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::{Instant, sleep_until};
 
-use super::checkers::disk_checker::Watch;
+use super::checkers::disk_checker::DiskChecker;
 use super::world::cluster::Cluster;
 use super::world::fault::Fault;
 use super::world::frames::FrameFaults;
@@ -40,7 +40,7 @@ const FULL_MS: u64 = 10_000;
 const BEHIND_MS: std::ops::RangeInclusive<u64> = 6_000..=15_000;
 
 /// How often the disks are checked.
-const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A scheduled action, usually the end of a fault.
 enum Later {
@@ -63,7 +63,7 @@ enum Later {
 pub struct Nemesis<'a> {
     plan: &'a Plan,
     cluster: &'a mut Cluster,
-    watch: &'a mut Watch,
+    disk_checker: &'a mut DiskChecker,
     network: Network,
     trace: Trace,
     rng: StdRng,
@@ -80,7 +80,7 @@ impl<'a> Nemesis<'a> {
     pub fn new(
         plan: &'a Plan,
         cluster: &'a mut Cluster,
-        watch: &'a mut Watch,
+        disk_checker: &'a mut DiskChecker,
         network: Network,
         trace: Trace,
         mut rng: StdRng,
@@ -88,22 +88,22 @@ impl<'a> Nemesis<'a> {
         let addresses = cluster.addresses();
         let forgetful = rng.random_range(0..cluster.count());
         let (later, failing) = (Vec::new(), BTreeSet::new());
-        Self { plan, cluster, watch, network, trace, rng, addresses, later, forgetful, failing }
+        Self { plan, cluster, disk_checker, network, trace, rng, addresses, later, forgetful, failing }
     }
 
     /// Injects faults until `end`, then heals everything.
     pub async fn strike_until(mut self, end: Instant) {
         let mut next = Instant::now() + self.within(self.plan.strike_interval_max_ms);
-        let mut look = Instant::now() + WATCH_INTERVAL;
+        let mut next_check = Instant::now() + CHECK_INTERVAL;
         while Instant::now() < end {
             let due = self.later.iter().map(|(due, _)| *due).min().unwrap_or(end);
-            sleep_until(due.min(next).min(look).min(end)).await;
-            self.do_what_is_due().await;
-            self.collect_the_fallen().await;
+            sleep_until(due.min(next).min(next_check).min(end)).await;
+            self.run_due_actions().await;
+            self.restart_exited().await;
             self.cluster.obey().await;
-            if Instant::now() >= look {
-                self.watch.look(self.cluster);
-                look = Instant::now() + WATCH_INTERVAL;
+            if Instant::now() >= next_check {
+                self.disk_checker.check(self.cluster);
+                next_check = Instant::now() + CHECK_INTERVAL;
             }
             if Instant::now() >= next {
                 next = Instant::now() + self.within(self.plan.strike_interval_max_ms);
@@ -125,7 +125,7 @@ impl<'a> Nemesis<'a> {
         self.later.push((due, what));
     }
 
-    async fn do_what_is_due(&mut self) {
+    async fn run_due_actions(&mut self) {
         let now = Instant::now();
         while let Some(at) = self.later.iter().position(|(due, _)| *due <= now) {
             match self.later.remove(at).1 {
@@ -164,7 +164,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Schedules a restart of each process that has exited by itself.
-    async fn collect_the_fallen(&mut self) {
+    async fn restart_exited(&mut self) {
         for at in 0..self.cluster.count() {
             if self.cluster.has_failed(at) {
                 self.cluster.crash(&[at], false).await;

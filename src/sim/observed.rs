@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::world::cluster::{Cluster, SimError, part_of};
+use super::world::cluster::{Cluster, SimError, fork_rng};
 use super::world::delay::Delay;
 use super::world::network::Network;
 use super::world::swarm::Plan;
@@ -29,10 +29,10 @@ use crate::wire::operation::BridgeRequest;
 /// The observer's address. Faults on links between nodes do not affect it.
 const OBSERVER: &str = "observer";
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longer, because a table change may have to wait for an election.
-const CHANGE_PATIENCE: Duration = Duration::from_secs(20);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The parameters of an observed cluster.
 #[derive(Clone, Copy, Debug)]
@@ -70,11 +70,11 @@ impl ObservedCluster {
     fn open(seed: u64, cast: &Cast) -> Result<Self, SimError> {
         let mut rng = StdRng::seed_from_u64(seed);
         let trace = Trace::begin();
-        let network = Network::new(part_of(&mut rng), cast.delay, trace.clone());
+        let network = Network::new(fork_rng(&mut rng), cast.delay, trace.clone());
         let faults = Vec::new();
         let plan =
             Plan { nodes: cast.nodes, workers: 1, n: 2, r: 1, w: 1, faults, ..Plan::drawn_from(seed).without_moves() };
-        let mut cluster = Cluster::found(&plan, &network, &trace, part_of(&mut rng))?;
+        let mut cluster = Cluster::found(&plan, &network, &trace, fork_rng(&mut rng))?;
         cluster.configure(|config| {
             config.failure_detection.probe_interval_ms = millis(cast.speed.probe_interval);
             config.failure_detection.probe_timeout_ms = millis(cast.speed.probe_timeout);
@@ -183,7 +183,7 @@ impl ObservedCluster {
     /// Changes the tables through a node, and returns the revision that contains the change. The
     /// error is `None` if the node did not reply.
     pub async fn change_tables(&mut self, at: usize, change: TableChange) -> Result<u64, Option<ChangeError>> {
-        let Some(client) = timeout(PATIENCE, self.connect(at, CHANGE_PATIENCE)).await.ok().flatten() else {
+        let Some(client) = timeout(REQUEST_TIMEOUT, self.connect(at, CHANGE_TIMEOUT)).await.ok().flatten() else {
             return Err(None);
         };
         match client.request(&ChangeTables { change }).await {
@@ -203,7 +203,7 @@ impl ObservedCluster {
     ) -> Result<Recovery, Option<RecoverError>> {
         let name = |at: &usize| self.cluster.roster().name(*at);
         let request = RecoverMetadata { lost: lost.iter().map(name).collect(), confirm: confirmed.then(|| name(&at)) };
-        let Some(client) = timeout(PATIENCE, self.connect(at, CHANGE_PATIENCE)).await.ok().flatten() else {
+        let Some(client) = timeout(REQUEST_TIMEOUT, self.connect(at, CHANGE_TIMEOUT)).await.ok().flatten() else {
             return Err(None);
         };
         match client.request(&request).await {
@@ -244,19 +244,19 @@ impl ObservedCluster {
         M::Error: std::error::Error + 'static,
     {
         if self.observed[at].as_ref().is_none_or(Client::is_closed) {
-            self.observed[at] = timeout(PATIENCE, self.connect(at, PATIENCE)).await.ok().flatten();
+            self.observed[at] = timeout(REQUEST_TIMEOUT, self.connect(at, REQUEST_TIMEOUT)).await.ok().flatten();
         }
-        let answer = timeout(PATIENCE, self.observed[at].as_ref()?.request(request)).await;
+        let answer = timeout(REQUEST_TIMEOUT, self.observed[at].as_ref()?.request(request)).await;
         if !matches!(answer, Ok(Ok(_))) {
             self.observed[at] = None;
         }
         answer.ok()?.ok()
     }
 
-    async fn connect(&mut self, at: usize, patience: Duration) -> Option<Client> {
+    async fn connect(&mut self, at: usize, request_timeout: Duration) -> Option<Client> {
         let (address, nonce) = (self.addresses[at].clone(), self.rng.random());
         let stream = self.network.connect(OBSERVER, &address).await.ok()?;
-        let options = ConnectOptions { role: Role::Admin, timeout: patience, ..ConnectOptions::default() };
+        let options = ConnectOptions { role: Role::Admin, timeout: request_timeout, ..ConnectOptions::default() };
         Client::introduce(stream, &address, options, nonce).await.ok()
     }
 }

@@ -11,22 +11,22 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checkers::disk_checker::{self, Watch};
+use super::checkers::disk_checker::{self, DiskChecker};
 use super::checkers::indexes;
 use super::history::operations::{History, Violation};
 use super::nemesis::Nemesis;
 use super::workloads::api_clients::ApiClients;
-use super::workloads::backups::Archivists;
-use super::workloads::bank::Tellers;
-use super::workloads::key_value::Player;
+use super::workloads::backups::BackupWorkload;
+use super::workloads::bank::BankWorkload;
+use super::workloads::key_value::KeyValueClient;
 use super::workloads::last_write_wins::write_pages;
-use super::workloads::membership_changes::Movers;
-use super::workloads::point_in_time::Historians;
+use super::workloads::membership_changes::MembershipWorkload;
+use super::workloads::point_in_time::PointInTimeWorkload;
 use super::workloads::session::{Session, Value};
 use super::workloads::stage::Stage;
-use super::workloads::table_changes::Operator;
-use super::workloads::table_model::Chronicle;
-use super::world::cluster::{Cluster, SimError, part_of};
+use super::workloads::table_changes::TableChangeWorkload;
+use super::workloads::table_model::TableModel;
+use super::world::cluster::{Cluster, SimError, fork_rng};
 use super::world::defect::Defect;
 use super::world::fault::Fault;
 use super::world::network::Network;
@@ -43,7 +43,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(10);
 
 /// Extra recovery time for a node that returns under a new id. It has to wait until its old
 /// connections time out.
-const RENAMING: Duration = Duration::from_secs(10);
+const NEW_ID_WAIT: Duration = Duration::from_secs(10);
 
 /// After the last write, hints are delivered and late messages arrive within this time.
 const QUIET: Duration = Duration::from_secs(20);
@@ -53,7 +53,7 @@ const REPAIR: Duration = Duration::from_secs(3);
 
 /// A replica that could not drop a tombstone that the others have dropped has given it back to
 /// them, or dropped it, within this time.
-const COLLECTING: Duration = Duration::from_secs(15);
+const COLLECTION_WAIT: Duration = Duration::from_secs(15);
 
 /// The results of a run.
 #[derive(Clone, Debug)]
@@ -93,17 +93,17 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
 /// setup failed, not that the database did.
 pub fn run_plan(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, story(seed, plan))
+    LocalSet::new().block_on(&runtime, simulate(seed, plan))
 }
 
-async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
+async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     // Invert the seed to get other random numbers than the plan was drawn from.
     let mut rng = StdRng::seed_from_u64(!seed);
     let trace = Trace::begin();
-    let network = Network::new(part_of(&mut rng), plan.delay, trace.clone());
+    let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
     network.spread(plan.spread);
     network.forge(plan.defect.and_then(Defect::forger));
-    let mut cluster = Cluster::found(plan, &network, &trace, part_of(&mut rng))?;
+    let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
     let backups = tempfile::tempdir()?;
     trace.ignore(backups.path());
     cluster.configure(|config| {
@@ -123,35 +123,35 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         over: Rc::new(Cell::new(false)),
     };
     let clients: Vec<_> = (0..plan.clients)
-        .map(|at| Session::new(stage.clone(), format!("c{at}"), part_of(&mut rng)))
-        .map(|session| actix::spawn(Player::new(session, plan).play(plan.clone())))
+        .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(&mut rng)))
+        .map(|session| actix::spawn(KeyValueClient::new(session, plan).play(plan.clone())))
         .collect();
-    let operator = Operator::new(stage.clone(), plan, part_of(&mut rng));
-    let operator = actix::spawn(operator.work());
-    let tellers = Tellers::new(stage.clone(), plan, part_of(&mut rng));
-    let tellers = actix::spawn(tellers.work());
-    let scribes = actix::spawn(write_pages(stage.clone(), plan.clone(), part_of(&mut rng)));
-    let (folder, chronicle) = (backups.path().to_owned(), Chronicle::default());
-    let historians =
-        Historians::new(stage.clone(), plan, folder.clone(), chronicle.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
+    let table_changes = TableChangeWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
+    let table_changes = actix::spawn(table_changes.work());
+    let bank = BankWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
+    let bank = actix::spawn(bank.work());
+    let last_write_wins = actix::spawn(write_pages(stage.clone(), plan.clone(), fork_rng(&mut rng)));
+    let (folder, model) = (backups.path().to_owned(), TableModel::default());
+    let point_in_time =
+        PointInTimeWorkload::new(stage.clone(), plan, folder.clone(), model.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
     // This workload would slow down the search for defects that do not concern it.
-    let historians = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(historians.work()));
-    let archivists = Archivists::new(stage.clone(), plan, folder, chronicle, part_of(&mut rng));
-    let archivists = actix::spawn(archivists.work());
-    let movers = Movers::new(stage.clone(), plan, part_of(&mut rng));
-    let movers = actix::spawn(movers.work());
+    let point_in_time = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(point_in_time.work()));
+    let backup_workload = BackupWorkload::new(stage.clone(), plan, folder, model, fork_rng(&mut rng));
+    let backup_workload = actix::spawn(backup_workload.work());
+    let membership = MembershipWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
+    let membership = actix::spawn(membership.work());
     let api_clients = ApiClients::new(stage.clone(), cluster.api_ports(), plan, StdRng::seed_from_u64(seed ^ 1 << 62));
     let api_clients = plan.checks_linearizability().then(|| actix::spawn(api_clients.work()));
-    let mut watch = Watch::new(plan, Rc::clone(&stage.history), trace.clone());
+    let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
-    Nemesis::new(plan, &mut cluster, &mut watch, network, trace, part_of(&mut rng)).strike_until(end).await;
+    Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng)).strike_until(end).await;
     stage.at_rest.set(true);
     // Raft trusts its members' disks. After a disk is rolled back, the members may have committed
     // different entries, and then most of them reset their logs. No leader is elected any more, and
     // a node that remembers the epoch of a ring that is not committed now refuses all requests with
     // an older epoch.
     if plan.faults.contains(&Fault::StaleDisk)
-        && !Operator::new(stage.clone(), plan, part_of(&mut rng)).finds_a_leader().await
+        && !TableChangeWorkload::new(stage.clone(), plan, fork_rng(&mut rng)).finds_a_leader().await
     {
         stage
             .trace
@@ -160,33 +160,33 @@ async fn story(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         return Ok(report(seed, plan, &cluster, &stage));
     }
     recover(plan, &stage, &mut rng).await;
-    let concluding = concluded(movers, &stage, "a mover", Movers::conclude);
-    attend(&mut cluster, &mut watch, concluding).await;
+    let concluding = concluded(membership, &stage, "a mover", MembershipWorkload::conclude);
+    supervise(&mut cluster, &mut disk_checker, concluding).await;
     stage.over.set(true);
     for client in clients {
         if let Err(error) = client.await {
             stage.report(format!("a client has ended early: {error}"));
         }
     }
-    if let Err(error) = scribes.await {
+    if let Err(error) = last_write_wins.await {
         stage.report(format!("the scribes have ended early: {error}"));
     }
-    let concluding = concluded(operator, &stage, "the operator", Operator::conclude);
-    attend(&mut cluster, &mut watch, concluding).await;
-    let concluding = concluded(tellers, &stage, "the tellers", Tellers::conclude);
-    attend(&mut cluster, &mut watch, concluding).await;
+    let concluding = concluded(table_changes, &stage, "the operator", TableChangeWorkload::conclude);
+    supervise(&mut cluster, &mut disk_checker, concluding).await;
+    let concluding = concluded(bank, &stage, "the tellers", BankWorkload::conclude);
+    supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(clients) = api_clients {
-        attend(&mut cluster, &mut watch, concluded(clients, &stage, "an API client", ApiClients::conclude)).await;
+        supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude)).await;
     }
-    let concluding = concluded(archivists, &stage, "the archivists", Archivists::conclude);
-    attend(&mut cluster, &mut watch, concluding).await;
-    if let Some(historians) = historians {
-        attend(&mut cluster, &mut watch, concluded(historians, &stage, "a historian", Historians::conclude)).await;
+    let concluding = concluded(backup_workload, &stage, "the archivists", BackupWorkload::conclude);
+    supervise(&mut cluster, &mut disk_checker, concluding).await;
+    if let Some(point_in_time) = point_in_time {
+        supervise(&mut cluster, &mut disk_checker, concluded(point_in_time, &stage, "a historian", PointInTimeWorkload::conclude)).await;
     }
     sleep(QUIET).await;
-    watch.look(&cluster);
-    watch.expect_no_hints(&cluster);
-    compare(plan, &cluster, &mut watch, &stage, &mut rng).await;
+    disk_checker.check(&cluster);
+    disk_checker.expect_no_hints(&cluster);
+    compare(plan, &cluster, &mut disk_checker, &stage, &mut rng).await;
     indexes::check(&cluster, &stage, &mut rng).await;
     cluster.end().await;
     Ok(report(seed, plan, &cluster, &stage))
@@ -206,12 +206,12 @@ async fn concluded<T, F: Future<Output = ()>>(
 }
 
 /// Keeps the nodes running and checks their disks until `concluding` is done.
-async fn attend(cluster: &mut Cluster, watch: &mut Watch, concluding: impl Future<Output = ()>) {
+async fn supervise(cluster: &mut Cluster, disk_checker: &mut DiskChecker, concluding: impl Future<Output = ()>) {
     tokio::pin!(concluding);
     while timeout(Duration::from_secs(1), &mut concluding).await.is_err() {
         cluster.obey().await;
         (0..cluster.count()).for_each(|at| cluster.start(at));
-        watch.look(cluster);
+        disk_checker.check(cluster);
     }
     cluster.obey().await;
 }
@@ -223,20 +223,20 @@ async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
     if stage.roster.lacks_a_member() && plan.r.max(plan.w) == plan.n {
         return;
     }
-    let most = RECOVERY_MAX + if plan.loses_disks() { RENAMING } else { Duration::ZERO };
+    let most = RECOVERY_MAX + if plan.loses_disks() { NEW_ID_WAIT } else { Duration::ZERO };
     let (nodes, keys) = (stage.roster.serving(), stage.history.borrow().keys());
     let healed = Instant::now();
     for at in &nodes {
-        serves_soon(stage, *at, &format!("probe{at}"), healed + most, part_of(rng)).await;
+        serves_soon(stage, *at, &format!("probe{at}"), healed + most, fork_rng(rng)).await;
     }
     for (at, key) in nodes.iter().flat_map(|at| keys.iter().map(move |key| (*at, key))) {
-        serves_soon(stage, at, key, Instant::now() + most, part_of(rng)).await;
+        serves_soon(stage, at, key, Instant::now() + most, fork_rng(rng)).await;
     }
 }
 
 /// Checks that a node serves a key by `latest`, unless it has left the cluster.
 async fn serves_soon(stage: &Stage, at: usize, key: &str, latest: Instant, mut rng: StdRng) {
-    let mut session = Session::new(stage.clone(), format!("probe{at}-{key}"), part_of(&mut rng));
+    let mut session = Session::new(stage.clone(), format!("probe{at}-{key}"), fork_rng(&mut rng));
     while stage.roster.serves(at) {
         if session.connect(at).await.is_some() && serves(&mut session, key).await.is_some() {
             break;
@@ -260,8 +260,8 @@ async fn serves(session: &mut Session, key: &str) -> Option<()> {
 
 /// Reads every key from all replicas twice, then compares the replicas. The first read may fail
 /// because of a damaged copy.
-pub(super) async fn compare(plan: &Plan, cluster: &Cluster, watch: &mut Watch, stage: &Stage, rng: &mut StdRng) {
-    let mut session = Session::new(stage.clone(), "reader".to_owned(), part_of(rng));
+pub(super) async fn compare(plan: &Plan, cluster: &Cluster, disk_checker: &mut DiskChecker, stage: &Stage, rng: &mut StdRng) {
+    let mut session = Session::new(stage.clone(), "reader".to_owned(), fork_rng(rng));
     let keys = stage.history.borrow().keys();
     let node = stage.roster.serving().first().copied().unwrap_or_default();
     for is_last in [false, true] {
@@ -273,11 +273,11 @@ pub(super) async fn compare(plan: &Plan, cluster: &Cluster, watch: &mut Watch, s
             }
         }
         sleep(REPAIR).await;
-        watch.look(cluster);
+        disk_checker.check(cluster);
     }
     // Replicas drop a tombstone one after another, and one that could not sends it back to all.
     if keys.iter().any(|key| is_being_collected(&final_copies(cluster, key))) {
-        sleep(COLLECTING).await;
+        sleep(COLLECTION_WAIT).await;
     }
     for key in &keys {
         let copies = final_copies(cluster, key);

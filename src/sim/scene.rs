@@ -11,13 +11,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::{JoinHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
-use super::checkers::disk_checker::Watch;
+use super::checkers::disk_checker::DiskChecker;
 use super::history::operations::{History, Violation};
 use super::run::compare;
-use super::workloads::key_value::Player;
+use super::workloads::key_value::KeyValueClient;
 use super::workloads::session::{Seen, Session, Value};
 use super::workloads::stage::Stage;
-use super::world::cluster::{Cluster, SimError, part_of};
+use super::world::cluster::{Cluster, SimError, fork_rng};
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
@@ -40,7 +40,7 @@ pub struct Scene {
     plan: Plan,
     network: Network,
     cluster: Cluster,
-    watch: Watch,
+    disk_checker: DiskChecker,
     stage: Stage,
     clients: Vec<JoinHandle<()>>,
     rng: StdRng,
@@ -70,8 +70,8 @@ impl Scene {
     fn set(plan: &Plan) -> Result<Self, SimError> {
         let mut rng = StdRng::seed_from_u64(1);
         let trace = Trace::begin();
-        let network = Network::new(part_of(&mut rng), plan.delay, trace.clone());
-        let mut cluster = Cluster::found(plan, &network, &trace, part_of(&mut rng))?;
+        let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
+        let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
         (0..cluster.count()).for_each(|at| cluster.start(at));
         let history = Rc::new(RefCell::new(History::new(plan.promises())));
         let stage = Stage {
@@ -84,8 +84,8 @@ impl Scene {
             at_rest: Rc::new(Cell::new(false)),
             over: Rc::new(Cell::new(false)),
         };
-        let watch = Watch::new(plan, history, trace);
-        Ok(Self { plan: plan.clone(), network, cluster, watch, stage, clients: Vec::new(), rng })
+        let disk_checker = DiskChecker::new(plan, history, trace);
+        Ok(Self { plan: plan.clone(), network, cluster, disk_checker, stage, clients: Vec::new(), rng })
     }
 
     /// Waits until the nodes have noticed the last change and reacted to it.
@@ -98,7 +98,7 @@ impl Scene {
         let end = Instant::now() + time;
         while Instant::now() < end {
             sleep(LOOK_INTERVAL.min(end - Instant::now())).await;
-            self.watch.look(&self.cluster);
+            self.disk_checker.check(&self.cluster);
         }
     }
 
@@ -126,7 +126,7 @@ impl Scene {
 
     /// A client of one node.
     pub fn client(&mut self, name: &str, node: usize) -> Visitor {
-        let session = Session::new(self.stage.clone(), name.to_owned(), part_of(&mut self.rng));
+        let session = Session::new(self.stage.clone(), name.to_owned(), fork_rng(&mut self.rng));
         Visitor { session, node }
     }
 
@@ -209,7 +209,7 @@ impl Scene {
         self.cluster.has_failed(node)
     }
 
-    /// Returns how many nodes this node sees running twice, including itself.
+    /// Returns how many duplicate processes this node has seen in the last ten minutes.
     #[must_use]
     pub fn doubles_seen_by(&self, node: usize) -> i64 {
         self.cluster.metrics(node).detection.doubles.get()
@@ -233,9 +233,9 @@ impl Scene {
     /// Starts the plan's clients, which run until the end of the script.
     pub fn employ(&mut self) {
         for at in 0..self.plan.clients {
-            let session = Session::new(self.stage.clone(), format!("c{at}"), part_of(&mut self.rng));
-            let player = Player::new(session, &self.plan);
-            self.clients.push(actix::spawn(player.play(self.plan.clone())));
+            let session = Session::new(self.stage.clone(), format!("c{at}"), fork_rng(&mut self.rng));
+            let client = KeyValueClient::new(session, &self.plan);
+            self.clients.push(actix::spawn(client.play(self.plan.clone())));
         }
     }
 
@@ -300,7 +300,7 @@ impl Scene {
             self.cluster.start(at);
         }
         self.settle().await;
-        compare(&self.plan, &self.cluster, &mut self.watch, &self.stage, &mut self.rng).await;
+        compare(&self.plan, &self.cluster, &mut self.disk_checker, &self.stage, &mut self.rng).await;
         self.cluster.end().await;
         let mut violations = self.stage.history.borrow().violations().to_vec();
         violations.extend(self.cluster.broken().iter().map(|what| Violation {

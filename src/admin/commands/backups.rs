@@ -19,7 +19,7 @@ use crate::messages::backup::{
 };
 
 /// How often the task's progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Format) -> Result<Answer, Failure> {
     let task = match command {
@@ -100,15 +100,15 @@ pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T
 pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Format) -> Result<BackupSummary, Failure> {
     let number = session.trace().0;
     session.link.ask(&StartBackupTask { number, task }).await?;
-    let watcher = Watcher { shows: std::io::stderr().is_terminal() && !format.json };
+    let progress_line = ProgressLine { shows: std::io::stderr().is_terminal() && !format.json };
     loop {
         let Some(progress) = session.link.ask(&DescribeBackupTask { number }).await? else {
             let reason = "the node was started anew meanwhile, and does not know it any more: see `backup list`, or `tasks` for a restore, which goes on";
             return Err(Failure::Backup { reason: reason.to_owned() });
         };
-        watcher.show(&progress);
+        progress_line.show(&progress);
         let Some(outcome) = progress.ended else {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         };
         let kind = progress.failure.unwrap_or(FailureKind::Internal);
@@ -117,11 +117,11 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
 }
 
 /// Shows a task's progress on a terminal.
-struct Watcher {
+struct ProgressLine {
     shows: bool,
 }
 
-impl Watcher {
+impl ProgressLine {
     fn show(&self, BackupProgress { items, percent, ended, .. }: &BackupProgress) {
         if !self.shows {
             return;

@@ -18,7 +18,7 @@ use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 
 /// How often a check's progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(session: &Session, command: &IndexCommand, format: Format) -> Result<Answer, Failure> {
     match command {
@@ -112,7 +112,7 @@ async fn check(session: &Session, name: &IndexName, mends: bool, format: Format)
     loop {
         let nodes = session.link.ask(&check).await?;
         if nodes.iter().flat_map(|(_, check)| check).any(|check| !check.is_done) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         let view = CheckView::new(name, nodes);

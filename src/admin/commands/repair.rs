@@ -13,7 +13,7 @@ use crate::admin::view::repair::{RepairView, RunView};
 use crate::messages::repair::{ControlRepair, DescribeRepair, RepairAction};
 
 /// How often a run's progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub async fn run(session: &Session, command: &RepairCommand, format: Format) -> Result<Answer, Failure> {
     let view = match command {
@@ -48,7 +48,7 @@ async fn wait(session: &Session) -> Result<RepairView, Failure> {
             bar.iter().for_each(ProgressBar::finish_and_clear);
             return Ok(view);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -13,7 +13,7 @@ use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, Node
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
 /// A member that does not reply within this time is left out.
-const PATIENCE: Duration = Duration::from_secs(1);
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Clock offsets come from the node's metrics, because the status reply of an earlier version has
 /// no field for them.
@@ -38,7 +38,7 @@ async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRo
         return None;
     }
     let asked = async { session.link.elsewhere(&address).await.ok()?.request(&DescribeStatus).await.ok() };
-    tokio::time::timeout(PATIENCE, asked).await.ok()?
+    tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()?
 }
 
 /// Returns a warning if the member is being refilled, because stopping another node would then stop
@@ -51,7 +51,7 @@ async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
             (false, false) => None,
         }
     };
-    let RefillStatus { partitions_left, waits_for } = tokio::time::timeout(PATIENCE, asked).await.ok()??.refill?;
+    let RefillStatus { partitions_left, waits_for } = tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()??.refill?;
     let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
     let advice = match names.is_empty() {
         true => "stop no other node until it has fetched them".to_owned(),

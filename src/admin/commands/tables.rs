@@ -23,7 +23,7 @@ use crate::metadata::{Alteration, QuorumChoice, TableChange};
 const SHOWN_MAX: Duration = Duration::from_secs(2);
 
 /// How often the table is polled meanwhile.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let (tables, status) = (session.tables().await?, status(session).await?);
@@ -175,7 +175,7 @@ pub(crate) async fn until_shown(
     let deadline = Instant::now() + SHOWN_MAX;
     while !is_so(session.tables().await?.iter().find(|shown| shown.name.as_str() == table)) && Instant::now() < deadline
     {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -16,13 +16,13 @@ use crate::wire::operation::BridgeRequest;
 
 /// Backoff between attempts, up to a deadline.
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct RetryTimer {
     deadline: Instant,
     backoff: Backoff,
     rng: StdRng,
 }
 
-impl Patience {
+impl RetryTimer {
     /// Allows retries for `time` from now.
     pub fn lasting(time: Duration) -> Self {
         // If the deadline overflows the clock, use a hundred years.
@@ -60,11 +60,11 @@ pub(crate) async fn persist<T, F>(time: Duration, mut attempt: impl FnMut() -> F
 where
     F: Future<Output = Result<T, Failure>>,
 {
-    let mut patience = Patience::lasting(time);
+    let mut retries = RetryTimer::lasting(time);
     loop {
         match attempt().await {
             Err(failure) if failure.is_transient() => {
-                if !patience.wait().await {
+                if !retries.wait().await {
                     return Err(failure);
                 }
             }

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packed_file_has_the_same_in_it() {
+    fn a_compressed_file_has_the_same_contents() {
         let mut unpacked = Vec::new();
         let packed = written(Form::Lines, true);
         flate2::read::GzDecoder::new(&*packed).read_to_end(&mut unpacked).unwrap();

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_export_left_behind_is_in_nobodys_way() {
+    fn a_leftover_part_file_does_not_block_an_export() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("x".repeat(255));
         std::fs::write(path.with_file_name(part_name(path.file_name().unwrap(), 0)), "left behind").unwrap();

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_keeps_its_mode() {
+    fn a_special_file_keeps_its_mode() {
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());

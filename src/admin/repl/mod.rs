@@ -61,7 +61,7 @@ pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
             }
             Ok(Request::Run { command, json }) => {
                 let format = Format { json: format.json || json, ..format };
-                carry_out(&session, &command, format, timing).await;
+                run_command(&session, &command, format, timing).await;
             }
             Err(error) => report(&error.into()),
         }
@@ -76,7 +76,7 @@ async fn greet(session: &Session) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn carry_out(session: &Session, command: &Command, format: Format, timing: bool) {
+async fn run_command(session: &Session, command: &Command, format: Format, timing: bool) {
     let started = Instant::now();
     let outcome = tokio::select! {
         biased;

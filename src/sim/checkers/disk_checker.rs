@@ -34,7 +34,7 @@ const HINT_SLACK_BYTES: u64 = 64 << 10;
 const TOMBSTONE_AGE_MS: u64 = 5_000;
 
 /// One node's copy of one key at the last check.
-struct Held {
+struct LastCopy {
     forgettings: u64,
     siblings: Siblings,
 }
@@ -43,13 +43,13 @@ struct Held {
 type Minter = (u64, usize);
 
 /// Checks the disks of all nodes repeatedly during a run.
-pub struct Watch {
+pub struct DiskChecker {
     workers: usize,
     hints_max_bytes: u64,
     drops_tombstones: bool,
     history: Rc<RefCell<History>>,
     trace: Trace,
-    held: BTreeMap<(usize, String), Held>,
+    held: BTreeMap<(usize, String), LastCopy>,
     /// The latest dots found on their minter's own disk, each with the time of that check in ms.
     minted: BTreeMap<Minter, Vec<(u64, HlcTime)>>,
     /// Whether a disk may lose writes in this run, which also sets its clock back.
@@ -58,7 +58,7 @@ pub struct Watch {
     lacking: BTreeSet<usize>,
 }
 
-impl Watch {
+impl DiskChecker {
     /// Creates a checker that reports violations to `history`.
     #[must_use]
     pub fn new(plan: &Plan, history: Rc<RefCell<History>>, trace: Trace) -> Self {
@@ -76,7 +76,7 @@ impl Watch {
     }
 
     /// Checks all disks once.
-    pub fn look(&mut self, cluster: &Cluster) {
+    pub fn check(&mut self, cluster: &Cluster) {
         let keys = self.history.borrow().keys();
         for key in keys {
             let copies = cluster.copies(&key);
@@ -84,17 +84,17 @@ impl Watch {
             // from nothing.
             self.held.retain(|(at, of), _| *of != key || copies.iter().any(|(holder, _)| holder == at));
             for (at, siblings) in copies {
-                self.look_at(cluster, &key, at, siblings.unwrap_or_default());
+                self.check_copy(cluster, &key, at, siblings.unwrap_or_default());
             }
         }
-        self.look_at_indexes(cluster);
-        self.weigh_hints(cluster);
+        self.check_indexes(cluster);
+        self.check_hint_sizes(cluster);
         if self.drops_tombstones {
             drop_old_tombstones(cluster);
         }
     }
 
-    fn look_at(&mut self, cluster: &Cluster, key: &str, at: usize, siblings: Siblings) {
+    fn check_copy(&mut self, cluster: &Cluster, key: &str, at: usize, siblings: Siblings) {
         let forgettings = cluster.forgettings(at);
         let before = self.held.get(&(at, key.to_owned()));
         if before.is_some_and(|before| before.siblings == siblings && before.forgettings == forgettings) {
@@ -117,10 +117,10 @@ impl Watch {
         if !self.set_back {
             self.check_order(cluster, key, at, &siblings);
         }
-        self.held.insert((at, key.to_owned()), Held { forgettings, siblings });
+        self.held.insert((at, key.to_owned()), LastCopy { forgettings, siblings });
     }
 
-    fn look_at_indexes(&mut self, cluster: &Cluster) {
+    fn check_indexes(&mut self, cluster: &Cluster) {
         // A damaged disk may hold anything.
         for at in (0..cluster.count()).filter(|_| !self.set_back) {
             if let Some((record, entry)) = indexes::lacking_now(cluster, at, self.workers)
@@ -163,7 +163,7 @@ impl Watch {
         }
     }
 
-    fn weigh_hints(&mut self, cluster: &Cluster) {
+    fn check_hint_sizes(&mut self, cluster: &Cluster) {
         let most = self.workers as u64 * (self.hints_max_bytes + HINT_SLACK_BYTES);
         for at in 0..cluster.count() {
             for (target, bytes) in hints(cluster, at).into_iter().filter(|(_, bytes)| *bytes > most) {

@@ -128,7 +128,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn stairs_go_from_nothing_to_everything_and_never_down(numbers in prop::collection::vec(0_u32..20, 1..100)) {
+        fn steps_rise_monotonically_from_0_to_100_percent(numbers in prop::collection::vec(0_u32..20, 1..100)) {
             let mut sorted: Vec<f64> = numbers.into_iter().map(f64::from).collect();
             sorted.sort_by(f64::total_cmp);
             let steps = steps(&sorted);

@@ -107,7 +107,7 @@ mod tests {
         /// Waiting for more copies is never faster, and neither is adding jitter to the minimum
         /// delay.
         #[test]
-        fn more_copies_and_more_variation_take_no_less(few in 1_u8..=4, more in 1_u8..=4, spread_ms in 1.0_f64..20.0, is_replica: bool) {
+        fn more_copies_or_more_jitter_are_never_faster(few in 1_u8..=4, more in 1_u8..=4, spread_ms in 1.0_f64..20.0, is_replica: bool) {
             let rng = &mut StdRng::seed_from_u64(7);
             let (few, more) = (few.min(more), few.max(more));
             let mut varying = |copies| {

@@ -114,7 +114,7 @@ mod tests {
         }
 
         #[test]
-        fn popularity_falls_as_the_power_says(keys in 2_usize..50, exponent in 0.0_f64..2.0) {
+        fn popularity_follows_the_zipf_exponent(keys in 2_usize..50, exponent in 0.0_f64..2.0) {
             let counts = counts(KeyChoice::Zipf { exponent }, keys, 200_000);
             for key in 1..keys {
                 let expected = counts[0] as f64 * ((key + 1) as f64).powf(-exponent);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn alike_is_alike() {
+    fn uniform_keys_are_picked_equally_often() {
         assert_eq!(counts(KeyChoice::Uniform, 8, 800), [100; 8]);
     }
 }

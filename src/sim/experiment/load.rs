@@ -25,10 +25,10 @@ use crate::dynamo::versions::version::VersionVector;
 use crate::item::{AttributeValue, Item};
 use crate::messages::TraceId;
 use crate::messages::client::{Get, Put};
-use crate::sim::world::cluster::{Cluster, SimError, part_of};
+use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::network::Network;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The measurements of all requests of one kind.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +109,7 @@ impl Load {
         let client = |at| LoadClient {
             load: Rc::clone(self),
             name: format!("c{at}"),
-            rng: part_of(rng),
+            rng: fork_rng(rng),
             connections: BTreeMap::new(),
         };
         let mut clients: Vec<LoadClient> = (0..self.setup.workload.clients).map(client).collect();
@@ -165,7 +165,7 @@ impl LoadClient {
         }
         let address = &self.load.addresses[node];
         let stream = self.load.network.connect(&self.name, address).await.ok()?;
-        let options = ConnectOptions { timeout: PATIENCE, ..ConnectOptions::default() };
+        let options = ConnectOptions { timeout: REQUEST_TIMEOUT, ..ConnectOptions::default() };
         let client = Client::introduce(stream, address, options, self.rng.random()).await.ok()?;
         self.connections.insert(node, client.clone());
         Some(client)
@@ -248,6 +248,6 @@ async fn put(client: &Client, known: &KnownKey, value_bytes: usize, trace: Trace
 }
 
 /// Every case of an experiment gets the same random numbers, so that only the setups differ.
-pub(super) fn chance(seed: u64) -> StdRng {
+pub(super) fn seeded_rng(seed: u64) -> StdRng {
     StdRng::seed_from_u64(seed)
 }

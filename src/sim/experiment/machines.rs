@@ -17,11 +17,11 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
-use crate::sim::world::network::Physics;
+use crate::sim::world::network::CostModel;
 use crate::wire::frame::count_frames;
 
 /// How many messages each node has received.
-pub(super) type Ledger = Arc<Mutex<BTreeMap<String, u64>>>;
+pub(super) type MessageCounts = Arc<Mutex<BTreeMap<String, u64>>>;
 
 /// The links and processors of a setup.
 pub(super) struct Machines {
@@ -32,15 +32,15 @@ pub(super) struct Machines {
     slow_address: Option<String>,
     /// For each node, the instant until which its processor is busy.
     busy_until: BTreeMap<String, Option<Instant>>,
-    ledger: Ledger,
+    message_counts: MessageCounts,
 }
 
 impl Machines {
     /// For nodes at these addresses; every other address is a client's.
-    pub(super) fn new(setup: &Setup, nodes: &[String], ledger: Ledger) -> Self {
+    pub(super) fn new(setup: &Setup, nodes: &[String], message_counts: MessageCounts) -> Self {
         let busy_until = nodes.iter().map(|node| (node.clone(), None)).collect();
         let (link, client_link, cpu, slow) = (setup.link, setup.client_link, setup.cpu, setup.slow_node);
-        Self { link, client_link, cpu, slow, slow_address: nodes.get(slow.node).cloned(), busy_until, ledger }
+        Self { link, client_link, cpu, slow, slow_address: nodes.get(slow.node).cloned(), busy_until, message_counts }
     }
 
     fn is_slow(&self, address: &str) -> bool {
@@ -48,7 +48,7 @@ impl Machines {
     }
 }
 
-impl Physics for Machines {
+impl CostModel for Machines {
     fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str) -> Duration {
         let between_nodes = self.busy_until.contains_key(from) && self.busy_until.contains_key(to);
         let link = if between_nodes { self.link } else { self.client_link };
@@ -60,7 +60,7 @@ impl Physics for Machines {
         let times = if self.is_slow(at) { self.slow.cpu_times } else { 1.0 };
         let Some(busy_until) = self.busy_until.get_mut(at) else { return arrived };
         let messages = count_frames(bytes).unwrap_or(1);
-        *self.ledger.lock().unwrap_or_else(PoisonError::into_inner).entry(at.to_owned()).or_default() += messages;
+        *self.message_counts.lock().unwrap_or_else(PoisonError::into_inner).entry(at.to_owned()).or_default() += messages;
         let done = busy_until.map_or(arrived, |until| until.max(arrived))
             + work(self.cpu, messages, bytes.len()).mul_f64(times);
         *busy_until = Some(done);
@@ -91,7 +91,7 @@ mod tests {
     use rand::rngs::StdRng;
     use tokio::time::Instant;
 
-    use super::{Machines, Physics as _, delay_ms, work};
+    use super::{Machines, CostModel as _, delay_ms, work};
     use crate::sim::experiment::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
 
     proptest! {
@@ -118,8 +118,8 @@ mod tests {
     fn a_processor_does_one_thing_after_another_and_clients_cost_nothing() {
         let cpu = Cpu { per_message_us: 300.0, per_kib_us: 1_024.0 };
         let setup = Setup { cpu, ..Setup::default() };
-        let ledger = super::Ledger::default();
-        let mut machines = Machines::new(&setup, &["n0".to_owned()], ledger.clone());
+        let message_counts = super::MessageCounts::default();
+        let mut machines = Machines::new(&setup, &["n0".to_owned()], message_counts.clone());
         let now = Instant::now();
         // Bytes without any frame are a handshake, and count as one message.
         let first = machines.done("n0", now, &[0; 100]);
@@ -128,7 +128,7 @@ mod tests {
         let later = now + Duration::from_secs(1);
         assert_eq!(machines.done("n0", later, &[0; 100]), later + Duration::from_micros(400));
         assert_eq!(machines.done("c0", now, &[0; 100]), now);
-        assert_eq!(ledger.lock().expect("ledger").get("n0"), Some(&3));
+        assert_eq!(message_counts.lock().expect("the lock is not poisoned").get("n0"), Some(&3));
         assert_eq!(work(cpu, 4, 2_048), Duration::from_micros(1_200 + 2_048));
     }
 
@@ -138,7 +138,7 @@ mod tests {
         let cpu = Cpu { per_message_us: 300.0, per_kib_us: 0.0 };
         let slow_node = SlowNode { node: 1, cpu_times: 10.0, link_times: 5.0 };
         let setup = Setup { link, client_link: link, cpu, slow_node, ..Setup::default() };
-        let mut machines = Machines::new(&setup, &["n0", "n1", "n2"].map(str::to_owned), super::Ledger::default());
+        let mut machines = Machines::new(&setup, &["n0", "n1", "n2"].map(str::to_owned), super::MessageCounts::default());
         let (now, rng) = (Instant::now(), &mut StdRng::seed_from_u64(1));
         for (at, took_us) in [("n0", 300), ("n1", 3_000), ("n2", 300)] {
             assert_eq!(machines.done(at, now, &[0; 100]), now + Duration::from_micros(took_us), "{at}");

@@ -49,12 +49,12 @@ impl Experiment {
                 Findings::Trials(cases.iter().map(|case| trial::run_case(seed, case)).collect::<Result<_, _>>()?)
             }
             Subject::Balance(balance) => {
-                let measured = balance::measure(balance, &mut load::chance(seed));
+                let measured = balance::measure(balance, &mut load::seeded_rng(seed));
                 let (efficiencies, imbalances) = measured.map_err(|error| SimError::Plan(error.to_string()))?;
                 Findings::Balance { efficiencies, imbalances }
             }
             Subject::Movement(relocation) => {
-                let moved = movement::measure(relocation, &mut load::chance(seed));
+                let moved = movement::measure(relocation, &mut load::seeded_rng(seed));
                 Findings::Movement(moved.map_err(|error| SimError::Plan(error.to_string()))?)
             }
         };

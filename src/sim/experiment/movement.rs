@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_come_to_the_zones_in_turn() {
+    fn zones_are_assigned_round_robin() {
         let zones: Vec<_> = (0..3).map(|number| newcomer(number, 2).expect("a member").zone).collect();
         assert_eq!(zones, ["z0", "z1", "z0"].map(|zone| Some(zone.to_owned())));
         assert_eq!(newcomer(0, 0).expect("a member").zone, None);

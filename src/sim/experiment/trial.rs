@@ -9,13 +9,13 @@ use futures_util::future::join_all;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::load::{Load, Measured, chance};
-use super::machines::{Ledger, Machines};
+use super::load::{Load, Measured, seeded_rng};
+use super::machines::{MessageCounts, Machines};
 use super::outcome::{Figures, Trial};
 use super::plan::{Case, FaultKind, Operation, Order, PlannedFault, Setup};
 use super::statistics::Sample;
 use crate::metrics::Metrics;
-use crate::sim::world::cluster::{Cluster, SimError, part_of};
+use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::delay::Delay;
 use crate::sim::world::disk::DiskHabits;
 use crate::sim::world::network::Network;
@@ -37,26 +37,26 @@ const HINTS_MAX_AGE_S: u64 = 86_400;
 
 pub(super) fn run_case(seed: u64, case: &Case) -> Result<Trial, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, story(seed, case))
+    LocalSet::new().block_on(&runtime, measure(seed, case))
 }
 
-async fn story(seed: u64, case: &Case) -> Result<Trial, SimError> {
-    let (setup, mut rng) = (&case.setup, chance(seed));
+async fn measure(seed: u64, case: &Case) -> Result<Trial, SimError> {
+    let (setup, mut rng) = (&case.setup, seeded_rng(seed));
     let trace = Trace::begin();
-    let network = Network::new(part_of(&mut rng), Delay { min_ms: 0, max_ms: 0 }, trace.clone());
-    let mut cluster = Cluster::found(&plan(setup), &network, &trace, part_of(&mut rng))?;
+    let network = Network::new(fork_rng(&mut rng), Delay { min_ms: 0, max_ms: 0 }, trace.clone());
+    let mut cluster = Cluster::found(&plan(setup), &network, &trace, fork_rng(&mut rng))?;
     cluster.configure(|config| config.routing.reads = setup.routing.reads);
-    let ledger = Ledger::default();
-    network.obey(Machines::new(setup, &cluster.addresses(), Ledger::clone(&ledger)));
+    let message_counts = MessageCounts::default();
+    network.obey(Machines::new(setup, &cluster.addresses(), MessageCounts::clone(&message_counts)));
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
     if let Some(at) = (0..cluster.count()).find(|at| cluster.has_failed(*at)) {
         return Err(SimError::Plan(format!("n{at} did not start")));
     }
-    let load = Rc::new(Load::new(setup, &cluster, &network, &mut part_of(&mut rng))?);
+    let load = Rc::new(Load::new(setup, &cluster, &network, &mut fork_rng(&mut rng))?);
     let mut clients = load.clients(&mut rng).await;
     let mut faults = Schedule::new(&setup.faults, Instant::now() + SETTLING);
-    ledger.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    message_counts.lock().unwrap_or_else(PoisonError::into_inner).clear();
     let mut seconds = Vec::new();
     for phase in load.phases(&mut rng) {
         sleep(SETTLING).await;
@@ -77,7 +77,7 @@ async fn story(seed: u64, case: &Case) -> Result<Trial, SimError> {
         seconds.push(began.elapsed().as_secs_f64());
     }
     drop(clients);
-    let told = ledger.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let told = message_counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let nodes: Vec<usize> = (0..cluster.count()).collect();
     cluster.crash(&nodes, false).await;
     if let Some(broken) = cluster.broken().first() {

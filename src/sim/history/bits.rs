@@ -48,7 +48,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_sets(some in prop::collection::btree_set(0_usize..300, 0..40), others in prop::collection::btree_set(0_usize..300, 0..40)) {
+        fn bits_behave_like_a_set(some in prop::collection::btree_set(0_usize..300, 0..40), others in prop::collection::btree_set(0_usize..300, 0..40)) {
             let (a, b) = (bits(&some), bits(&others));
             prop_assert!((0..320).all(|number| a.contains(number) == some.contains(&number)));
             let difference: Vec<usize> = some.difference(&others).copied().collect();

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_is_shown_or_superseded() {
+    fn an_acknowledged_write_is_returned_or_superseded() {
         let chain: Example<'_> =
             &[("a", false, &[], Acknowledged), ("b", false, &["a"], Unknown), ("c", false, &["b"], Acknowledged)];
         assert_eq!(found(chain, &["c"]), 0);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_deleted_stays_away() {
+    fn a_deleted_value_does_not_come_back() {
         let deleted: Example<'_> =
             &[("a", false, &[], Acknowledged), ("d", true, &["a"], Acknowledged), ("n", false, &[], NotApplied)];
         assert_eq!(found(deleted, &[]), 0);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn siblings_are_no_more_than_writers() {
+    fn siblings_do_not_outnumber_writers() {
         let three: Example<'_> =
             &[("a", false, &[], Acknowledged), ("b", false, &[], Acknowledged), ("c", false, &[], Acknowledged)];
         let crowd = |authors: usize| {

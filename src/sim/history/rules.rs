@@ -58,13 +58,13 @@ pub(crate) fn contradictions(
             wrong(format!("has the dot of {}", history.writes[owner].intent.name));
         }
     }
-    found.extend(crowd(history, promises, shown));
+    found.extend(excess_siblings(history, promises, shown));
     found
 }
 
 /// Checks the number of siblings. A client that always sends back its context leaves one version,
 /// plus one for each write whose outcome it never learned.
-fn crowd(history: &KeyHistory, promises: &Promises, shown: &[Shown]) -> Option<(String, String)> {
+fn excess_siblings(history: &KeyHistory, promises: &Promises, shown: &[Shown]) -> Option<(String, String)> {
     if !(promises.nobody_writes_blindly && promises.reads_see_acknowledged) {
         return None;
     }

@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::api_request::{Answer, ItemRequest, TABLE, table_schema};
+use super::api_request::{RequestOutcome, ItemRequest, TABLE, table_schema};
 use super::stage::Stage;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
@@ -21,7 +21,7 @@ use crate::sim::checkers::linearizability::{
     self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State,
 };
 use crate::sim::world::api_port::{ApiPort, ApiPorts};
-use crate::sim::world::cluster::part_of;
+use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::Plan;
 
 const CLIENTS: usize = 3;
@@ -35,7 +35,7 @@ const ROUND_MS: u64 = 2_000;
 /// The most requests that a client sends in a round.
 const BURST_MAX: usize = 3;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An item is replaced by a new one after so many operations. That leaves room in its history for
 /// the bursts under way and for the last read.
@@ -108,7 +108,7 @@ impl ApiClients {
 
     /// Creates the table, and runs the clients until the run ends.
     pub(crate) async fn work(mut self) -> Self {
-        let mut rng = part_of(&mut self.rng);
+        let mut rng = fork_rng(&mut self.rng);
         // `CreateTable` would give the table a random UUID, and the run would not repeat.
         let Some(schema) = table_schema() else { return self };
         let create = ChangeTables { change: TableChange::Create(schema) };
@@ -122,7 +122,7 @@ impl ApiClients {
             sleep(RETRY_PAUSE).await;
         }
         self.items.replace((0..SLOTS).map(new_item).collect());
-        join_all((0..CLIENTS).map(|_| self.run_client(part_of(&mut rng)))).await;
+        join_all((0..CLIENTS).map(|_| self.run_client(fork_rng(&mut rng)))).await;
         self
     }
 
@@ -174,17 +174,17 @@ impl ApiClients {
         let (number, called) = (item.requests.replace(item.requests.get() + 1), item.tick());
         self.stage.trace.tell(Some(&item.id), format!("#{number} {request} through n{node}"));
         let body = request.body(&item.id, number).to_string();
-        let response = timeout(PATIENCE, port.call(request.operation(), body)).await.ok().flatten();
-        let answer = response.as_ref().map_or(Answer::Unknown, |response| request.answer(response));
-        let error = response.and_then(Result::err).filter(|_| matches!(answer, Answer::Refused | Answer::Unknown));
+        let response = timeout(REQUEST_TIMEOUT, port.call(request.operation(), body)).await.ok().flatten();
+        let answer = response.as_ref().map_or(RequestOutcome::Unknown, |response| request.answer(response));
+        let error = response.and_then(Result::err).filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
         let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
         self.stage.trace.tell(Some(&item.id), format!("#{number}: {answer}{reason}"));
         let (returned, precondition, effect) = match answer {
-            Answer::Done(met) => (Some(item.tick()), met, request.effect),
-            Answer::ConditionFailed(found) => (Some(item.tick()), Precondition::Is(found), Effect::Keep),
-            Answer::Refused => return None,
-            Answer::Unknown => (None, request.condition, request.effect),
-            Answer::Unexpected(_) => {
+            RequestOutcome::Done(met) => (Some(item.tick()), met, request.effect),
+            RequestOutcome::ConditionFailed(found) => (Some(item.tick()), Precondition::Is(found), Effect::Keep),
+            RequestOutcome::Refused => return None,
+            RequestOutcome::Unknown => (None, request.condition, request.effect),
+            RequestOutcome::Unexpected(_) => {
                 self.report(item, Some(number), format!("#{number} {request}: {answer}"));
                 (None, request.condition, request.effect)
             }
@@ -194,7 +194,7 @@ impl ApiClients {
 
     /// After everything is healed: reads each item once more, and checks its history.
     pub(crate) async fn conclude(mut self) {
-        let mut rng = part_of(&mut self.rng);
+        let mut rng = fork_rng(&mut self.rng);
         for item in self.items.take() {
             let Some(last_read) = self.read_finally(&item, &mut rng).await else {
                 return self.report(&item, None, "the item cannot be read after the healing".to_owned());

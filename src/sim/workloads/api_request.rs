@@ -32,7 +32,7 @@ pub(crate) struct ItemRequest {
 
 /// The meaning of a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum RequestOutcome {
     /// The request took effect, in a state that meets this precondition.
     Done(Precondition),
     /// The condition failed, because the item was in this state.
@@ -93,44 +93,44 @@ impl ItemRequest {
     }
 
     /// Reads the answer from its JSON, as a client does.
-    pub(crate) fn answer(self, response: &Result<Reply, ApiError>) -> Answer {
+    pub(crate) fn answer(self, response: &Result<Reply, ApiError>) -> RequestOutcome {
         let bytes = response.as_ref().map_or_else(ApiError::to_json, |reply| reply.as_bytes().to_vec());
         let understood = serde_json::from_slice(&bytes).ok().and_then(|body| match response {
             Ok(_) => self.success(&body),
             Err(error) => self.failure(error, &body),
         });
-        understood.unwrap_or_else(|| Answer::Unexpected(String::from_utf8_lossy(&bytes).into_owned()))
+        understood.unwrap_or_else(|| RequestOutcome::Unexpected(String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    fn success(self, body: &Json) -> Option<Answer> {
+    fn success(self, body: &Json) -> Option<RequestOutcome> {
         let met = match self.operation() {
             Operation::GetItem => Precondition::Is(state(&body["Item"])?),
             Operation::UpdateItem => Precondition::Is(state(&body["Attributes"])?),
             _ => self.condition,
         };
-        [Precondition::Any, met].contains(&self.condition).then_some(Answer::Done(met))
+        [Precondition::Any, met].contains(&self.condition).then_some(RequestOutcome::Done(met))
     }
 
-    fn failure(self, error: &ApiError, body: &Json) -> Option<Answer> {
+    fn failure(self, error: &ApiError, body: &Json) -> Option<RequestOutcome> {
         let reason = &body["CancellationReasons"][0];
         match error {
             ApiError::ConditionalCheckFailed { .. } => self.condition_failed(&body["Item"]),
             ApiError::TransactionCanceled { .. } => match reason["Code"].as_str()? {
                 "ConditionalCheckFailed" => self.condition_failed(&reason["Item"]),
-                "TransactionConflict" | "ThrottlingError" => Some(Answer::Refused),
+                "TransactionConflict" | "ThrottlingError" => Some(RequestOutcome::Refused),
                 _ => None,
             },
-            ApiError::TransactionConflict | ApiError::Throttling { .. } => Some(Answer::Refused),
-            ApiError::InternalServerError { .. } | ApiError::ServiceUnavailable { .. } => Some(Answer::Unknown),
+            ApiError::TransactionConflict | ApiError::Throttling { .. } => Some(RequestOutcome::Refused),
+            ApiError::InternalServerError { .. } | ApiError::ServiceUnavailable { .. } => Some(RequestOutcome::Unknown),
             _ => None,
         }
     }
 
     /// Returns `None` if the item that came with the refusal meets the condition.
-    fn condition_failed(self, item: &Json) -> Option<Answer> {
+    fn condition_failed(self, item: &Json) -> Option<RequestOutcome> {
         let found = state(item)?;
         let is_met = [Precondition::Any, Precondition::Is(found)].contains(&self.condition);
-        (!is_met).then_some(Answer::ConditionFailed(found))
+        (!is_met).then_some(RequestOutcome::ConditionFailed(found))
     }
 }
 
@@ -176,7 +176,7 @@ impl fmt::Display for ItemRequest {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for RequestOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done(Precondition::Any) => f.write_str("done"),

@@ -14,10 +14,10 @@ use crate::messages::backup::{BackupProgress, BackupSummary, BackupTask, Describ
 use crate::messages::client::Scan;
 
 /// A task that has not finished within this time never will, because its node is gone.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TASK_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Runs a task on a node and waits for its result. Returns `None` if the outcome is unknown.
-pub(crate) async fn carry_out(
+pub(crate) async fn run_task(
     stage: &Stage,
     rng: &mut StdRng,
     node: usize,
@@ -25,7 +25,7 @@ pub(crate) async fn carry_out(
 ) -> Option<Result<BackupSummary, String>> {
     let (number, began) = (rng.random(), Instant::now());
     stage.ask("archivist", node, rng.random(), &StartBackupTask { number, task }).await?.ok()?;
-    while began.elapsed() < PATIENCE {
+    while began.elapsed() < TASK_TIMEOUT {
         sleep(Duration::from_millis(200)).await;
         match stage.ask("archivist", node, rng.random(), &DescribeBackupTask { number }).await {
             Some(Ok(Some(BackupProgress { ended: Some(outcome), .. }))) => return Some(outcome),
@@ -41,7 +41,7 @@ pub(crate) async fn carry_out(
 pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, table: &str) -> Option<Vec<Item>> {
     let node = stage.roster.serving().first().copied().unwrap_or_default();
     let read = async {
-        carry_out(stage, rng, node, task).await.ok_or("the task has no end")??;
+        run_task(stage, rng, node, task).await.ok_or("the task has no end")??;
         let (mut items, mut cursor, began) = (Vec::new(), None, Instant::now());
         loop {
             let (trace, table) = (TraceId::default(), table.to_owned());
@@ -49,7 +49,7 @@ pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, 
                 Scan { trace, table, cursor: cursor.clone(), until: None, limit: 1_000, r: None, timeout_ms: None };
             let reply = stage.ask("archivist", node, rng.random(), &scan).await.ok_or("the node is gone")?;
             // A request occasionally times out even in a healed network.
-            if reply.is_err() && began.elapsed() < PATIENCE {
+            if reply.is_err() && began.elapsed() < TASK_TIMEOUT {
                 sleep(Duration::from_millis(200)).await;
                 continue;
             }

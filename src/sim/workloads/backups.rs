@@ -18,10 +18,10 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep};
 
-use super::backup_tasks::{carry_out, items_of, restored};
+use super::backup_tasks::{run_task, items_of, restored};
 use super::bank;
 use super::stage::Stage;
-use super::table_model::{self, Chronicle};
+use super::table_model::{self, TableModel};
 use crate::backup::{BackupName, Folder, FolderError, TableReader, check};
 use crate::item::{AttributeValue, Item};
 use crate::messages::TraceId;
@@ -39,24 +39,24 @@ const RECOVERY_MAX: Duration = Duration::from_secs(120);
 const MARK: &str = "archivists-mark";
 
 /// Takes backups and checks their contents.
-pub(crate) struct Archivists {
+pub(crate) struct BackupWorkload {
     stage: Stage,
     rng: StdRng,
     folder: PathBuf,
-    chronicle: Chronicle,
+    model: TableModel,
     /// Whether a disk may lose acknowledged writes in this run.
     may_forget: bool,
     taken: u64,
     /// The backups that contain the modelled table, each with the time range of its snapshot.
     instants: Vec<(String, [u64; 2])>,
     /// Whether all copies of an item are damaged. Then backups fail until the item is rewritten.
-    is_rotten: bool,
+    has_unreadable_item: bool,
 }
 
-impl Archivists {
-    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, chronicle: Chronicle, rng: StdRng) -> Self {
+impl BackupWorkload {
+    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, model: TableModel, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
-        Self { stage, rng, folder, chronicle, instants: Vec::new(), may_forget, taken: 0, is_rotten: false }
+        Self { stage, rng, folder, model, instants: Vec::new(), may_forget, taken: 0, has_unreadable_item: false }
     }
 
     /// Takes backups until the run ends.
@@ -75,7 +75,7 @@ impl Archivists {
         // A dead member that awaits its replacement cannot take part in the snapshot.
         while !self.stage.roster.lacks_a_member() {
             let node = self.stage.roster.serving().first().copied().unwrap_or_default();
-            if self.back_up(node).await || self.is_rotten {
+            if self.back_up(node).await || self.has_unreadable_item {
                 return self.restore_one().await;
             }
             if healed.elapsed() > RECOVERY_MAX {
@@ -92,13 +92,13 @@ impl Archivists {
         let is_marked = self.mark(node, mark).await;
         let task = BackupTask::Create { name: name.clone(), tables: Vec::new(), title: String::new() };
         let began_ms = self.stage.trace.now_ms();
-        match carry_out(&self.stage, &mut self.rng, node, task).await {
+        match run_task(&self.stage, &mut self.rng, node, task).await {
             Some(Ok(_)) => {
-                self.look_at(&name, is_marked.then_some(mark), [began_ms, self.stage.trace.now_ms()]);
+                self.check_backup(&name, is_marked.then_some(mark), [began_ms, self.stage.trace.now_ms()]);
                 true
             }
             Some(Err(why)) => {
-                self.is_rotten = why.contains("no replica can read an item");
+                self.has_unreadable_item = why.contains("no replica can read an item");
                 self.stage.trace.tell(None, format!("archivist: no {name} through n{node}: {why}"));
                 false
             }
@@ -116,7 +116,7 @@ impl Archivists {
     }
 
     fn compare(&self, name: &str, items: &[Item], instant: [u64; 2]) {
-        match self.chronicle.compare(items, instant) {
+        match self.model.compare(items, instant) {
             Ok(keys) => self.stage.trace.tell(None, format!("archivist: {name} equals the model in {keys} keys")),
             Err(difference) => self.stage.report(format!("the chronicle of {name} {difference}")),
         }
@@ -132,7 +132,7 @@ impl Archivists {
         matches!(self.stage.ask("archivist", node, nonce, &put).await, Some(Ok(_)))
     }
 
-    fn look_at(&mut self, name: &str, mark: Option<u64>, instant: [u64; 2]) {
+    fn check_backup(&mut self, name: &str, mark: Option<u64>, instant: [u64; 2]) {
         let contents = match read(&self.folder, name) {
             Ok(contents) => contents,
             Err(error) => return self.stage.report(format!("{name} cannot be read: {error}")),

@@ -36,7 +36,7 @@ pub(crate) const BALANCE: i64 = 100;
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
 
 /// The client that transfers money and checks the total.
-pub(crate) struct Tellers {
+pub(crate) struct BankWorkload {
     stage: Stage,
     rng: StdRng,
     /// Whether a disk may lose acknowledged writes in this run.
@@ -48,7 +48,7 @@ pub(crate) struct Tellers {
     is_open: bool,
 }
 
-impl Tellers {
+impl BankWorkload {
     pub(crate) fn new(stage: Stage, plan: &Plan, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
         Self { stage, rng, may_forget, are_compared: plan.compared_every_s.is_some(), is_open: false }

@@ -24,7 +24,7 @@ const INDEX: &str = "by-key";
 const PAUSE_MS: std::ops::Range<u64> = 2_000..20_000;
 
 /// Adds and drops the index until everything is healed.
-pub(crate) async fn arrange(stage: Stage, table: TableName, mut rng: StdRng) {
+pub(crate) async fn add_and_drop(stage: Stage, table: TableName, mut rng: StdRng) {
     let mut is_there = false;
     while !stage.at_rest.get() {
         sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;

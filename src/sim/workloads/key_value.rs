@@ -14,14 +14,14 @@ use crate::sim::world::swarm::{Plan, Workload};
 const TTL_MAX_MS: u64 = 20_000;
 
 /// One client of the key-value workload.
-pub struct Player {
+pub struct KeyValueClient {
     session: Session,
     workload: Workload,
     /// For each key, the context from the client's last put or read.
     tokens: BTreeMap<String, Seen>,
 }
 
-impl Player {
+impl KeyValueClient {
     #[must_use]
     pub fn new(session: Session, plan: &Plan) -> Self {
         Self { session, workload: plan.workload, tokens: BTreeMap::new() }

@@ -39,7 +39,7 @@ const PAGES: usize = 3;
 pub(crate) const INDEX: &str = "by-shelf";
 pub(crate) const SHELVES: usize = 2;
 
-const SCRIBES: usize = 2;
+const CLIENTS: usize = 2;
 
 /// The most operations that a client sends back to back.
 const BURST_MAX: u32 = 4;
@@ -82,7 +82,7 @@ impl Pages {
 
     /// Checks a read that began at `began` and returned the write `shown`. Returns the violation,
     /// if any.
-    fn objection(&self, page: usize, began: u64, shown: Option<usize>) -> Option<String> {
+    fn violation(&self, page: usize, began: u64, shown: Option<usize>) -> Option<String> {
         let writes = &self.pages[page];
         let known = |write: &Write| write.acknowledged.is_some_and(|moment| moment < began);
         let last = writes.iter().enumerate().filter(|(_, write)| known(write)).max_by_key(|(_, write)| write.began);
@@ -104,7 +104,7 @@ impl Pages {
 }
 
 /// A client that writes and reads pages.
-struct Scribe {
+struct PageClient {
     stage: Stage,
     rng: StdRng,
     name: String,
@@ -121,18 +121,18 @@ pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
     if !is_created(&stage, table.clone(), &plan, &mut rng).await {
         return;
     }
-    let librarian = index_changes::arrange(stage.clone(), table, crate::sim::world::cluster::part_of(&mut rng));
-    let librarian = actix::spawn(librarian);
+    let index_changer = index_changes::add_and_drop(stage.clone(), table, crate::sim::world::cluster::fork_rng(&mut rng));
+    let index_changer = actix::spawn(index_changer);
     let pages = Rc::new(RefCell::new(Pages::default()));
-    let scribes: Vec<_> = (0..SCRIBES)
+    let clients: Vec<_> = (0..CLIENTS)
         .map(|at| {
             let (stage, name, pages) = (stage.clone(), format!("scribe{at}"), Rc::clone(&pages));
-            let scribe = Scribe { stage, rng: crate::sim::world::cluster::part_of(&mut rng), name, pages };
-            actix::spawn(scribe.work())
+            let client = PageClient { stage, rng: crate::sim::world::cluster::fork_rng(&mut rng), name, pages };
+            actix::spawn(client.work())
         })
         .collect();
-    for scribe in scribes.into_iter().chain([librarian]) {
-        if let Err(error) = scribe.await {
+    for client in clients.into_iter().chain([index_changer]) {
+        if let Err(error) = client.await {
             stage.report(format!("a scribe has ended early: {error}"));
         }
     }
@@ -154,7 +154,7 @@ async fn is_created(stage: &Stage, name: TableName, plan: &Plan, rng: &mut StdRn
     matches!(stage.ask("scribe", 0, rng.random(), &create).await, Some(Ok(_)))
 }
 
-impl Scribe {
+impl PageClient {
     async fn work(mut self) {
         while !self.stage.over.get() {
             sleep(Duration::from_millis(self.rng.random_range(500..6_000))).await;
@@ -210,8 +210,8 @@ impl Scribe {
         let Some(Ok(reply)) = answer else { return };
         let shown = reply.versions.first().and_then(|version| version.value.as_ref()).and_then(|bytes| number(bytes));
         self.tell(format!("page {page} through n{node} shows {shown:?}"));
-        let objection = self.pages.borrow().objection(page, began, shown);
-        if let Some(what) = objection {
+        let violation = self.pages.borrow().violation(page, began, shown);
+        if let Some(what) = violation {
             self.stage.report(what);
         }
     }

@@ -35,17 +35,17 @@ use crate::wire::operation::BridgeRequest;
 /// After everything is healed, all moves finish within this time. A leader is elected (5 s).
 /// Replicas are compared (each partition every 5 s, and again after each step that a node has
 /// missed). The steps are committed one after another.
-const REST_MAX: Duration = Duration::from_secs(120);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How often the cluster's state is polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A process that is told to shut down exits within this time.
-const SHUT_DOWN: Duration = Duration::from_secs(2);
+const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
 
 /// After a dead node is replaced, no other node is killed permanently for this long, because the
 /// metadata log may still count the dead node as a voter.
-const VOTE_GOES: Duration = Duration::from_secs(10);
+const VOTER_REMOVAL_WAIT: Duration = Duration::from_secs(10);
 
 /// The greatest weight that is given.
 const WEIGHT_MAX: u32 = 3;
@@ -58,7 +58,7 @@ struct Committed {
 }
 
 /// The operator that changes the membership.
-pub(crate) struct Movers {
+pub(crate) struct MembershipWorkload {
     stage: Stage,
     rng: StdRng,
     /// The fewest members that must remain.
@@ -75,7 +75,7 @@ pub(crate) struct Movers {
     /// Nodes that have left may come back under their names.
     reuses_names: bool,
     /// Whether to inject [`Defect::ReadsFromIncompleteOwner`].
-    hastens: bool,
+    skips_transfers: bool,
     /// The member that has been shut down for good and has to be replaced.
     dead: Option<usize>,
     /// When the last dead member was replaced.
@@ -85,7 +85,7 @@ pub(crate) struct Movers {
     committed: Vec<Committed>,
 }
 
-impl Movers {
+impl MembershipWorkload {
     pub(crate) fn new(stage: Stage, plan: &Plan, rng: StdRng) -> Self {
         Self {
             were_members: stage.roster.serving().into_iter().collect(),
@@ -99,7 +99,7 @@ impl Movers {
             asked: if plan.loses_disks() { plan.nodes } else { 0 },
             may_forget: plan.faults.iter().any(|fault| fault.makes_forget()),
             reuses_names: plan.reuses_names,
-            hastens: plan.defect == Some(Defect::ReadsFromIncompleteOwner),
+            skips_transfers: plan.defect == Some(Defect::ReadsFromIncompleteOwner),
             dead: None,
             whole_since: Instant::now(),
             committed: Vec::new(),
@@ -113,9 +113,9 @@ impl Movers {
             let pause_ms = self.rng.random_range(1_000..=most_ms.max(1_000));
             sleep(Duration::from_millis(pause_ms)).await;
             if !self.stage.at_rest.get() {
-                self.see_off();
+                self.retire_departed();
                 self.step().await;
-                self.hold_to_what_was_answered();
+                self.check_commits();
             }
         }
         self
@@ -166,7 +166,7 @@ impl Movers {
                 self.stage.trace.tell(None, format!("movers: n{member} will not come back"));
                 self.dead = Some(member);
                 roster.retire(member, true);
-                sleep(SHUT_DOWN).await;
+                sleep(SHUTDOWN_WAIT).await;
                 self.stage_node(spare, Some(member)).await;
             }
             (0..7, _) if can_spare_one => {
@@ -182,7 +182,7 @@ impl Movers {
 
     /// Whether a majority of the metadata voters remains if this member dies permanently.
     async fn votes_suffice_without(&mut self, member: usize) -> bool {
-        if self.dead.is_some() || self.whole_since.elapsed() < VOTE_GOES {
+        if self.dead.is_some() || self.whole_since.elapsed() < VOTER_REMOVAL_WAIT {
             return false;
         }
         let Some(Ok(log)) = self.ask_quietly(&DescribeMetadata).await else { return false };
@@ -194,7 +194,7 @@ impl Movers {
     async fn stage_node(&mut self, spare: usize, replaces: Option<usize>) {
         let replaces = replaces.map(|dead| self.stage.roster.name(dead));
         let node = self.stage.roster.name(spare);
-        self.promise_nothing_of([Some(&node), replaces.as_ref()].into_iter().flatten().cloned());
+        self.stop_checking([Some(&node), replaces.as_ref()].into_iter().flatten().cloned());
         let what = match &replaces {
             Some(dead) => format!("{node} shall replace {dead}"),
             None => format!("{node} shall join"),
@@ -204,7 +204,7 @@ impl Movers {
     }
 
     async fn change(&mut self, change: StagedChange) {
-        self.promise_nothing_of(change.nodes().into_iter().cloned());
+        self.stop_checking(change.nodes().into_iter().cloned());
         let what = format!("staged: {}", briefly(&change));
         self.ask(&what, &ChangeRing { change: RingChange::Stage(change) }).await;
     }
@@ -217,7 +217,7 @@ impl Movers {
     /// Cancels a move. That may undo the joins and leaves that were part of it.
     async fn cancel(&mut self, to: &Ring, moving: &Transition) {
         let nodes = |ring: &Ring| ring.members().iter().map(|member| member.id.clone()).collect::<BTreeSet<NodeId>>();
-        self.promise_nothing_of(&nodes(to) ^ &nodes(moving.from()));
+        self.stop_checking(&nodes(to) ^ &nodes(moving.from()));
         let began = moving.began();
         self.ask(&format!("cancel of move-{began}"), &ChangeRing { change: RingChange::Cancel { began } }).await;
     }
@@ -233,13 +233,13 @@ impl Movers {
             joined: plan.staged.iter().filter_map(newcomer).collect(),
             gone: plan.staged.iter().filter_map(StagedChange::goes).cloned().collect(),
         });
-        if self.hastens {
-            self.hasten().await;
+        if self.skips_transfers {
+            self.skip_transfers().await;
         }
     }
 
     /// Injects a defect: reports all pending partition transfers as complete.
-    async fn hasten(&mut self) {
+    async fn skip_transfers(&mut self) {
         let known = self.stage.roster.newest();
         let topology = known.topology();
         let mut awaited: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
@@ -256,7 +256,7 @@ impl Movers {
     }
 
     /// Shuts down some nodes that have left, and turns some stopped nodes into empty spares.
-    fn see_off(&mut self) {
+    fn retire_departed(&mut self) {
         let roster = self.stage.roster.clone();
         self.were_members.extend(roster.places().filter(|at| roster.is_member(*at)));
         if self.dead.is_some_and(|dead| !roster.is_member(dead)) {
@@ -276,7 +276,7 @@ impl Movers {
     }
 
     /// Stops checking earlier commits for these nodes, because their membership may change again.
-    fn promise_nothing_of(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+    fn stop_checking(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
         for node in nodes {
             for committed in &mut self.committed {
                 committed.joined.remove(&node);
@@ -286,7 +286,7 @@ impl Movers {
     }
 
     /// Checks that every acknowledged commit is still in effect on every node.
-    fn hold_to_what_was_answered(&mut self) {
+    fn check_commits(&mut self) {
         if self.may_forget {
             return;
         }
@@ -317,10 +317,10 @@ impl Movers {
         let begun = Instant::now();
         // Abort the staged changes, so that they cannot be committed later.
         while !self.abort().await {
-            if begun.elapsed() > REST_MAX {
-                return self.report_restlessness("nobody forgets what is staged");
+            if begun.elapsed() > SETTLE_TIMEOUT {
+                return self.report_unsettled("nobody forgets what is staged");
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         let roster = self.stage.roster.clone();
         if let Some(dead) =
@@ -330,32 +330,32 @@ impl Movers {
             roster.revive(dead);
         }
         while roster.newest().topology().transition().is_some() {
-            if begun.elapsed() > REST_MAX {
-                return self.report_restlessness("partitions still move");
+            if begun.elapsed() > SETTLE_TIMEOUT {
+                return self.report_unsettled("partitions still move");
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
-        while let Some(other) = self.who_says_otherwise().await {
-            if begun.elapsed() > REST_MAX {
-                return self.report_restlessness(&other);
+        while let Some(other) = self.find_disagreement().await {
+            if begun.elapsed() > SETTLE_TIMEOUT {
+                return self.report_unsettled(&other);
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.expect_balance();
-        self.hold_to_what_was_answered();
+        self.check_commits();
         let has_left = |at: &usize| self.were_members.contains(at) && !roster.is_member(*at) && !roster.is_retired(*at);
         roster.places().filter(has_left).for_each(|at| roster.retire(at, false));
     }
 
-    fn report_restlessness(&self, what: &str) {
+    fn report_unsettled(&self, what: &str) {
         let known = self.stage.roster.newest();
-        let after_s = REST_MAX.as_secs();
+        let after_s = SETTLE_TIMEOUT.as_secs();
         self.stage.report(format!("{after_s} s after the healing {what}: {}", described(known.topology())));
     }
 
     /// Describes a member that disagrees with the newest metadata about members or owners, if any
     /// does.
-    async fn who_says_otherwise(&mut self) -> Option<String> {
+    async fn find_disagreement(&mut self) -> Option<String> {
         let known = self.stage.roster.newest();
         let topology = known.topology();
         let owners: Vec<NodeId> =

@@ -15,10 +15,10 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 
-use super::backup_tasks::{carry_out, items_of, restored};
+use super::backup_tasks::{run_task, items_of, restored};
 use super::bank;
 use super::stage::Stage;
-use super::table_model::{self, Chronicle};
+use super::table_model::{self, TableModel};
 use crate::backup::archive::{Chain, Replay};
 use crate::backup::{Folder, FolderError};
 use crate::item::{Item, TableSchema};
@@ -37,28 +37,28 @@ const CLOCK_ERROR_MS: u64 = 300;
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 
 /// Turns archiving on and checks the archives.
-pub(crate) struct Historians {
+pub(crate) struct PointInTimeWorkload {
     stage: Stage,
     rng: StdRng,
     folder: PathBuf,
-    chronicle: Chronicle,
+    model: TableModel,
     /// Whether a disk may lose acknowledged writes in this run.
     may_forget: bool,
     /// Whether clocks may be so wrong that an archive's times cannot be matched with the model's.
     breaks_clocks: bool,
 }
 
-impl Historians {
-    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, chronicle: Chronicle, rng: StdRng) -> Self {
+impl PointInTimeWorkload {
+    pub(crate) fn new(stage: Stage, plan: &Plan, folder: PathBuf, model: TableModel, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
         let breaks_clocks = plan.faults.iter().any(|fault| fault.breaks_clocks());
-        Self { stage, rng, folder, chronicle, may_forget, breaks_clocks }
+        Self { stage, rng, folder, model, may_forget, breaks_clocks }
     }
 
     /// Writes the modelled table and turns archiving on, until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         let writing =
-            self.chronicle.clone().write(self.stage.clone(), crate::sim::world::cluster::part_of(&mut self.rng));
+            self.model.clone().write(self.stage.clone(), crate::sim::world::cluster::fork_rng(&mut self.rng));
         tokio::join!(writing, self.turn_archives_on());
         self
     }
@@ -70,7 +70,7 @@ impl Historians {
                 if self.table(name).is_some_and(|table| table.archive_id().is_none()) {
                     let node = self.rng.random_range(0..self.stage.addresses.len());
                     let task = BackupTask::Archive { table: name.to_owned(), days: Some(1) };
-                    carry_out(&self.stage, &mut self.rng, node, task).await;
+                    run_task(&self.stage, &mut self.rng, node, task).await;
                 }
             }
         }
@@ -86,7 +86,7 @@ impl Historians {
         for name in [table_model::TABLE, bank::TABLE] {
             let Some(id) = self.table(name).and_then(|table| table.archive_id()) else { continue };
             let present = self.reach_the_present(name).await;
-            if let Err(error) = self.look_back(name, id) {
+            if let Err(error) = self.check_archive(name, id) {
                 self.stage.report(format!("the archive of {name} cannot be read: {error}"));
             }
             if let Some([from_ms, until_ms]) = present.filter(|_| name == table_model::TABLE && !self.may_forget) {
@@ -130,14 +130,14 @@ impl Historians {
         None
     }
 
-    fn look_back(&mut self, name: &str, id: u64) -> Result<(), FolderError> {
+    fn check_archive(&mut self, name: &str, id: u64) -> Result<(), FolderError> {
         let chain = Chain::open(&Folder::open(&self.folder)?, id)?;
         let Some(head) = chain.head(None)? else { return Ok(()) };
         for [from_ms, until_ms] in head.heading.timeline.spans().repeat(TIMES) {
             let at_ms = self.rng.random_range(from_ms..=until_ms);
             let items = items_of(Replay::of(&chain, &head, at_ms, &self.folder)?)?;
             let until_ms = at_ms.saturating_sub(BEGINNING_MS.unsigned_abs()) + CLOCK_ERROR_MS;
-            if name == table_model::TABLE && !self.breaks_clocks && !self.chronicle.had_written(&items, until_ms) {
+            if name == table_model::TABLE && !self.breaks_clocks && !self.model.had_written(&items, until_ms) {
                 self.stage.report(format!("the archived chronicle has at {at_ms} what was not written by then"));
             }
             if self.may_forget {
@@ -156,7 +156,7 @@ impl Historians {
 
     fn compare(&self, which: &str, items: &[Item], at_ms: u64) {
         let at_ms = at_ms.saturating_sub(BEGINNING_MS.unsigned_abs());
-        match self.chronicle.compare(items, [at_ms.saturating_sub(CLOCK_ERROR_MS), at_ms + CLOCK_ERROR_MS]) {
+        match self.model.compare(items, [at_ms.saturating_sub(CLOCK_ERROR_MS), at_ms + CLOCK_ERROR_MS]) {
             Ok(keys) => {
                 self.stage.trace.tell(None, format!("historian: the {which} chronicle equals the model in {keys} keys"))
             }

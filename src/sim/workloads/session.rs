@@ -21,7 +21,7 @@ use crate::sim::world::cluster::record_key;
 use crate::sim::world::frames::READ_TRACE;
 
 /// The timeout for connecting and for each request.
-const PATIENCE: Duration = Duration::from_secs(6);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// One in this many writes without a reply is resent.
 const RESENT_ONE_IN: u32 = 4;
@@ -70,10 +70,10 @@ impl Session {
             let nonce = self.rng.random();
             let dial = async {
                 let stream = self.stage.network.connect(&self.name, address).await.ok()?;
-                let options = ConnectOptions { timeout: PATIENCE, ..ConnectOptions::default() };
+                let options = ConnectOptions { timeout: REQUEST_TIMEOUT, ..ConnectOptions::default() };
                 Client::introduce(stream, address, options, nonce).await.ok()
             };
-            self.connected = timeout(PATIENCE, dial).await.ok().flatten().map(|client| (node, client));
+            self.connected = timeout(REQUEST_TIMEOUT, dial).await.ok().flatten().map(|client| (node, client));
         }
         self.connected.as_ref().map(|(_, client)| client)
     }
@@ -112,7 +112,7 @@ impl Session {
         let answer = client.request(&get).await;
         let said = answer.as_ref().map_or_else(|error| error.to_string(), |reply| format!("{:?}", names(reply)));
         self.stage.trace.tell(Some(key), format!("{} get via n{node}: {said}", self.name));
-        if answer.as_ref().is_err_and(is_hopeless) {
+        if answer.as_ref().is_err_and(breaks_connection) {
             self.connected = None;
         }
         answer.ok().map(|reply| (reading, reply))
@@ -215,7 +215,7 @@ impl Session {
         };
         self.stage.trace.tell(Some(key), format!("{name}: {said}"));
         self.stage.history.borrow_mut().end_write(key, name, outcome, self.stage.trace.now_ms());
-        if answer.as_ref().is_err_and(is_hopeless) {
+        if answer.as_ref().is_err_and(breaks_connection) {
             self.connected = None;
         }
         let reply = answer.ok()?;
@@ -229,7 +229,7 @@ impl Session {
 }
 
 /// Whether no reply will come, so that the connection must be dropped.
-fn is_hopeless<E>(error: &CallError<E>) -> bool {
+fn breaks_connection<E>(error: &CallError<E>) -> bool {
     !matches!(error, CallError::Refused(_))
 }
 

@@ -17,7 +17,7 @@ use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;
 
 /// The timeout for connecting and for each admin request.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A workload's handle on the cluster, the history and the trace.
 #[derive(Clone)]
@@ -53,10 +53,10 @@ impl Stage {
         let address = &self.addresses[node];
         let dial = async {
             let stream = self.network.connect(who, address).await.ok()?;
-            let options = ConnectOptions { role: Role::Admin, timeout: PATIENCE, ..ConnectOptions::default() };
+            let options = ConnectOptions { role: Role::Admin, timeout: REQUEST_TIMEOUT, ..ConnectOptions::default() };
             Client::introduce(stream, address, options, nonce).await.ok()
         };
-        let client = timeout(PATIENCE, dial).await.ok().flatten()?;
+        let client = timeout(REQUEST_TIMEOUT, dial).await.ok().flatten()?;
         Some(client.request(request).await)
     }
 

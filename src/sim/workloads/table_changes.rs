@@ -33,7 +33,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(40);
 
 /// Whether a table is expected to exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum TableState {
     Present,
     Absent,
     /// The last change got no reply, or its outcome was reported as unknown.
@@ -41,10 +41,10 @@ enum Standing {
 }
 
 /// The operator that changes tables.
-pub(crate) struct Operator {
+pub(crate) struct TableChangeWorkload {
     stage: Stage,
     rng: StdRng,
-    tables: BTreeMap<String, Standing>,
+    tables: BTreeMap<String, TableState>,
     /// For each revision, its digest and the first node that reported it.
     revisions: BTreeMap<u64, (u64, usize)>,
     /// Whether a disk may lose writes in this run, including committed metadata.
@@ -55,7 +55,7 @@ pub(crate) struct Operator {
     created: u32,
 }
 
-impl Operator {
+impl TableChangeWorkload {
     pub(crate) fn new(stage: Stage, plan: &Plan, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
         let may_be_set_back = plan.faults.contains(&Fault::StaleDisk);
@@ -78,37 +78,37 @@ impl Operator {
     }
 
     async fn change(&mut self, node: usize) -> bool {
-        let known = self.tables.iter().filter(|(_, standing)| **standing == Standing::Present);
+        let known = self.tables.iter().filter(|(_, standing)| **standing == TableState::Present);
         let known = known.map(|(name, _)| name.clone()).choose(&mut self.rng);
         let (name, change, after) = match (self.rng.random_range(0..10), known) {
-            (0..3, Some(name)) => (name.clone(), named(&name, |table| TableChange::Drop { table }), Standing::Absent),
+            (0..3, Some(name)) => (name.clone(), named(&name, |table| TableChange::Drop { table }), TableState::Absent),
             (3..5, Some(name)) => {
                 let w = QuorumChoice::Exactly(1);
                 let alter =
                     |table| TableChange::Alter(Alteration { table, n: QuorumChoice::Keep, r: QuorumChoice::Keep, w });
-                (name.clone(), named(&name, alter), Standing::Present)
+                (name.clone(), named(&name, alter), TableState::Present)
             }
             _ => {
                 self.created += 1;
                 let name = format!("t{}", self.created);
                 let create = |name| TableChange::Create(TableSchema { name, ..TableSchema::kv() });
-                (name.clone(), named(&name, create), Standing::Present)
+                (name.clone(), named(&name, create), TableState::Present)
             }
         };
         let Some(change) = change else { return false };
-        let before = self.tables.insert(name.clone(), Standing::Unknown).unwrap_or(Standing::Absent);
+        let before = self.tables.insert(name.clone(), TableState::Unknown).unwrap_or(TableState::Absent);
         let outcome = self.ask(node, &ChangeTables { change: change.clone() }).await;
         let standing = match &outcome {
             Some(Ok(_)) => after,
             Some(Err(CallError::Refused(ChangeError::Refused(_) | ChangeError::NoLeader))) => before,
             // Nothing was sent.
             None => before,
-            Some(Err(_)) => Standing::Unknown,
+            Some(Err(_)) => TableState::Unknown,
         };
         self.stage.trace.tell(None, format!("operator: {change:?} through n{node}: {outcome:?}"));
         if let Some(Err(CallError::Refused(ChangeError::Refused(refused)))) = &outcome
             && !self.may_forget
-            && before != Standing::Unknown
+            && before != TableState::Unknown
         {
             self.report(format!("{change:?} was refused although {name} was {before:?}: {refused}"));
         }
@@ -138,7 +138,7 @@ impl Operator {
             // A node that has left meanwhile need not answer.
             while self.stage.roster.serving().contains(node) && !self.change(*node).await {
                 if healed.elapsed() > RECOVERY_MAX {
-                    let said = self.all_say().await;
+                    let said = self.describe_all().await;
                     return self.report(format!("tables cannot be changed through n{node}: {said}"));
                 }
                 sleep(Duration::from_millis(200)).await;
@@ -153,7 +153,7 @@ impl Operator {
                 break;
             }
             if healed.elapsed() > RECOVERY_MAX {
-                let said = self.all_say().await;
+                let said = self.describe_all().await;
                 return self.report(format!("the nodes do not come to hold the same metadata: {said}"));
             }
             sleep(Duration::from_millis(200)).await;
@@ -181,7 +181,7 @@ impl Operator {
         false
     }
 
-    async fn all_say(&mut self) -> String {
+    async fn describe_all(&mut self) -> String {
         let mut said = Vec::new();
         for node in self.stage.roster.serving() {
             let status = self.ask(node, &DescribeMetadata).await.and_then(Result::ok);
@@ -199,10 +199,10 @@ impl Operator {
         for (name, standing) in &self.tables {
             let is_there = listed.contains(name.as_str());
             match standing {
-                Standing::Present if !is_there && !self.may_forget => {
+                TableState::Present if !is_there && !self.may_forget => {
                     wrong.push(format!("n{node} has lost table {name}"))
                 }
-                Standing::Absent if is_there && !self.may_forget => {
+                TableState::Absent if is_there && !self.may_forget => {
                     wrong.push(format!("n{node} has table {name} again"))
                 }
                 _ => {}

@@ -36,9 +36,9 @@ struct Written {
 
 /// All writes of each key, in order. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Chronicle(Rc<RefCell<BTreeMap<Bytes, Vec<Written>>>>);
+pub(crate) struct TableModel(Rc<RefCell<BTreeMap<Bytes, Vec<Written>>>>);
 
-impl Chronicle {
+impl TableModel {
     /// Writes to the table until the run ends.
     pub(crate) async fn write(self, stage: Stage, mut rng: StdRng) {
         let Ok(name) = TableName::new(TABLE) else { return };

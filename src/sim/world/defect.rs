@@ -104,7 +104,7 @@ impl Defect {
     }
 
     /// Whether anti-entropy would mask the defect, so that it must be turned off to find it.
-    pub(crate) const fn is_made_up_for_by_comparing(self) -> bool {
+    pub(crate) const fn is_masked_by_anti_entropy(self) -> bool {
         !matches!(self, Self::TreeOutsideTheBatch | Self::ReadsFromIncompleteOwner | Self::OldOwnerAcknowledges)
             && !self.concerns_linearizability()
     }

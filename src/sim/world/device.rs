@@ -15,13 +15,13 @@ use crate::storage::{
 /// The reading end of a disk.
 pub(crate) struct Device {
     pub(crate) storage: MemoryStorage,
-    pub(crate) ailments: Arc<Ailments>,
+    pub(crate) faults: Arc<DiskFaults>,
     pub(crate) defect: Option<Defect>,
 }
 
 impl Device {
     fn refuse_if_unreadable(&self, space: Space) -> Result<(), ReadError> {
-        if self.ailments.is_unreadable() {
+        if self.faults.is_unreadable() {
             return Err(ReadError::Io { space, source: Arc::new(io::Error::other("simulated read error")) });
         }
         Ok(())
@@ -92,12 +92,12 @@ impl Storage for Device {
 
 /// The temporary faults of a disk.
 #[derive(Default)]
-pub(crate) struct Ailments {
+pub(crate) struct DiskFaults {
     pub(crate) slow: AtomicBool,
     pub(crate) unreadable: AtomicBool,
 }
 
-impl Ailments {
+impl DiskFaults {
     pub(crate) fn is_unreadable(&self) -> bool {
         self.unreadable.load(Ordering::Relaxed)
     }

@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
 use super::defect::Defect;
-use super::device::{Ailments, Device};
+use super::device::{DiskFaults, Device};
 use crate::dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use crate::storage::{
     Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Space, Storage,
@@ -45,7 +45,7 @@ pub struct Disk {
     pub storage: MemoryStorage,
     /// The group that is being written.
     writing: Arc<Mutex<Option<Batch>>>,
-    ailments: Arc<Ailments>,
+    faults: Arc<DiskFaults>,
     habits: DiskHabits,
     defect: Option<Defect>,
 }
@@ -53,7 +53,7 @@ pub struct Disk {
 impl Disk {
     #[must_use]
     pub fn empty(habits: DiskHabits, defect: Option<Defect>) -> Self {
-        Self { storage: MemoryStorage::new(), writing: Arc::default(), ailments: Arc::default(), habits, defect }
+        Self { storage: MemoryStorage::new(), writing: Arc::default(), faults: Arc::default(), habits, defect }
     }
 
     /// Returns the committer for a new process, and the writer that must run in that process.
@@ -62,7 +62,7 @@ impl Disk {
         let writer = DiskWriter {
             storage: self.storage.clone(),
             writing: Arc::clone(&self.writing),
-            ailments: Arc::clone(&self.ailments),
+            faults: Arc::clone(&self.faults),
             habits: self.habits,
             defect: self.defect,
             is_stuck: false,
@@ -76,17 +76,17 @@ impl Disk {
 
     /// Returns the disk as a process reads it.
     pub(crate) fn reader(&self) -> Arc<dyn Storage> {
-        Arc::new(Device { storage: self.storage.clone(), ailments: Arc::clone(&self.ailments), defect: self.defect })
+        Arc::new(Device { storage: self.storage.clone(), faults: Arc::clone(&self.faults), defect: self.defect })
     }
 
     /// While `slow` is set, writes take a hundred times as long.
     pub fn set_slow(&self, slow: bool) {
-        self.ailments.slow.store(slow, Ordering::Relaxed);
+        self.faults.slow.store(slow, Ordering::Relaxed);
     }
 
     /// While `unreadable` is set, reads fail.
     pub fn set_unreadable(&self, unreadable: bool) {
-        self.ailments.unreadable.store(unreadable, Ordering::Relaxed);
+        self.faults.unreadable.store(unreadable, Ordering::Relaxed);
     }
 
     /// Replaces the disk's contents.
@@ -150,7 +150,7 @@ impl Committer for SimulatedCommitter {
 pub(crate) struct DiskWriter {
     storage: MemoryStorage,
     writing: Arc<Mutex<Option<Batch>>>,
-    ailments: Arc<Ailments>,
+    faults: Arc<DiskFaults>,
     habits: DiskHabits,
     defect: Option<Defect>,
     /// Whether [`Defect::FullForGood`] has taken effect.
@@ -240,7 +240,7 @@ impl DiskWriter {
     async fn rest(&mut self) {
         let DiskHabits { latency_min_ms, latency_max_ms, .. } = self.habits;
         let usual_ms = self.rng.random_range(latency_min_ms..=latency_max_ms);
-        let slowness = if self.ailments.slow.load(Ordering::Relaxed) { SLOWNESS } else { 1 };
+        let slowness = if self.faults.slow.load(Ordering::Relaxed) { SLOWNESS } else { 1 };
         sleep(Duration::from_millis(usual_ms * slowness)).await;
     }
 }

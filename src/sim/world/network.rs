@@ -28,7 +28,7 @@ use super::frames::{Forger, FrameFaults, Framer};
 use super::trace::Trace;
 
 /// Connecting over a cut link times out after this long, as with TCP.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The first retransmission timeout. It doubles with each further loss, as with TCP.
 const RETRANSMISSION_MIN: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ const SLOWNESS: u32 = 100;
 const PIECES_ONE_IN: u32 = 8;
 
 /// A cost model of links and machines, which replaces the random [`Delay`].
-pub(crate) trait Physics: Send {
+pub(crate) trait CostModel: Send {
     /// How long bytes take from one address to another.
     fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str) -> Duration;
 
@@ -89,7 +89,7 @@ struct State {
     spread: Spread,
     /// A defect that alters the frames between nodes.
     forger: Option<Forger>,
-    physics: Option<Box<dyn Physics>>,
+    physics: Option<Box<dyn CostModel>>,
     loss_percent: u32,
     links: BTreeMap<(String, String), Link>,
     listeners: BTreeMap<String, UnboundedSender<Incoming>>,
@@ -98,7 +98,7 @@ struct State {
 }
 
 /// The result of a read.
-enum Found {
+enum ReadOutcome {
     Bytes(Bytes),
     /// Nothing before this instant.
     Later(Instant),
@@ -145,7 +145,7 @@ impl Network {
     }
 
     /// Sets the cost model of links and machines. From now on no write arrives in pieces.
-    pub(crate) fn obey(&self, physics: impl Physics + 'static) {
+    pub(crate) fn obey(&self, physics: impl CostModel + 'static) {
         self.lock().physics = Some(Box::new(physics));
     }
 
@@ -168,7 +168,7 @@ impl Network {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         if self.is_cut(from, to) || self.is_cut(to, from) {
-            sleep(CONNECT_PATIENCE).await;
+            sleep(CONNECT_TIMEOUT).await;
             return Err(io::ErrorKind::TimedOut.into());
         }
         self.join(from, to)
@@ -293,10 +293,10 @@ impl Network {
     }
 
     /// Reads at most `limit` bytes at the end `side` of a connection.
-    fn read(&self, id: u64, side: usize, limit: usize, waker: &Waker) -> Found {
+    fn read(&self, id: u64, side: usize, limit: usize, waker: &Waker) -> ReadOutcome {
         let mut state = self.lock();
         let found = state.read(id, side, limit, waker);
-        if let (Found::Bytes(bytes), Some(connection)) = (&found, state.connections.get(&id)) {
+        if let (ReadOutcome::Bytes(bytes), Some(connection)) = (&found, state.connections.get(&id)) {
             self.trace.delivered(&connection.ends[1 - side], &connection.ends[side], bytes);
         }
         found
@@ -426,26 +426,26 @@ impl State {
         pipe.reader.take()
     }
 
-    fn read(&mut self, id: u64, side: usize, limit: usize, waker: &Waker) -> Found {
-        let Some(connection) = self.connections.get_mut(&id) else { return Found::Reset };
+    fn read(&mut self, id: u64, side: usize, limit: usize, waker: &Waker) -> ReadOutcome {
+        let Some(connection) = self.connections.get_mut(&id) else { return ReadOutcome::Reset };
         let [from, to] = connection.direction(1 - side);
         let is_cut = self.links.get(&(from, to.clone())).is_some_and(|link| link.cut) && !connection.reset;
         let reset = connection.reset;
         let pipe = &mut connection.pipes[1 - side];
         pipe.reader = Some(waker.clone());
         if is_cut {
-            return Found::Nothing;
+            return ReadOutcome::Nothing;
         }
         let now = Instant::now();
         if let Some((due, chunk)) = pipe.chunks.front_mut() {
             if *due > now {
-                return Found::Later(*due);
+                return ReadOutcome::Later(*due);
             }
             if let Some(physics) = self.physics.as_mut().filter(|_| !pipe.front_is_known) {
                 pipe.front_is_known = true;
                 *due = physics.done(&to, *due, chunk);
                 if *due > now {
-                    return Found::Later(*due);
+                    return ReadOutcome::Later(*due);
                 }
             }
             let bytes = chunk.split_to(limit.min(chunk.len()));
@@ -454,14 +454,14 @@ impl State {
                 pipe.front_is_known = false;
             }
             if !bytes.is_empty() {
-                return Found::Bytes(bytes);
+                return ReadOutcome::Bytes(bytes);
             }
         }
         match pipe.closed {
-            _ if reset => Found::Reset,
-            Some(due) if due > now => Found::Later(due),
-            Some(_) => Found::Closed,
-            None => Found::Nothing,
+            _ if reset => ReadOutcome::Reset,
+            Some(due) if due > now => ReadOutcome::Later(due),
+            Some(_) => ReadOutcome::Closed,
+            None => ReadOutcome::Nothing,
         }
     }
 }
@@ -492,14 +492,14 @@ impl AsyncRead for VirtualStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         loop {
             match self.network.read(self.id, self.side, buffer.remaining(), cx.waker()) {
-                Found::Bytes(bytes) => {
+                ReadOutcome::Bytes(bytes) => {
                     buffer.put_slice(&bytes);
                     return Poll::Ready(Ok(()));
                 }
-                Found::Closed => return Poll::Ready(Ok(())),
-                Found::Reset => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
-                Found::Nothing => return Poll::Pending,
-                Found::Later(due) => {
+                ReadOutcome::Closed => return Poll::Ready(Ok(())),
+                ReadOutcome::Reset => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+                ReadOutcome::Nothing => return Poll::Pending,
+                ReadOutcome::Later(due) => {
                     let waiting = self.waiting.get_or_insert_with(|| Box::pin(sleep_until(due)));
                     if waiting.deadline() != due {
                         waiting.as_mut().reset(due);

@@ -35,7 +35,7 @@ use crate::wire::transport::Connector;
 
 /// Controls a process from outside.
 #[derive(Default)]
-struct Steering {
+struct ProcessControl {
     paused: Cell<bool>,
     killed: Cell<bool>,
     /// Why the process exited by itself, if it did.
@@ -43,7 +43,7 @@ struct Steering {
     waker: RefCell<Option<Waker>>,
 }
 
-impl Steering {
+impl ProcessControl {
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
@@ -64,7 +64,7 @@ impl Steering {
 pub(crate) type ClusterFile = Rc<RefCell<Option<FoundedCluster>>>;
 
 /// The parameters with which a process starts.
-pub(crate) struct Birth {
+pub(crate) struct ProcessSetup {
     pub(crate) at: usize,
     /// The address of the machine. For a clone it differs from the advertised address.
     pub(crate) runs_at: String,
@@ -78,7 +78,7 @@ pub(crate) struct Birth {
     pub(crate) seed: u64,
 }
 
-impl Birth {
+impl ProcessSetup {
     fn connector(&self) -> Rc<dyn Connector> {
         Rc::new(VirtualConnector { network: self.network.clone(), from: self.runs_at.clone() })
     }
@@ -93,7 +93,7 @@ pub(crate) struct EndRecipients {
 
 /// A process that runs, or has failed by itself.
 pub(crate) struct Process {
-    steering: Rc<Steering>,
+    steering: Rc<ProcessControl>,
     ended: JoinHandle<()>,
     /// Only actors hold the storage. If it is still held after the process has ended, an actor
     /// leaked.
@@ -104,19 +104,19 @@ impl Process {
     /// Starts all actors of a node. `blueprint` builds the process's [`Blueprint`] from its cluster
     /// and the recipients of fatal events.
     pub(crate) fn start(
-        birth: Birth,
+        setup: ProcessSetup,
         blueprint: impl FnOnce(FoundedCluster, EndRecipients) -> Blueprint + 'static,
         storage: &Arc<dyn Storage>,
         writer: DiskWriter,
     ) -> Self {
-        let steering = Rc::new(Steering::default());
+        let steering = Rc::new(ProcessControl::default());
         let set = LocalSet::new();
         set.spawn_local(writer.run());
-        let guard = StorageGuard(Rc::clone(&steering));
+        let guard = ExitHandler(Rc::clone(&steering));
         let seen = Rc::clone(&steering);
         set.spawn_local(async move {
-            let acceptor = VirtualAcceptor::listen(&birth.network, &birth.runs_at);
-            let started = match belong(&birth, &acceptor).await {
+            let acceptor = VirtualAcceptor::listen(&setup.network, &setup.runs_at);
+            let started = match load_or_join(&setup, &acceptor).await {
                 Ok(founded) => {
                     let guard = guard.start();
                     let ends = EndRecipients {
@@ -125,7 +125,7 @@ impl Process {
                         twice: guard.recipient(),
                     };
                     let blueprint = blueprint(founded, ends);
-                    start_actors(&blueprint, &birth, &acceptor)
+                    start_actors(&blueprint, &setup, &acceptor)
                 }
                 Err(error) => Err(error.to_string()),
             };
@@ -169,7 +169,7 @@ impl Process {
 /// Polls the actors.
 struct Running {
     set: Option<LocalSet>,
-    steering: Rc<Steering>,
+    steering: Rc<ProcessControl>,
 }
 
 impl std::future::Future for Running {
@@ -193,56 +193,56 @@ impl std::future::Future for Running {
 
 /// Returns the cluster from the CLUSTER file. Without that file, founds or joins a cluster and
 /// records it there.
-async fn belong(birth: &Birth, acceptor: &VirtualAcceptor) -> Result<FoundedCluster, FoundingError> {
-    if let Some(founded) = birth.cluster_file.borrow().clone() {
+async fn load_or_join(setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Result<FoundedCluster, FoundingError> {
+    if let Some(founded) = setup.cluster_file.borrow().clone() {
         return Ok(founded);
     }
     // Invert the seed to get other random numbers than the actors do.
-    let mut rng = StdRng::seed_from_u64(!birth.seed);
+    let mut rng = StdRng::seed_from_u64(!setup.seed);
     let nonces = Nonces::drawn_from(&mut rng);
-    let founding = found_or_join(&birth.local, birth.connector(), None, rng, |_| {});
+    let founding = found_or_join(&setup.local, setup.connector(), None, rng, |_| {});
     let founded = tokio::select! {
         biased;
         founded = founding => founded?,
-        () = answer_while_founding(acceptor, &birth.local, None, &nonces) => return std::future::pending().await,
+        () = answer_while_founding(acceptor, &setup.local, None, &nonces) => return std::future::pending().await,
     };
-    *birth.cluster_file.borrow_mut() = Some(founded.clone());
+    *setup.cluster_file.borrow_mut() = Some(founded.clone());
     Ok(founded)
 }
 
-fn start_actors(blueprint: &Blueprint, birth: &Birth, acceptor: &VirtualAcceptor) -> Result<(), String> {
-    let mut rng = StdRng::seed_from_u64(birth.seed);
+fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Result<(), String> {
+    let mut rng = StdRng::seed_from_u64(setup.seed);
     let shards: Result<Vec<Shard>, _> = (0..blueprint.workers).map(|shard| start_shard(blueprint, shard)).collect();
     let shards = shards.map_err(|error| error.to_string())?;
     let view = Arc::new(blueprint.first_view().map_err(|error| error.to_string())?);
-    let connector = birth.connector();
+    let connector = setup.connector();
     let control = start_control(blueprint, &view, &shards, &connector, &mut rng).map_err(|error| error.to_string())?;
-    if let Some(roster) = birth.roster.clone() {
-        control.follow_metadata(Informant { at: birth.at, roster }.start().recipient());
+    if let Some(roster) = setup.roster.clone() {
+        control.follow_metadata(RosterUpdater { at: setup.at, roster }.start().recipient());
     }
     let sequencers = (0..blueprint.workers).map(|_| start_sequencer(blueprint, &view)).collect();
     let foundation = Foundation { blueprint: blueprint.clone(), view, shards, sequencers, control };
     for worker in 0..blueprint.workers {
         let mut rng = StdRng::from_seed(rng.random());
         let doors = start_worker(&foundation, worker, Box::new(acceptor.clone()), &connector, &mut rng);
-        if let Some(ports) = &birth.api_ports {
-            ports.open(birth.at, worker, store(doors, blueprint, rng.random()));
+        if let Some(ports) = &setup.api_ports {
+            ports.open(setup.at, worker, store(doors, blueprint, rng.random()));
         }
     }
     Ok(())
 }
 
 /// Forwards the node's metadata updates to the roster.
-struct Informant {
+struct RosterUpdater {
     at: usize,
     roster: Roster,
 }
 
-impl Actor for Informant {
+impl Actor for RosterUpdater {
     type Context = actix::Context<Self>;
 }
 
-impl Handler<MetadataChanged> for Informant {
+impl Handler<MetadataChanged> for RosterUpdater {
     type Result = ();
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
@@ -251,13 +251,13 @@ impl Handler<MetadataChanged> for Informant {
 }
 
 /// Ends the process when it receives a fatal event.
-struct StorageGuard(Rc<Steering>);
+struct ExitHandler(Rc<ProcessControl>);
 
-impl Actor for StorageGuard {
+impl Actor for ExitHandler {
     type Context = actix::Context<Self>;
 }
 
-impl Handler<StorageFailed> for StorageGuard {
+impl Handler<StorageFailed> for ExitHandler {
     type Result = ();
 
     fn handle(&mut self, failed: StorageFailed, _: &mut Self::Context) {
@@ -265,7 +265,7 @@ impl Handler<StorageFailed> for StorageGuard {
     }
 }
 
-impl Handler<LeftCluster> for StorageGuard {
+impl Handler<LeftCluster> for ExitHandler {
     type Result = ();
 
     fn handle(&mut self, _: LeftCluster, _: &mut Self::Context) {
@@ -273,7 +273,7 @@ impl Handler<LeftCluster> for StorageGuard {
     }
 }
 
-impl Handler<RunsTwice> for StorageGuard {
+impl Handler<RunsTwice> for ExitHandler {
     type Result = ();
 
     fn handle(&mut self, twice: RunsTwice, _: &mut Self::Context) {

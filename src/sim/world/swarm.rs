@@ -319,7 +319,7 @@ impl Defect {
             }
             _ => {}
         }
-        if self.is_made_up_for_by_comparing() {
+        if self.is_masked_by_anti_entropy() {
             plan.compared_every_s = None;
         }
         if !self.concerns_moves() {

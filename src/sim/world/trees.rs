@@ -21,7 +21,7 @@ type Sums = BTreeMap<PartitionId, [Digest; LEAVES]>;
 
 /// Returns those of `partitions` whose tree is trusted but wrong. The caller must leave out
 /// partitions with a damaged record, because they prove nothing.
-pub(crate) fn misfits(
+pub(crate) fn mismatched_trees(
     disk: &MemoryStorage,
     partitions: impl Iterator<Item = PartitionId>,
 ) -> Result<BTreeSet<PartitionId>, ReadError> {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::progress::Progress;
 use super::record::Record;
 use super::summary::{FailureRow, ImportView, Prepared, Preparer};
-use crate::admin::connection::retry::{Patience, send};
+use crate::admin::connection::retry::{RetryTimer, send};
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
@@ -144,14 +144,14 @@ impl<'a> Store<'a> {
     }
 
     async fn persist(&self, record: &Prepared) -> Result<Outcome, Failure> {
-        let mut patience = Patience::lasting(self.retry_for);
+        let mut retries = RetryTimer::lasting(self.retry_for);
         let mut may_be_applied = false;
         loop {
             match self.attempt(record, may_be_applied, None).await {
                 Ok(_) if may_be_applied => return Ok(Outcome::WrittenAgain),
                 Err(failure) if failure.is_transient() => {
                     may_be_applied |= failure.may_be_applied();
-                    if !patience.wait().await {
+                    if !retries.wait().await {
                         return Err(failure);
                     }
                 }

@@ -9,7 +9,7 @@ use rand::RngExt as _;
 use super::Cluster;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::sim::world::disk::Disk;
-use crate::sim::world::process::{Birth, Process};
+use crate::sim::world::process::{ProcessSetup, Process};
 
 /// A running clone.
 pub(super) struct Beside {
@@ -32,7 +32,7 @@ impl Cluster {
         let replica = ReplicaId { directory: node.directory, epoch };
         let local = self.identity(at);
         let blueprint = self.blueprint(node, local.clone(), replica, Arc::clone(&storage), Arc::new(commit));
-        let birth = Birth {
+        let setup = ProcessSetup {
             at,
             runs_at: address.clone(),
             local,
@@ -42,7 +42,7 @@ impl Cluster {
             api_ports: None,
             seed: self.rng.random(),
         };
-        self.beside.push(Beside { process: Process::start(birth, blueprint, &storage, writer), disk });
+        self.beside.push(Beside { process: Process::start(setup, blueprint, &storage, writer), disk });
         address
     }
 

@@ -18,11 +18,11 @@ use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
 use super::network::Network;
-use super::process::{Birth, ClusterFile, EndRecipients, Process};
+use super::process::{ProcessSetup, ClusterFile, EndRecipients, Process};
 use super::roster::Roster;
 use super::swarm::Plan;
 use super::trace::Trace;
-use super::trees::misfits;
+use super::trees::mismatched_trees;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::blueprint::{Blueprint, nobody_connected};
 use crate::actors::cluster_time::ClusterTime;
@@ -229,7 +229,7 @@ impl Cluster {
         let replica = ReplicaId { directory: node.directory, epoch };
         let local = self.identity(at);
         let blueprint = self.blueprint(node, local.clone(), replica, Arc::clone(&storage), Arc::new(commit));
-        let birth = Birth {
+        let setup = ProcessSetup {
             at,
             runs_at: local.member.address.clone(),
             local,
@@ -239,7 +239,7 @@ impl Cluster {
             api_ports: Some(self.api_ports.clone()),
             seed: self.rng.random(),
         };
-        let process = Process::start(birth, blueprint, &storage, writer);
+        let process = Process::start(setup, blueprint, &storage, writer);
         self.nodes[at].process = Some(process);
     }
 
@@ -331,7 +331,7 @@ impl Cluster {
             if self.roster.is_retired(at) && self.nodes[at].process.is_some() {
                 self.trace.tell(None, format!("n{at} is shut down for good"));
                 self.crash(&[at], false).await;
-                self.look_at_what_is_left(at);
+                self.log_leftover_hints(at);
             }
         }
         for at in self.roster.take_renewed() {
@@ -343,7 +343,7 @@ impl Cluster {
     }
 
     /// Logs the hints that remain on the disk of a node that has left the cluster.
-    fn look_at_what_is_left(&self, at: usize) {
+    fn log_leftover_hints(&self, at: usize) {
         if self.roster.is_lost(at) || self.roster.is_member(at) {
             return;
         }
@@ -364,7 +364,7 @@ impl Cluster {
     fn check_trees(&mut self, at: usize) {
         let node = &self.nodes[at];
         let intact = self.ring.partition_ids().filter(|partition| !node.damaged.contains(partition));
-        let what = match misfits(&node.disk.storage, intact) {
+        let what = match mismatched_trees(&node.disk.storage, intact) {
             Ok(wrong) if wrong.is_empty() => return,
             Ok(wrong) => format!("n{at}: trees say other than the records: partitions {wrong:?}"),
             Err(error) => format!("n{at}: {error}"),
@@ -467,7 +467,7 @@ pub(crate) fn record_key(ring: &Ring, key: &str) -> Option<RecordKey> {
 }
 
 /// Derives an independent random number generator for one part of the run.
-pub(crate) fn part_of(rng: &mut StdRng) -> StdRng {
+pub(crate) fn fork_rng(rng: &mut StdRng) -> StdRng {
     StdRng::from_seed(rng.random())
 }
 
