@@ -1,4 +1,4 @@
-//! Panels with lines, as SVG: what measurements and experiments are drawn with.
+//! Draws line charts of measurements and experiments as SVG.
 //!
 //! ```text
 //!   Chart { panels { lines { points } } } ─▶ SVG
@@ -18,7 +18,7 @@ use plotters::style::{BLACK, Color as _, RGBColor, WHITE};
 /// Size of one panel, in pixels.
 const PANEL: (u32, u32) = (480, 400);
 
-/// The colours of lines, one after another: told apart also by who sees few colours.
+/// The line colours, in order of use. Colour-blind readers can tell them apart.
 const COLOURS: [RGBColor; 7] = [
     RGBColor(0, 114, 178),
     RGBColor(213, 94, 0),
@@ -29,7 +29,7 @@ const COLOURS: [RGBColor; 7] = [
     RGBColor(90, 90, 90),
 ];
 
-/// The figure could not be drawn. What it would have shown is in the table and in the JSON.
+/// The figure could not be drawn. Its numbers are still in the table and in the JSON.
 #[derive(Debug, thiserror::Error)]
 #[error("the figure could not be drawn: {0}")]
 pub struct DrawingError(String);
@@ -42,44 +42,34 @@ fn failed(error: impl ToString) -> DrawingError {
 
 /// Panels under a title.
 pub struct Chart {
-    /// Above all panels.
     pub title: String,
-    /// Side by side.
+    /// Drawn side by side.
     pub panels: Vec<Panel>,
 }
 
 /// One coordinate system.
 pub struct Panel {
-    /// Above it.
     pub title: String,
-    /// What x is.
     pub x_label: String,
-    /// What y is.
     pub y_label: String,
-    /// The points' x are powers of ten.
+    /// The x values of the points are base-10 logarithms.
     pub x_is_logarithm: bool,
-    /// Points are marked: what lies between them has not been measured.
+    /// Whether to mark the points, to show that nothing was measured between them.
     pub marks: bool,
-    /// Where lines leave room for their names.
+    /// The position of the legend.
     pub names_at: SeriesLabelPosition,
-    /// What is drawn.
     pub lines: Vec<Line>,
 }
 
 /// A line with its name.
 pub struct Line {
-    /// Its name.
     pub name: String,
-    /// Its points, from left to right.
+    /// The points, from left to right.
     pub points: Vec<(f64, f64)>,
 }
 
 impl Chart {
-    /// The picture, with the texts as text.
-    ///
-    /// # Errors
-    ///
-    /// What the drawing library says.
+    /// Renders the chart. Labels stay text instead of becoming paths.
     pub fn to_svg(&self) -> Result<String, DrawingError> {
         let mut svg = String::new();
         {
@@ -132,7 +122,7 @@ impl Panel {
             .map_err(failed)
     }
 
-    /// From 0, or the least, to a little more than the most.
+    /// Returns an axis range from 0, or from the minimum, to slightly above the maximum.
     fn range(&self, part: impl Fn(&(f64, f64)) -> f64, from_least: bool) -> Range<f64> {
         let all = || self.lines.iter().flat_map(|line| &line.points).map(&part);
         let least = all().fold(f64::INFINITY, f64::min);
@@ -143,13 +133,13 @@ impl Panel {
     }
 }
 
-/// Without a fraction where it says nothing.
+/// Formats a number with at most two decimals and no trailing zeros.
 pub fn number(value: f64) -> String {
     let rounded = (value * 100.0).round() / 100.0;
     format!("{rounded}")
 }
 
-/// Points with the same name make a line; lines are in the order of their first points.
+/// Groups points with the same name into lines, ordered by their first points.
 pub fn lines(points: impl Iterator<Item = (String, (f64, f64))>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for (name, point) in points {
@@ -166,7 +156,7 @@ mod tests {
     use super::{Chart, Line, Panel, SeriesLabelPosition, lines, number};
 
     #[test]
-    fn what_is_named_alike_is_one_line() {
+    fn points_with_the_same_name_form_one_line() {
         let points = [("a", (1.0, 2.0)), ("b", (1.0, 3.0)), ("a", (2.0, 4.0))];
         let lines = lines(points.into_iter().map(|(name, point)| (name.to_owned(), point)));
         let found: Vec<_> = lines.into_iter().map(|Line { name, points }| (name, points)).collect();
@@ -174,7 +164,7 @@ mod tests {
         assert_eq!([number(20.0), number(0.125), number(1e6)], ["20", "0.13", "1000000"]);
     }
 
-    /// Also where there is nothing to draw, or only one point.
+    /// Includes charts with no points and with a single point.
     #[test]
     fn every_figure_is_svg_with_its_texts() {
         let panel = |points: Vec<(f64, f64)>| Panel {

@@ -1,34 +1,32 @@
-//! What members of a log send and store, in forms of our own, and how they become the forms of the
-//! crate `raft` and back.
+//! Our own types for what members of a log send and store, and their conversions to and from the
+//! types of the `raft` crate.
 
 use bytes::Bytes;
 use raft::eraftpb;
 use serde::{Deserialize, Serialize};
 
-/// What a message says. Kinds that a member only says to itself do not exist here.
+/// The type of a message. The local message types of `raft` have no variant here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
-    /// A leader: append these entries.
+    /// The leader sends entries to append.
     Append,
-    /// They are appended, or do not fit.
+    /// The entries were appended, or do not match the follower's log.
     AppendReply,
-    /// A candidate: vote for me.
+    /// A candidate requests a vote.
     Vote,
-    /// Yes or no.
     VoteReply,
-    /// A leader: this is the state; the entries that led to it are gone.
+    /// The leader sends its state, because the entries that led to it have been compacted.
     Snapshot,
-    /// A leader: I am here.
+    /// The leader shows that it is alive.
     Heartbeat,
-    /// I have heard you.
+    /// A follower acknowledges a heartbeat.
     HeartbeatReply,
-    /// Would you vote for me?
+    /// Asks whether the receiver would grant a vote, without starting a new term.
     PreVote,
-    /// Yes or no.
     PreVoteReply,
 }
 
-/// Each kind and what the crate calls it.
+/// Maps each kind to its message type in `raft`.
 const KINDS: [(Kind, eraftpb::MessageType); 9] = [
     (Kind::Append, eraftpb::MessageType::MsgAppend),
     (Kind::AppendReply, eraftpb::MessageType::MsgAppendResponse),
@@ -51,23 +49,23 @@ impl Kind {
     }
 }
 
-/// In which role a member takes part in a log.
+/// The role of a member in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rank {
     /// It counts toward majorities, and may lead.
     Voter,
-    /// It only receives.
+    /// It receives entries but does not vote.
     Learner,
     /// It takes no part.
     None,
 }
 
-/// One member is given another rank.
+/// Changes the rank of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChange {
-    /// Its number in the log.
+    /// The member's id in the log.
     pub member: u64,
-    /// What it is from then on.
+    /// The new rank.
     pub rank: Rank,
 }
 
@@ -82,18 +80,18 @@ impl MemberChange {
         change
     }
 
-    /// What travels in an entry of the log.
+    /// Encodes the change for a log entry.
     pub(super) fn to_bytes(self) -> Vec<u8> {
         rmp_serde::to_vec(&self).expect("a change of members is plain data")
     }
 }
 
-/// Who takes part in a log, and as what. Sorted.
+/// The members of a log, by rank. Both lists are sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Electorate {
-    /// Those who count.
+    /// Members that count toward majorities.
     pub voters: Vec<u64>,
-    /// Those who only receive.
+    /// Members that only receive entries.
     pub learners: Vec<u64>,
 }
 
@@ -107,7 +105,7 @@ impl Electorate {
         }
     }
 
-    /// All members that take part.
+    /// Returns all voters and learners.
     pub fn members(&self) -> impl Iterator<Item = u64> + use<'_> {
         self.voters.iter().chain(&self.learners).copied()
     }
@@ -126,25 +124,23 @@ impl Electorate {
     }
 }
 
-/// What an entry of a log says.
+/// The payload of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
-    /// Nothing: a leader has begun its term with it.
+    /// The empty entry with which a leader begins its term.
     Nothing,
-    /// What its proposer wants done.
+    /// A command for the state machine.
     Command(Bytes),
-    /// A member is given another rank.
+    /// A change of one member's rank.
     Membership(MemberChange),
 }
 
 /// One entry of a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its place, counted from 1.
     pub index: u64,
-    /// The term of the leader who made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// What it says.
     pub content: Content,
 }
 
@@ -154,8 +150,8 @@ impl Entry {
         match &self.content {
             Content::Nothing => {}
             Content::Command(command) => entry.data = command.clone(),
-            // The crate reads the change from its own field only where it is proposed; afterwards
-            // it is ours to interpret.
+            // `raft` reads the change from `data` only when it is proposed. After that only this
+            // module interprets it.
             Content::Membership(change) => {
                 entry.set_entry_type(eraftpb::EntryType::EntryConfChange);
                 entry.context = Bytes::from(change.to_bytes());
@@ -174,16 +170,16 @@ impl Entry {
     }
 }
 
-/// The state that all entries up to one have led to.
+/// The state after applying all entries up to `index`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last entry that is in it.
+    /// The last entry that the snapshot covers.
     pub index: u64,
     /// That entry's term.
     pub term: u64,
-    /// Who took part then.
+    /// The members at that entry.
     pub electorate: Electorate,
-    /// The state, as the user of the log writes it down.
+    /// The state, as serialized by the user of the log.
     pub state: Bytes,
 }
 
@@ -209,14 +205,14 @@ impl Snapshot {
     }
 }
 
-/// What a member must never forget.
+/// The Raft state that must survive a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
-    /// The latest term it knows of.
+    /// The latest term that the member has seen.
     pub term: u64,
     /// The member that it has voted for in that term; 0 for none.
     pub vote: u64,
-    /// Up to here it knows that entries are agreed on.
+    /// The highest index known to be committed.
     pub commit: u64,
 }
 
@@ -230,15 +226,11 @@ impl HardState {
     }
 }
 
-/// A message from one member of a log to another. Losing, doubling or reordering messages does no
-/// harm.
+/// A message between two members of a log. Messages may be lost, duplicated or reordered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// What it says.
     pub kind: Kind,
-    /// Who says it.
     pub from: u64,
-    /// To whom.
     pub to: u64,
     /// The sender's term.
     pub term: u64,
@@ -248,19 +240,19 @@ pub struct Message {
     pub index: u64,
     /// The entries of an append.
     pub entries: Vec<Entry>,
-    /// Up to here the sender knows that entries are agreed on.
+    /// The highest index that the sender knows to be committed.
     pub commit: u64,
-    /// The term of that entry, where votes are asked for.
+    /// The term of the entry at `commit`. Used in elections.
     pub commit_term: u64,
-    /// The state, in a message of that kind.
+    /// Set for [`Kind::Snapshot`].
     pub snapshot: Option<Snapshot>,
     /// The receiver is asked for a snapshot of at least this entry; 0 for none.
     pub request_snapshot: u64,
-    /// The answer is no.
+    /// In a reply: the request was rejected.
     pub reject: bool,
-    /// Where the sender's log may fit.
+    /// In a rejected append: the index at which the sender's log may match.
     pub reject_hint: u64,
-    /// Comes back with the answer.
+    /// Echoed in the reply.
     pub context: Bytes,
 }
 
@@ -288,7 +280,7 @@ impl Message {
         message
     }
 
-    /// `None` for what a member says to itself.
+    /// Returns `None` for the local message types of `raft`.
     pub(super) fn from_raft(message: &eraftpb::Message) -> Option<Self> {
         let kind = Kind::from_raft(message.get_msg_type())?;
         Some(Self {

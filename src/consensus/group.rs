@@ -1,4 +1,4 @@
-//! One member of one log. See the module's own words.
+//! One member of one log. The [parent module](super) describes how it is driven.
 
 use std::collections::VecDeque;
 
@@ -12,128 +12,120 @@ use super::inquiry::{End, Inquiry};
 use super::memory_log::MemoryLog;
 use super::sound::{is_sound, is_sound_electorate};
 
-/// A leader is heard of every so many ticks.
+/// The interval between a leader's heartbeats.
 const HEARTBEAT_TICKS: usize = 5;
 
-/// Who has not heard of a leader for so many ticks, or up to twice as many, asks for votes.
+/// A member starts an election after one to two times this many ticks without a leader.
 const ELECTION_TICKS: usize = 20;
 
-/// Where no member has led the log yet the voters stand one after the other, so many ticks apart.
+/// In a log that has never had a leader, the voters campaign one by one, this many ticks apart.
 const TURN_TICKS: usize = 2;
 
-/// Bound of the entries in one message, in bytes.
+/// The maximum size of the entries in one message.
 const MESSAGE_MAX_BYTES: u64 = 256 * 1024;
 
-/// Appends on their way to one member.
+/// The maximum number of unacknowledged appends per member.
 const INFLIGHT_MAX: usize = 64;
 
-/// What has to be written for a log, in this order.
+/// A write to the stored log. Changes must be written in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Everything known is replaced by this state.
+    /// Replaces the whole log with this snapshot.
     Restore(Snapshot),
-    /// Entries up to the snapshot's are not needed any more.
+    /// Stores the snapshot and drops the entries that it covers.
     Compact(Snapshot),
-    /// Entries, which replace all from the first one on.
+    /// Appends entries, replacing any from the first one's index on.
     Append(Vec<Entry>),
-    /// Replaces the last one.
+    /// Replaces the hard state.
     Hard(HardState),
 }
 
-/// What a member has to do. In order.
+/// An action that the caller must perform. Effects must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Write this, synced, after all that was to be written before. `Some`: then
-    /// [`LogGroup::persisted`] with this number.
+    /// Write and sync the changes, after all earlier ones.
     Persist {
-        /// What to write.
         changes: Vec<Change>,
-        /// What waits for it.
+        /// If set, call [`LogGroup::persisted`] with this number afterwards.
         then: Option<u64>,
     },
-    /// Send this.
+    /// Send this message.
     Send(Message),
-    /// This is agreed on.
+    /// Apply this committed command.
     Apply {
-        /// The entry's place.
         index: u64,
-        /// What it wants done.
         command: Bytes,
     },
-    /// This is the state, whatever was applied before.
+    /// Replace the applied state with this snapshot.
     Restore {
-        /// The last entry that is in it.
+        /// The last entry that the snapshot covers.
         index: u64,
-        /// The state.
         state: Bytes,
     },
 }
 
-/// What a member is at the moment.
+/// The current role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogRole {
     /// It decides the order.
     Leader,
     /// It follows this leader.
     Follower {
-        /// The leader's number.
         leader: u64,
     },
     /// It knows of no leader.
     Leaderless,
 }
 
-/// A proposal was not taken. Nothing was written.
+/// Why a proposal was refused. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ProposeRefusal {
     /// Propose to the leader.
     #[error("not the leader")]
     NotLeader,
-    /// Another change of members has not been applied yet, or too much is on its way.
+    /// Another membership change has not been applied yet, or too many entries are in flight.
     #[error("busy")]
     Busy,
 }
 
-/// A message was not taken in.
+/// Why a message was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum StepRefusal {
-    /// For another member, or for what this node was before.
+    /// The message is for another member, or for an earlier id of this node.
     #[error("addressed to {to}")]
     NotForUs {
-        /// The number that was meant.
+        /// The id of the intended receiver.
         to: u64,
     },
-    /// This member has lost entries that it had acknowledged, or others than it has were agreed on:
-    /// a disk was set back, its own or another one's. It must take part under a new number.
+    /// This member has lost entries that it acknowledged, or its entries differ from committed
+    /// ones. So its disk or another member's was rolled back. It must rejoin under a new id.
     #[error("this member's log ends at {last} and differs from what was agreed on up to {agreed}: a disk was set back")]
     SetBack {
-        /// Its last entry.
+        /// The index of this member's last entry.
         last: u64,
-        /// What the leader knows to be agreed on.
+        /// The leader's commit index.
         agreed: u64,
     },
-    /// The protocol has no use for it.
+    /// The message is malformed, or does not fit this member's state.
     #[error("unexpected")]
     Unexpected,
 }
 
-/// What a disk holds of a log.
+/// The durable state of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// The last hard state.
     pub hard: HardState,
-    /// The last snapshot.
     pub snapshot: Snapshot,
-    /// The entries behind it, without a gap.
+    /// The entries after the snapshot, without a gap.
     pub entries: Vec<Entry>,
 }
 
-/// What was produced together: messages that may go once it is durable.
+/// One `Ready` of `raft`, whose messages may be sent once its writes are durable.
 struct Outstanding {
     number: u64,
     must_be_written: bool,
     messages: Vec<Message>,
-    /// The last entry of a snapshot in it: applied once it is written.
+    /// The index of its snapshot, if any. The snapshot counts as applied once it is written.
     restored: Option<u64>,
 }
 
@@ -144,37 +136,36 @@ pub struct LogGroup {
     seed: u64,
     outstanding: VecDeque<Outstanding>,
     applied: u64,
-    /// There is a new member: the last snapshot does not name it, and it would not believe that
-    /// snapshot.
+    /// Set when a learner was added. The last snapshot does not list the learner, which would
+    /// therefore reject it.
     wants_snapshot: bool,
-    /// What the other voters know that this one may have forgotten.
+    /// What this voter has learned from the others since it started.
     inquiry: Inquiry,
-    /// Who has asked for a vote before they have answered.
+    /// Vote requests that are deferred until the inquiry has finished.
     candidates: Vec<Message>,
 }
 
 impl LogGroup {
-    /// What the first members of a log all begin with.
+    /// Returns the initial state that all founding members of a log share.
     #[must_use]
     pub fn genesis(electorate: Electorate, state: Bytes) -> Stored {
-        // With pre-votes a term of 0 is one that the protocol cannot speak of.
+        // Start at term 1, because pre-vote messages cannot carry a term of 0.
         let hard = HardState { term: 1, vote: 0, commit: 1 };
         Stored { hard, snapshot: Snapshot { index: 1, term: 1, electorate, state }, entries: Vec::new() }
     }
 
-    /// Goes on with what the disk holds; with nothing where it holds nothing: then it waits for a
-    /// leader to take it in.
+    /// Resumes from the stored state. A member with an empty state waits for a leader to add it.
     ///
     /// # Errors
     ///
-    /// What is stored contradicts itself, in the words of the protocol.
+    /// Returns a description if the stored state is inconsistent.
     pub fn recover(id: u64, stored: Stored, seed: u64) -> Result<Self, String> {
         if stored != Stored::default() && !is_sound_electorate(&stored.snapshot.electorate) {
             return Err("its members contradict each other".to_owned());
         }
         let last = stored.snapshot.index + stored.entries.len() as u64;
-        // It counts as having voted in this term: an older copy of its disk would not say for which
-        // member.
+        // The member counts as having voted in this term, because an older copy of its disk would
+        // not record the vote.
         let vote = if stored.hard.term > 0 && stored.hard.vote == 0 { id } else { stored.hard.vote };
         let commit = stored.hard.commit.clamp(stored.snapshot.index, last);
         let hard = HardState { vote, commit, ..stored.hard };
@@ -199,47 +190,47 @@ impl LogGroup {
         Ok(group)
     }
 
-    /// Its number in the log.
+    /// Returns this member's id in the log.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Time passes: one tick of it.
+    /// Advances time by one tick.
     pub fn tick(&mut self) {
         if self.node.raft.state == StateRole::Leader {
             self.node.tick();
         } else {
-            self.ask_the_others();
-            self.tick_without_lead();
+            self.run_inquiry();
+            self.tick_non_leader();
         }
         self.draw_timeout();
     }
 
-    /// A member that does not lead asks for votes after a while, unless it would be in vain.
-    fn tick_without_lead(&mut self) {
-        // The protocol must not stand while a snapshot is on its way to the disk: it would look for
-        // entries that the snapshot has replaced, and end the process. A single voter must not
-        // while entries are, for it leads at once. And what a member asks of others is sent only
-        // once the disk has it.
+    /// Ticks a member that is not the leader. It campaigns after the election timeout, unless that
+    /// would be unsafe or futile.
+    fn tick_non_leader(&mut self) {
+        // Do not campaign while writes are outstanding. With an unwritten snapshot, `raft` would
+        // look for entries that the snapshot replaced, and panic. A single voter becomes leader at
+        // once, so its entries must be written too. Vote requests have to wait for the disk anyway.
         let waits_for_disk = !self.outstanding.is_empty();
         if waits_for_disk || !self.inquiry.allows(self.end()) {
-            self.miss_the_leader();
+            self.tick_without_campaigning();
         } else if self.electorate().voters == [self.id] {
-            // No other member could lead. An error says that the log holds a change of members that
-            // is not applied yet.
+            // No other member could lead. An error means that the log holds a membership change
+            // that is not applied yet.
             let _ = self.node.campaign();
         } else {
-            if self.begins_the_log() {
+            if self.may_campaign_early() {
                 let _ = self.node.campaign();
             }
             self.node.tick();
         }
     }
 
-    /// Whether it asks for votes at once, because no member has led yet: operators of a new cluster
-    /// need not wait.
-    fn begins_the_log(&self) -> bool {
+    /// Whether to campaign without the election timeout because the log has never had a leader.
+    /// This lets a new cluster start quickly.
+    fn may_campaign_early(&self) -> bool {
         let raft = &self.node.raft;
         let Some(turn) = self.electorate().voters.iter().position(|voter| *voter == self.id) else { return false };
         raft.promotable()
@@ -251,9 +242,9 @@ impl LogGroup {
             && self.awaited().is_empty()
     }
 
-    /// Time passes for a member that cannot stand: it notices that the leader is silent, and may
-    /// help others.
-    fn miss_the_leader(&mut self) {
+    /// Ticks a member that may not campaign. It still notices a silent leader, so that it can vote
+    /// for other members.
+    fn tick_without_campaigning(&mut self) {
         let raft = &mut self.node.raft;
         raft.election_elapsed += 1;
         if raft.pass_election_timeout() && (raft.leader_id != 0 || raft.state != StateRole::Follower) {
@@ -262,8 +253,9 @@ impl LogGroup {
         }
     }
 
-    /// Asks the voters that have not answered since this member started; see [`Inquiry`].
-    fn ask_the_others(&mut self) {
+    /// Sends a pre-vote to each voter that has not replied since this member started. See
+    /// [`Inquiry`].
+    fn run_inquiry(&mut self) {
         let lacks = self.node.raft.leader_id == 0 && !self.inquiry.allows(self.end());
         self.inquiry.tick(lacks);
         let (log_term, index) = self.end();
@@ -286,10 +278,10 @@ impl LogGroup {
             };
             self.node.raft.msgs.push(question.to_raft());
         }
-        self.hear_candidates();
+        self.answer_deferred_votes();
     }
 
-    /// The other voters that this one waits for before it votes.
+    /// Returns the other voters whose reply this member needs before it votes.
     fn awaited(&self) -> Vec<u64> {
         if self.electorate().rank(self.id) != Rank::Voter {
             return Vec::new();
@@ -297,27 +289,23 @@ impl LogGroup {
         self.inquiry.awaited(self.electorate().voters.iter().copied().filter(|voter| *voter != self.id))
     }
 
-    /// Where its log ends.
+    /// Returns the term and index of the last entry.
     fn end(&self) -> End {
         let log = &self.node.raft.raft_log;
         (log.last_term(), log.last_index())
     }
 
-    /// Those who have asked for a vote too early are answered.
-    fn hear_candidates(&mut self) {
+    /// Processes the deferred vote requests once the inquiry has finished.
+    fn answer_deferred_votes(&mut self) {
         if !self.candidates.is_empty() && self.awaited().is_empty() {
             for candidate in std::mem::take(&mut self.candidates) {
-                // Refused is what the protocol has no use for any more.
+                // A refusal only means that the request is obsolete.
                 let _ = self.step(&candidate);
             }
         }
     }
 
-    /// A member has said this.
-    ///
-    /// # Errors
-    ///
-    /// See [`StepRefusal`]; nothing has changed.
+    /// Processes a message from another member. A refused message changes nothing.
     pub fn step(&mut self, message: &Message) -> Result<(), StepRefusal> {
         if message.to != self.id {
             return Err(StepRefusal::NotForUs { to: message.to });
@@ -325,7 +313,7 @@ impl LogGroup {
         if !is_sound(message) {
             return Err(StepRefusal::Unexpected);
         }
-        self.refuse_what_was_set_back(message)?;
+        self.refuse_after_rollback(message)?;
         let asks_for_vote = matches!(message.kind, Kind::Vote | Kind::PreVote) && message.term > self.term();
         if asks_for_vote && !self.inquiry.allows((message.log_term, message.index)) {
             return Err(StepRefusal::Unexpected);
@@ -341,24 +329,24 @@ impl LogGroup {
         if waits {
             self.inquiry.hear(message, term);
             if self.term() > term {
-                // That term had begun before, and this member may have voted in it.
+                // That term began before this process did, so this member may have voted in it.
                 self.node.raft.vote = self.id;
             }
-            self.hear_candidates();
+            self.answer_deferred_votes();
         }
         self.draw_timeout();
         stepped
     }
 
-    /// The protocol would rather end the process than go on from here.
-    fn refuse_what_was_set_back(&self, message: &Message) -> Result<(), StepRefusal> {
+    /// Refuses messages that reveal a rolled-back disk, because `raft` would panic on them.
+    fn refuse_after_rollback(&self, message: &Message) -> Result<(), StepRefusal> {
         if message.term < self.term() {
             return Ok(());
         }
-        // Not the store: what a message before this one has brought may not be in it yet.
+        // Use `raft_log`, because the store may not hold the previous message's entries yet.
         let log = &self.node.raft.raft_log;
         let (last, committed) = (log.last_index(), log.committed);
-        // Zero: it is not known any more.
+        // A term of 0 means that the entry has been compacted.
         let differs = |index: u64, term: u64| {
             index <= committed && log.term(index).is_ok_and(|known| known != 0 && known != term)
         };
@@ -370,9 +358,9 @@ impl LogGroup {
                     || message.entries.iter().any(|entry| differs(entry.index, entry.term))
             }
             Kind::Snapshot => message.snapshot.as_ref().is_some_and(|snapshot| differs(snapshot.index, snapshot.term)),
-            // A follower has what its leader never had: one of the two was set back, and the
-            // follower will find out which. The leader would look for the entry that precedes what
-            // it has not.
+            // The follower has entries that its leader never had, so one of the two was rolled
+            // back. The follower will find out which. Without this check the leader would look up
+            // an entry beyond its log.
             Kind::AppendReply if leads && !message.reject && message.index > last => {
                 return Err(StepRefusal::Unexpected);
             }
@@ -381,22 +369,14 @@ impl LogGroup {
         if set_back { Err(StepRefusal::SetBack { last, agreed: message.commit }) } else { Ok(()) }
     }
 
-    /// Proposes a command. It is done once it comes back as [`Effect::Apply`], here and everywhere;
-    /// it may get lost on the way.
-    ///
-    /// # Errors
-    ///
-    /// See [`ProposeRefusal`].
+    /// Proposes a command. It is committed once it comes back as [`Effect::Apply`], on this member
+    /// and all others. A proposal may be lost.
     pub fn propose(&mut self, command: Vec<u8>) -> Result<(), ProposeRefusal> {
         self.refuse_unless_leader()?;
         self.node.propose(Vec::new(), command).map_err(|_| ProposeRefusal::Busy)
     }
 
-    /// Proposes to give a member another rank.
-    ///
-    /// # Errors
-    ///
-    /// See [`ProposeRefusal`].
+    /// Proposes to change a member's rank.
     pub fn propose_change(&mut self, change: MemberChange) -> Result<(), ProposeRefusal> {
         self.refuse_unless_leader()?;
         if self.node.raft.has_pending_conf() {
@@ -405,7 +385,7 @@ impl LogGroup {
         self.node.propose_conf_change(change.to_bytes(), change.to_raft()).map_err(|_| ProposeRefusal::Busy)
     }
 
-    /// Leads no longer: the others elect a leader, which may be this member again.
+    /// Steps down as leader. The next election may choose this member again.
     pub fn resign(&mut self) {
         if self.node.raft.state == StateRole::Leader {
             let term = self.node.raft.term;
@@ -417,7 +397,7 @@ impl LogGroup {
         if self.node.raft.state == StateRole::Leader { Ok(()) } else { Err(ProposeRefusal::NotLeader) }
     }
 
-    /// A message to this member did not arrive.
+    /// Reports that a message to `member` was not delivered.
     pub fn unreachable(&mut self, member: u64, kind: Kind) {
         if kind == Kind::Snapshot {
             self.node.report_snapshot(member, raft::SnapshotStatus::Failure);
@@ -425,12 +405,12 @@ impl LogGroup {
         self.node.report_unreachable(member);
     }
 
-    /// A snapshot has arrived at this member.
+    /// Reports that a snapshot was delivered to `member`.
     pub fn snapshot_arrived(&mut self, member: u64) {
         self.node.report_snapshot(member, raft::SnapshotStatus::Finish);
     }
 
-    /// What was to be written up to this number is on the disk.
+    /// Reports that all [`Effect::Persist`] writes up to this number are durable.
     pub fn persisted(&mut self, number: u64) -> Vec<Effect> {
         let mut effects = Vec::new();
         while let Some(first) = self.outstanding.front()
@@ -442,7 +422,7 @@ impl LogGroup {
         effects
     }
 
-    /// What has to be done now.
+    /// Returns the effects that are due.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         while self.node.has_ready() {
@@ -478,7 +458,7 @@ impl LogGroup {
                 effects.push(Effect::Persist { changes, then: Some(number) });
             }
             effects.extend(committed.iter().filter_map(|entry| self.apply(&Entry::from_raft(entry))));
-            // What waits for nothing goes at once.
+            // Messages that do not wait for a write are sent at once.
             while self.outstanding.front().is_some_and(|first| !first.must_be_written) {
                 effects.extend(self.release());
             }
@@ -486,8 +466,8 @@ impl LogGroup {
         effects
     }
 
-    /// Messages wait for the disk. If that is full for long, a leader is heard again and again
-    /// meanwhile: each answer takes the place of the one before.
+    /// Queues messages until the disk has caught up. Heartbeats keep arriving while a disk is full,
+    /// so a new reply replaces the queued one of the same kind and receiver.
     fn hold_back(&mut self, next: Outstanding) {
         match self.outstanding.back_mut() {
             Some(last) if !last.must_be_written && !next.must_be_written => {
@@ -501,7 +481,7 @@ impl LogGroup {
         }
     }
 
-    /// What was produced first is durable: its messages may go.
+    /// Marks the oldest outstanding write as durable and returns its messages.
     fn release(&mut self) -> impl Iterator<Item = Effect> + use<> {
         let first = self.outstanding.pop_front();
         if let Some(first) = &first {
@@ -520,12 +500,12 @@ impl LogGroup {
             Content::Command(command) => Some(Effect::Apply { index: entry.index, command: command.clone() }),
             Content::Membership(change) => {
                 self.wants_snapshot |= change.rank == Rank::Learner;
-                // Refused only where no member would be left to decide, and then by all alike.
+                // This fails only if no voter would be left, and then it fails on every member.
                 if let Ok(state) = self.node.apply_conf_change(&change.to_raft()) {
                     self.log_mut().electorate = Electorate::from_raft(&state);
                 }
-                // A former leader may have proposed that this one votes no longer. Leading on
-                // without a place among the members ends the process.
+                // A former leader may have proposed to demote this member. `raft` panics if a
+                // member keeps leading after it was removed.
                 if self.electorate().rank(self.id) != Rank::Voter {
                     self.resign();
                 }
@@ -543,7 +523,7 @@ impl LogGroup {
         self.wants_snapshot || self.log().len() > most
     }
 
-    /// The entries that have been applied are dropped; `state` is what they have led to.
+    /// Replaces the applied entries with a snapshot. `state` is the result of applying them.
     pub fn compact(&mut self, state: Bytes) -> Option<Effect> {
         let index = self.applied;
         let term = self.log().term_of(index)?;
@@ -556,31 +536,30 @@ impl LogGroup {
         Some(Effect::Persist { changes: vec![Change::Compact(snapshot)], then: None })
     }
 
-    /// How many entries there are behind the last snapshot.
+    /// Returns the number of entries after the last snapshot.
     #[must_use]
     pub fn entries(&self) -> usize {
         self.log().len()
     }
 
-    /// The last entry that has been applied.
+    /// Returns the index of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.applied
     }
 
-    /// The last entry that it has, agreed on or not.
+    /// Returns the index of the last entry, committed or not.
     #[must_use]
     pub fn last(&self) -> u64 {
         self.node.raft.raft_log.last_index()
     }
 
-    /// The latest term it knows of.
+    /// Returns the latest term that this member has seen.
     #[must_use]
     pub fn term(&self) -> u64 {
         self.node.raft.term
     }
 
-    /// What it is at the moment.
     #[must_use]
     pub fn role(&self) -> LogRole {
         match (self.node.raft.state, self.node.raft.leader_id) {
@@ -590,20 +569,20 @@ impl LogGroup {
         }
     }
 
-    /// Who takes part, as far as it has applied the log.
+    /// Returns the members as of the last applied entry.
     #[must_use]
     pub fn electorate(&self) -> &Electorate {
         &self.log().electorate
     }
 
-    /// A leader's word: whether this member has all that is agreed on, or nearly.
+    /// Whether `member` has all committed entries. Only the leader knows this.
     #[must_use]
     pub fn has_caught_up(&self, member: u64) -> bool {
         let progress = self.node.raft.prs().get(member);
         progress.is_some_and(|progress| progress.matched >= self.node.raft.raft_log.committed)
     }
 
-    /// Whether it takes part itself, as far as it knows.
+    /// Whether this member is a voter or learner, as far as it knows.
     #[must_use]
     pub fn takes_part(&self) -> bool {
         self.electorate().rank(self.id) != Rank::None
@@ -617,9 +596,9 @@ impl LogGroup {
         self.node.mut_store()
     }
 
-    /// The crate draws election time-outs from the thread's own randomness; this one depends on
-    /// nothing but seed, term and role. Two members with the same one meet only in one term: the
-    /// next one draws again.
+    /// Derives the election timeout from seed, term and role, because `raft` would use the thread's
+    /// random generator. Two members with equal timeouts collide only in one term, because the next
+    /// term draws again.
     fn draw_timeout(&mut self) {
         let raft = &mut self.node.raft;
         let role = [raft.state as u8];

@@ -1,5 +1,5 @@
-//! The log as the protocol reads it: all of it in memory, for it is short. What is on the disk
-//! follows [`Change`](super::Change)s.
+//! The log as `raft` reads it. It is short, so all of it is kept in memory. The copy on disk is
+//! updated through [`Change`](super::Change)s.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use raft::{GetEntriesContext, RaftState, StorageError, eraftpb};
 
 use super::forms::{Electorate, Entry, HardState, Snapshot};
 
-/// A snapshot and the entries behind it, without a gap.
+/// A snapshot and the entries after it, without a gap.
 pub(super) struct MemoryLog {
     pub(super) hard: HardState,
     pub(super) electorate: Electorate,
@@ -32,7 +32,7 @@ impl MemoryLog {
         }
     }
 
-    /// Entries that replace all from the first one on.
+    /// Appends entries, replacing any from the first one's index on.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let keep = first.index.saturating_sub(self.snapshot.index + 1);
@@ -40,7 +40,7 @@ impl MemoryLog {
         self.entries.extend(entries.iter().cloned());
     }
 
-    /// Everything before is replaced.
+    /// Replaces the whole log with the snapshot.
     pub(super) fn restore(&mut self, snapshot: Snapshot) {
         self.electorate = snapshot.electorate.clone();
         self.hard.commit = self.hard.commit.max(snapshot.index);
@@ -48,7 +48,7 @@ impl MemoryLog {
         self.snapshot = snapshot;
     }
 
-    /// The entries up to the snapshot's are dropped; those behind it stay.
+    /// Drops the entries that the snapshot covers and keeps the later ones.
     pub(super) fn compact(&mut self, snapshot: Snapshot) {
         let dropped = snapshot.index.saturating_sub(self.snapshot.index);
         self.entries.drain(..self.entries.len().min(usize::try_from(dropped).unwrap_or(usize::MAX)));

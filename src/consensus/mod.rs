@@ -1,21 +1,23 @@
-//! LAYER 0. A replicated log as values: what a member of it hears goes in, what it has to write,
-//! send and apply comes out.
+//! A replicated log as a pure state machine. Messages and ticks go in, and the writes, sends and
+//! commands to apply come out.
 //!
 //! ```text
 //!   tick, step(message), propose, persisted ──▶ LogGroup ──▶ effects
 //!
-//!   Effect::Persist   in order; persisted() must follow each that says so
+//!   Effect::Persist   write in order; call persisted() after each that carries a number
 //!   Effect::Send      to another member of the log
-//!   Effect::Apply     agreed on: the same on every member, in the same order
-//!   Effect::Restore   forget what was applied: this is the state now
+//!   Effect::Apply     a committed command: the same on every member, in the same order
+//!   Effect::Restore   replace the applied state with a snapshot
 //! ```
 //!
-//! The protocol is Raft (Ongaro and Ousterhout, 2014), run by the crate `raft`. What this module
-//! adds: forms of its own for what is sent and stored, so that nothing from outside is parsed as
-//! protobuf; election time-outs that a seed decides; and a member whose disk was set back notices,
-//! and says so instead of breaking what the others rely on. The crate ends the process where it is
-//! used against its rules: `group` keeps them where a disk is slow or full, and `sound` keeps out
-//! what no member says.
+//! The protocol is Raft (Ongaro and Ousterhout, 2014), run by the `raft` crate. This module adds:
+//!
+//! - its own message and storage types, so that no outside input is parsed as protobuf;
+//! - election timeouts derived from a seed;
+//! - detection of a rolled-back disk, which is reported before it can break Raft's guarantees.
+//!
+//! The crate panics when it is used against its rules. `group` keeps those rules when a disk is
+//! slow or full, and `sound` filters out malformed messages.
 
 mod forms;
 mod group;

@@ -1,8 +1,8 @@
-//! When the log may begin anew without most of its voters, as an operator wants where their disks
-//! are lost; and what it begins with.
+//! Restarting the log without a majority of its voters, which an operator requests after their
+//! disks are lost.
 //!
-//! Two logs must not go on beside each other: so it may only where those that are left, and those
-//! that might still come back, are too few to decide.
+//! Two logs must never run side by side. So a restart is allowed only if the remaining voters,
+//! together with those that may still return, are not a majority.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,22 +11,22 @@ use thiserror::Error;
 use super::forms::{Electorate, HardState, Snapshot};
 use super::group::{LogGroup, Stored};
 
-/// The new log begins so many terms and entries later than the old one is known to have come: what
-/// the lost voters may have added to that must not count.
+/// The new log starts this many terms and entries after the known end of the old one, so that
+/// anything the lost voters appended is superseded.
 pub const LEAP: u64 = 1_000_000;
 
-/// How a voter stands, as the member sees it that is to go on without the others.
+/// The state of a voter, as seen by the member that is to restart the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VoterState {
-    /// It is that member.
+    /// The voter is that member itself.
     Here,
-    /// It is reached, and takes part.
+    /// The voter is reachable and takes part.
     Answers,
-    /// It is not reached, and may come back with what it knows.
+    /// The voter is unreachable, and may return with its log.
     Silent,
-    /// An operator says that its disk is lost.
+    /// An operator has declared its disk lost.
     GivenUp,
-    /// It came back with another disk, or is no member any more: this vote is lost.
+    /// The voter returned with another disk or has left the cluster, so its vote is lost.
     Gone,
 }
 
@@ -36,22 +36,18 @@ impl VoterState {
     }
 }
 
-/// Why the log does not begin anew.
+/// Why the log may not be restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Majority {
-    /// It can decide as it is.
+    /// A majority is reachable, so the log still works.
     #[error("most voters answer")]
     Answers,
-    /// It could, if all that are silent came back.
+    /// There would be a majority if the silent voters returned.
     #[error("most voters may come back")]
     MayComeBack,
 }
 
-/// Whether the log may begin anew, as its voters stand.
-///
-/// # Errors
-///
-/// See [`Majority`].
+/// Checks whether the log may be restarted, given the states of its voters.
 pub fn may_begin_anew(voters: &[VoterState]) -> Result<(), Majority> {
     let is_majority = |count: usize| count > voters.len() / 2;
     let silent = voters.iter().filter(|state| **state == VoterState::Silent).count();
@@ -63,8 +59,8 @@ pub fn may_begin_anew(voters: &[VoterState]) -> Result<(), Majority> {
 }
 
 impl LogGroup {
-    /// The log as it begins anew with `id` as its only voter. `state` is all that is known. A
-    /// member that has a part of the old log takes this for a later one.
+    /// Returns a restarted log with `id` as its only voter and `state` as its snapshot. Members
+    /// that hold part of the old log see it as more recent.
     #[must_use]
     pub fn anew(&self, id: u64, state: Bytes) -> Stored {
         let (index, term) = (self.last().saturating_add(LEAP), self.term().saturating_add(LEAP));

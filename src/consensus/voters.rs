@@ -1,5 +1,5 @@
-//! Who of the members shall vote: one step at a time toward as many voters as are useful, all of
-//! them members that are there.
+//! Chooses which members vote. The electorate moves one change at a time toward the right number of
+//! voters, all of them reachable.
 
 use std::collections::BTreeMap;
 
@@ -11,28 +11,27 @@ pub const VOTERS_MAX: usize = 5;
 /// What is known of a member of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// It can be reached, or could be lately.
+    /// The member is reachable, or was recently.
     pub is_there: bool,
-    /// It has all that is agreed on.
+    /// The member has all committed entries.
     pub has_caught_up: bool,
-    /// It is not about to leave.
+    /// The member is not about to leave.
     pub stays: bool,
 }
 
-/// The next change of the electorate; `None`: it is as it should be, or no member can be promoted
-/// now. `members` are the numbers of the cluster's members, `leader` is the one who decides.
+/// Returns the next change of the electorate, or `None` if none is needed or no member can be
+/// promoted now. `members` holds the cluster's members by their ids in the log.
 ///
-/// 1. Numbers that belong to no member any more leave, voters first: a lost disk must not count.
-/// 2. Every member takes part, to begin with as a learner.
-/// 3. As long as there are too few voters, or one of them is gone, a learner that is there and has
-///    caught up is promoted.
-/// 4. Then, if there are too many, one that is gone is demoted; else any but the leader.
+/// 1. Ids that belong to no member are removed, voters first, because a lost disk must not count.
+/// 2. Every member is added, at first as a learner.
+/// 3. While too few voters are reachable, a reachable learner that has caught up is promoted.
+/// 4. If there are then too many voters, an absent one is demoted, or else any but the leader.
 ///
 /// A leaving member counts as absent and fills no voter's seat. So it has lost its vote by the time
 /// it leaves. A leader that is about to leave hands the lead to another member first.
 pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, leader: u64) -> Option<MemberChange> {
     let change = |member: u64, rank: Rank| Some(MemberChange { member, rank });
-    // The last voter cannot leave, and the leader sees to it that others vote before.
+    // The last voter cannot be removed, so the leader stays until others vote.
     let is_over = |member: &u64| !members.contains_key(member) && *member != leader;
     if let Some(over) = electorate.voters.iter().chain(&electorate.learners).copied().find(is_over) {
         return change(over, Rank::None);
@@ -44,8 +43,7 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
     let is_there =
         |member: &u64| stays(member) && (*member == leader || members.get(member).is_some_and(|known| known.is_there));
     let there = electorate.voters.iter().filter(|voter| is_there(voter)).count();
-    // A leader that is about to leave votes as long as it leads, and fills no seat of those that
-    // stay.
+    // A leaving leader votes as long as it leads, but fills none of the staying members' seats.
     let beside = usize::from(!stays(&leader));
     let staying = members.values().filter(|known| known.stays).count();
     let wanted = wanted_voters(staying.max(1)).min(VOTERS_MAX - beside);
@@ -64,8 +62,8 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
     None
 }
 
-/// An even number of voters survives no more losses than one fewer; two are better than one, for
-/// then one loss loses no decision.
+/// An even number of voters tolerates no more failures than one voter fewer. Two are still better
+/// than one, because then one lost disk loses no committed entry.
 fn wanted_voters(members: usize) -> usize {
     match members.min(VOTERS_MAX) {
         4 => 3,
@@ -79,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// Applies changes until there are none, or too many were needed.
+    /// Applies changes until none is left. Panics if that takes too many.
     fn settle(electorate: &mut Electorate, members: &BTreeMap<u64, Candidate>, leader: u64) -> usize {
         for step in 0..200 {
             let Some(MemberChange { member, rank }) = next_change(electorate, members, leader) else { return step };
@@ -99,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_settles_with_every_member_in_and_enough_voters_that_are_there(
+        fn the_electorate_settles_with_all_members_and_enough_reachable_voters(
             there in prop::collection::vec(any::<(bool, bool)>(), 1..12),
             voters in prop::collection::btree_set(0_u64..15, 1..8),
             learners in prop::collection::btree_set(0_u64..15, 0..8),
@@ -128,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_not_caught_up_is_not_promoted() {
+    fn a_learner_that_has_not_caught_up_is_not_promoted() {
         let slow = Candidate { is_there: true, has_caught_up: false, stays: true };
         let members = BTreeMap::from([(1, Candidate { has_caught_up: true, ..slow }), (2, slow)]);
         let electorate = Electorate { voters: vec![1], learners: vec![2] };

@@ -1,9 +1,9 @@
-//! Which items of a table a scan or query wants, by their key bytes, and in which order.
+//! The range of keys that a scan or query reads, and its direction.
 //!
 //! ```text
-//!   prefix     those of a partition key, or the beginning of a sort key behind it; empty: the
+//!   prefix     a partition key, optionally followed by the start of a sort key; empty for the
 //!              whole table
-//!   from, to   bounds within
+//!   from, to   bounds within the prefix
 //! ```
 
 use std::ops::Bound;
@@ -17,30 +17,30 @@ use super::ring::PartitionId;
 /// A range of the keys of a table, as `item::Key` orders their bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
-    /// What all of them begin with.
+    /// The common prefix of the keys.
     pub prefix: Bytes,
-    /// The least of them.
+    /// The lower bound.
     pub from: Bound<Bytes>,
-    /// The greatest of them.
+    /// The upper bound.
     pub to: Bound<Bytes>,
-    /// Whether the greatest comes first.
+    /// Whether the keys are read in descending order.
     pub descends: bool,
 }
 
 impl Default for KeyRange {
-    /// All keys, from the least.
+    /// All keys, in ascending order.
     fn default() -> Self {
         Self::prefix(Bytes::new())
     }
 }
 
 impl KeyRange {
-    /// The keys that begin with these bytes, from the least.
+    /// The keys with this prefix, in ascending order.
     pub fn prefix(prefix: impl Into<Bytes>) -> Self {
         Self { prefix: prefix.into(), from: Bound::Unbounded, to: Bound::Unbounded, descends: false }
     }
 
-    /// What is left of it in the order in which it is gone through, once `last` has been seen.
+    /// Returns the rest of the range after `last`, in the range's direction.
     #[must_use]
     pub fn after(self, last: Bytes) -> Self {
         if self.descends {
@@ -50,14 +50,14 @@ impl KeyRange {
         }
     }
 
-    /// The same range as storage keys of a table in one partition: prefix, least and greatest.
+    /// Converts the range to the storage keys of a table in one partition.
     pub fn in_storage(&self, partition: PartitionId, table: &str) -> StorageRange {
         let place = |key: &Bytes| RecordKey::new(partition, table, key).as_bytes().clone();
         let bound = |bound: &Bound<Bytes>| bound.as_ref().map(place);
         StorageRange { prefix: place(&self.prefix), from: bound(&self.from), to: bound(&self.to) }
     }
 
-    /// Of two places up to which replicas have looked, the one that comes first.
+    /// Returns the position that comes first in the range's direction.
     pub fn nearer<K: Ord>(&self, one: K, other: K) -> K {
         if self.descends { one.max(other) } else { one.min(other) }
     }
@@ -71,11 +71,11 @@ impl KeyRange {
 /// A [`KeyRange`] as storage keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageRange {
-    /// What all of them begin with.
+    /// The common prefix of the keys.
     pub prefix: Bytes,
-    /// The least of them.
+    /// The lower bound.
     pub from: Bound<Bytes>,
-    /// The greatest of them.
+    /// The upper bound.
     pub to: Bound<Bytes>,
 }
 
@@ -85,7 +85,7 @@ mod tests {
     use crate::dynamo::ring::PartitionId;
 
     #[test]
-    fn what_is_left_lies_behind_what_was_seen_in_either_order() {
+    fn the_rest_of_a_range_follows_the_last_key_in_either_direction() {
         let up = KeyRange::prefix("a").after("ab".into());
         assert_eq!((up.from, up.to), (Bound::Excluded("ab".into()), Bound::Unbounded));
         let down = KeyRange { descends: true, ..KeyRange::prefix("a") }.after("ab".into());

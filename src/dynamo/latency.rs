@@ -1,28 +1,26 @@
-//! Counts of how long things took, in buckets of about an eighth of their value, and quantiles of
-//! them.
+//! Latency histograms and their quantiles. A bucket is about an eighth of its value wide.
 //!
 //! ```text
 //!  µs   0 1 2 .. 7 | 8 9 .. 15 | 16-17 18-19 .. 30-31 | 32-35 ..   eight buckets for each doubling
 //! ```
 //!
-//! Two sets of counts, one taken later, differ by what happened between: so a reader has a window
-//! without a clock in the writer's way.
+//! Subtracting an earlier reading from a later one gives the histogram of the time between. So
+//! readers get a time window, and writers need no clock for it.
 
 use std::time::Duration;
 
-/// Buckets for each doubling: a quantile is at most an eighth too high.
+/// Eight buckets per doubling, so a quantile is at most an eighth too high.
 const PER_DOUBLING_BITS: u32 = 3;
 
 /// Everything from 2^26 µs, about a minute, on shares the last bucket.
 const DOUBLINGS: usize = 26;
 
-/// How many buckets there are.
 pub const BUCKETS: usize = (DOUBLINGS - 1) << PER_DOUBLING_BITS;
 
-/// The bucket that counts things which took so long.
+/// Returns the bucket for a duration.
 pub fn bucket_of(took: Duration) -> usize {
     let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-    // How many bits stand behind the leading ones that choose the bucket.
+    // The number of bits below the leading bits that choose the bucket.
     let Some(shift) = (u64::BITS - micros.leading_zeros()).checked_sub(PER_DOUBLING_BITS + 1) else {
         return micros as usize;
     };
@@ -37,7 +35,7 @@ fn upper_bound_s(bucket: usize) -> f64 {
     ((leading as u64 + 1) << doublings) as f64 / 1e6
 }
 
-/// How often each bucket was met.
+/// The number of samples in each bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LatencyCounts([u64; BUCKETS]);
 
@@ -48,24 +46,22 @@ impl Default for LatencyCounts {
 }
 
 impl LatencyCounts {
-    /// The counts that `of` tells for each bucket.
+    /// Builds a histogram by calling `of` for each bucket.
     pub fn read(of: impl FnMut(usize) -> u64) -> Self {
         Self(std::array::from_fn(of))
     }
 
-    /// What came since the `earlier` ones were taken.
+    /// Returns the samples added since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self::read(|bucket| self.0[bucket].saturating_sub(earlier.0[bucket]))
     }
 
-    /// How many were counted.
     pub fn total(&self) -> u64 {
         self.0.iter().sum()
     }
 
-    /// The time, in seconds, that a share of `q` (0..=1) did not exceed; `None` where nothing was
-    /// counted.
+    /// Returns the `q` quantile (0..=1) in seconds, or `None` if there are no samples.
     pub fn quantile_s(&self, q: f64) -> Option<f64> {
         let wanted = (self.total() as f64 * q).ceil().max(1.0);
         let mut seen = 0;
@@ -77,28 +73,28 @@ impl LatencyCounts {
     }
 }
 
-/// How long the requests of a process took, reads and writes apart: together, slow writes would
-/// hide what happens to quick reads.
+/// The request latencies of a process. Reads and writes are separate, because slow writes would
+/// hide changes in quick reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Served {
-    /// Of gets.
+    /// Gets.
     pub reads: LatencyCounts,
-    /// Of puts and deletes.
+    /// Puts and deletes.
     pub writes: LatencyCounts,
 }
 
-/// A quantile of reads and of writes, in seconds; `None` where there were hardly any.
+/// A quantile of reads and of writes, in seconds. `None` if there are too few samples.
 pub type Latencies = [Option<f64>; 2];
 
 impl Served {
-    /// What came since the `earlier` ones were taken.
+    /// Returns the samples added since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self { reads: self.reads.since(&earlier.reads), writes: self.writes.since(&earlier.writes) }
     }
 
-    /// The times that a share of `q` (0..=1) of each did not exceed, where there were at least
-    /// `least` of them.
+    /// Returns the `q` quantile (0..=1) of reads and of writes, each only if it has at least
+    /// `least` samples.
     #[must_use]
     pub fn quantiles_s(&self, q: f64, least: u64) -> Latencies {
         [&self.reads, &self.writes].map(|counts| counts.quantile_s(q).filter(|_| counts.total() >= least))

@@ -1,4 +1,4 @@
-//! LAYER 0. The Dynamo paper as values: no actor, no I/O, no clock, no randomness of its own.
+//! The Dynamo paper as pure logic, without actors, I/O, clocks or randomness of its own.
 
 pub mod anti_entropy;
 pub mod failure_detection;
@@ -17,7 +17,7 @@ pub mod tombstones;
 pub mod versions;
 mod words;
 
-// Where programs of 0.1.0 find them.
+// The paths that programs written against 0.1.0 import.
 #[doc(hidden)]
 pub use anti_entropy::{exchange, merkle, pace, tree_log, tree_recovery};
 #[doc(hidden)]

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name, in bytes: that of a DNS label, so that a name can be a host name too.
+/// The length limit of a DNS label, so that a name can also be a host name.
 pub const NODE_ID_MAX_BYTES: usize = 63;
 
 /// The name of a member, unique in its cluster: 1 to 63 characters of `a-z`, `0-9` and `-`.
 ///
-/// A clone shares the text. The order is that of the bytes, the same on every node.
+/// Clones share the text. Names are ordered by their bytes, the same on every node.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId(Arc<str>);
 
-/// Why a text is no [`NodeId`].
+/// Why a text is not a valid [`NodeId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodeIdError {
     /// The text is empty.
@@ -34,13 +34,13 @@ pub enum NodeIdError {
     Character {
         /// The first offending character.
         found: char,
-        /// Where it stands, in bytes from the start.
+        /// Its byte offset.
         at_byte: usize,
     },
 }
 
 impl NodeId {
-    /// Takes the name if it is one.
+    /// Validates the name.
     pub fn new(name: &str) -> Result<Self, NodeIdError> {
         if name.is_empty() {
             return Err(NodeIdError::Empty);

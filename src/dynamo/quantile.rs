@@ -1,13 +1,12 @@
-//! An estimate of a quantile of a stream, in constant memory, that follows changes.
+//! Estimates a quantile of a stream in constant memory, and adapts when the stream changes.
 //!
-//! Each sample moves the estimate up by `step * q` when it lies above and down by `step * (1 - q)`
-//! when it lies below; at rest a share of `q` of the samples lies below. The step is a share of the
-//! estimate, so that microseconds and seconds are followed alike.
+//! A sample above the estimate moves it up by `step * q`, and one below moves it down by
+//! `step * (1 - q)`. So in equilibrium a share of `q` of the samples lies below it. The step is
+//! relative to the estimate, so it works for microseconds and seconds alike.
 
 /// How far one sample moves the estimate, as a share of it.
 const STEP: f64 = 0.05;
 
-/// The estimate.
 #[derive(Clone, Copy, Debug)]
 pub struct Quantile {
     q: f64,
@@ -21,13 +20,11 @@ impl Quantile {
         Self { q, estimate: first.max(least), least }
     }
 
-    /// Takes one sample.
     pub fn record(&mut self, sample: f64) {
         let toward = if sample > self.estimate { self.q } else { self.q - 1.0 };
         self.estimate = (self.estimate * (1.0 + STEP * toward)).max(self.least);
     }
 
-    /// The estimate.
     pub fn estimate(&self) -> f64 {
         self.estimate
     }

@@ -1,16 +1,16 @@
-//! N, R and W, and the counting of replies until a verdict is certain.
+//! Counts the replies to a read or write until it is certain whether the quorum is met.
 //!
 //! ```text
 //!  Quorum       the three numbers, checked
 //!  WriteTally   record(replica, outcome) -> Pending | Reached | Failed   until W acknowledgements
-//!               replace(replica, spares) -> the spare to ask instead     where a stand-in is full
+//!               replace(replica, spares) -> the spare to ask instead     if a fallback is full
 //!  ReadTally    ask() -> the next replica to ask                         until R answers
 //!               record(replica, outcome)
 //!               merged(), stale_replicas()
 //! ```
 //!
-//! A verdict, once reached, stays: whatever arrives later, in whatever order and however often,
-//! changes nothing but the record of who holds what. No replica counts twice.
+//! A verdict is final. Later replies, in any order and with any duplicates, only update the record
+//! of which replica holds what. No replica counts twice.
 
 pub use crate::dynamo::replicas::copies::{Quorum, QuorumError, Quorums};
 
@@ -18,57 +18,56 @@ use super::node_id::NodeId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role, WritingToo};
 use crate::dynamo::versions::siblings::Siblings;
 
-/// What is known of a request after a reply.
+/// The state of a request after a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Wait for more replies.
     Pending,
     /// The quorum is met.
     Reached,
-    /// The replies still to come cannot meet it any more.
+    /// The outstanding replies cannot meet the quorum.
     Failed,
 }
 
-/// What came of asking one replica.
+/// The state of the request to one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Asked<T, E> {
+enum ReplicaState<T, E> {
     NotYet,
     Waiting,
     Answered(T),
     Failed(E),
 }
 
-/// Counts the acknowledgements of one write. A replica is named by its place in the list that was
-/// asked.
+/// Counts the acknowledgements of one write. Replicas are identified by their index in the
+/// preference list.
 #[derive(Clone, Debug)]
 pub struct WriteTally<E> {
     needed: usize,
-    /// While the partition moves: which of the places count by the other ring, and how many of
-    /// those must acknowledge.
+    /// The additional quorum in the other ring, while the partition moves.
     also: Option<WritingToo>,
-    /// So many of the places count by the ring for reads.
+    /// The number of leading replicas that belong to the ring for reads.
     reading: usize,
-    places: Vec<Place<E>>,
+    places: Vec<WriteSlot<E>>,
     verdict: Verdict,
-    /// Spares that were asked instead of a stand-in, each with the place that it took.
+    /// Spares that replaced a fallback, each with the index that it took over.
     replaced: Vec<(usize, NodeId)>,
 }
 
 #[derive(Clone, Debug)]
-struct Place<E> {
+struct WriteSlot<E> {
     /// Whether its acknowledgement counts toward W.
     counts: bool,
     is_stand_in: bool,
-    asked: Asked<(), E>,
+    asked: ReplicaState<(), E>,
 }
 
 impl<E: Clone> WriteTally<E> {
-    /// All of `replicas` have been asked; `w` of them must acknowledge. A fallback's
-    /// acknowledgement counts only when `sloppy`.
+    /// Starts a tally for a write sent to all `replicas`, of which `w` must acknowledge. A fallback
+    /// counts only if `sloppy`.
     pub fn new(w: usize, sloppy: bool, replicas: &[Replica]) -> Self {
         let place = |replica: &Replica| {
             let is_stand_in = replica.role != Role::Primary;
-            Place { counts: sloppy || !is_stand_in, is_stand_in, asked: Asked::Waiting }
+            WriteSlot { counts: sloppy || !is_stand_in, is_stand_in, asked: ReplicaState::Waiting }
         };
         let places = replicas.iter().map(place).collect();
         let reading = replicas.len();
@@ -78,8 +77,8 @@ impl<E: Clone> WriteTally<E> {
         tally
     }
 
-    /// All replicas of the list have been asked; `w` of those by the ring for reads must
-    /// acknowledge, and while the partition moves a quorum of the others as well.
+    /// Starts a tally for a write sent to the whole list. It needs `w` acknowledgements in the ring
+    /// for reads and, while the partition moves, a quorum in the other ring too.
     pub fn of_list(w: usize, sloppy: bool, list: &PreferenceList) -> Self {
         let mut tally = Self::new(w, sloppy, list.replicas());
         tally.reading = list.reading().len();
@@ -89,23 +88,23 @@ impl<E: Clone> WriteTally<E> {
         tally
     }
 
-    /// Takes one reply. Only a replica's first reply counts.
+    /// Records a reply. Only a replica's first reply counts.
     pub fn record(&mut self, at: usize, outcome: Result<(), E>) -> Verdict {
         if let Some(place) = self.places.get_mut(at)
-            && matches!(place.asked, Asked::Waiting)
+            && matches!(place.asked, ReplicaState::Waiting)
         {
-            place.asked = outcome.map_or_else(Asked::Failed, Asked::Answered);
+            place.asked = outcome.map_or_else(ReplicaState::Failed, ReplicaState::Answered);
             self.judge();
         }
         self.verdict
     }
 
-    /// The stand-in at this place has no room: the spare to ask instead, the first that this write
-    /// has not asked. The place belongs to the stand-in until it answers too. `None`: a primary
-    /// holds the place, or its answer is known, or no spare is left; record the refusal then.
+    /// Returns the next unused spare to replace the fallback at `at`, which is full. The index
+    /// stays pending until the spare replies. Returns `None` if the replica is a primary or has
+    /// replied, or if no spare is left. The caller then records the refusal.
     pub fn replace<'a>(&mut self, at: usize, spares: &'a [NodeId]) -> Option<&'a NodeId> {
         let place = self.places.get(at)?;
-        if !place.is_stand_in || !matches!(place.asked, Asked::Waiting) {
+        if !place.is_stand_in || !matches!(place.asked, ReplicaState::Waiting) {
             return None;
         }
         let spare = spares.get(self.replaced.len())?;
@@ -113,36 +112,35 @@ impl<E: Clone> WriteTally<E> {
         Some(spare)
     }
 
-    /// The spare that holds this place now; `None`: whom the list names.
+    /// Returns the spare that now holds this index, or `None` if the listed replica still does.
     pub fn replacement(&self, at: usize) -> Option<&NodeId> {
         self.replaced.iter().rfind(|(place, _)| *place == at).map(|(_, spare)| spare)
     }
 
-    /// What is known so far.
     pub fn verdict(&self) -> Verdict {
         self.verdict
     }
 
-    /// How many acknowledgements count.
+    /// Returns the number of acknowledgements that count toward W.
     pub fn acknowledged(&self) -> usize {
-        self.count(|asked| matches!(asked, Asked::Answered(())))
+        self.count(|asked| matches!(asked, ReplicaState::Answered(())))
     }
 
-    /// The places of the replicas that failed, and why.
+    /// Returns the index and error of each replica that failed.
     pub fn failures(&self) -> impl Iterator<Item = (usize, &E)> {
         self.places.iter().enumerate().filter_map(|(at, place)| match &place.asked {
-            Asked::Failed(error) => Some((at, error)),
+            ReplicaState::Failed(error) => Some((at, error)),
             _ => None,
         })
     }
 
-    /// The places of the replicas that have not answered.
+    /// Returns the indexes of the replicas that have not replied.
     pub fn outstanding(&self) -> impl Iterator<Item = usize> {
-        let waits = |place: &Place<E>| matches!(place.asked, Asked::Waiting);
+        let waits = |place: &WriteSlot<E>| matches!(place.asked, ReplicaState::Waiting);
         self.places.iter().enumerate().filter(move |(_, place)| waits(place)).map(|(at, _)| at)
     }
 
-    fn count(&self, which: impl Fn(&Asked<(), E>) -> bool) -> usize {
+    fn count(&self, which: impl Fn(&ReplicaState<(), E>) -> bool) -> usize {
         count(self.places.iter().take(self.reading), which)
     }
 
@@ -163,13 +161,13 @@ impl<E: Clone> WriteTally<E> {
     }
 }
 
-fn count<'a, E: 'a>(places: impl Iterator<Item = &'a Place<E>>, which: impl Fn(&Asked<(), E>) -> bool) -> usize {
+fn count<'a, E: 'a>(places: impl Iterator<Item = &'a WriteSlot<E>>, which: impl Fn(&ReplicaState<(), E>) -> bool) -> usize {
     places.filter(|place| place.counts && which(&place.asked)).count()
 }
 
-fn judged<'a, E: 'a>(places: impl Iterator<Item = &'a Place<E>> + Clone, needed: usize) -> Verdict {
-    let acknowledged = count(places.clone(), |asked| matches!(asked, Asked::Answered(())));
-    let waiting = count(places, |asked| matches!(asked, Asked::Waiting));
+fn judged<'a, E: 'a>(places: impl Iterator<Item = &'a WriteSlot<E>> + Clone, needed: usize) -> Verdict {
+    let acknowledged = count(places.clone(), |asked| matches!(asked, ReplicaState::Answered(())));
+    let waiting = count(places, |asked| matches!(asked, ReplicaState::Waiting));
     if acknowledged >= needed {
         Verdict::Reached
     } else if acknowledged + waiting < needed {
@@ -179,23 +177,22 @@ fn judged<'a, E: 'a>(places: impl Iterator<Item = &'a Place<E>> + Clone, needed:
     }
 }
 
-/// Decides whom a read asks, and keeps the answers. `T` is what one replica answers.
+/// Chooses the replicas that a read asks, and collects their replies of type `T`.
 #[derive(Clone, Debug)]
 pub struct ReadTally<T, E> {
     needed: usize,
-    asked: Vec<Asked<T, E>>,
+    asked: Vec<ReplicaState<T, E>>,
     verdict: Verdict,
 }
 
 impl<T: Clone, E: Clone> ReadTally<T, E> {
-    /// A read that needs `r` answers from a list of `replicas` replicas, none of which has been
-    /// asked.
+    /// Starts a tally for a read that needs `r` replies from `replicas` replicas, none asked yet.
     pub fn new(r: usize, replicas: usize) -> Self {
         let verdict = if replicas < r { Verdict::Failed } else { Verdict::Pending };
-        Self { needed: r, asked: vec![Asked::NotYet; replicas], verdict }
+        Self { needed: r, asked: vec![ReplicaState::NotYet; replicas], verdict }
     }
 
-    /// The next replica worth asking so that R answers can come in, if one is still needed.
+    /// Returns the next replica to ask, if more are needed to get R replies.
     ///
     /// Call until it returns `None`, at the start and after each failure.
     pub fn ask(&mut self) -> Option<usize> {
@@ -207,58 +204,57 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
 
     /// Whether some replica has not been asked.
     pub fn can_ask_another(&self) -> bool {
-        self.asked.iter().any(|asked| matches!(asked, Asked::NotYet))
+        self.asked.iter().any(|asked| matches!(asked, ReplicaState::NotYet))
     }
 
-    /// One more replica than needed: a hedge against those that are slow.
+    /// Returns one more replica than needed, as a hedge against slow ones.
     pub fn ask_another(&mut self) -> Option<usize> {
-        let at = self.asked.iter().position(|asked| matches!(asked, Asked::NotYet))?;
-        self.asked[at] = Asked::Waiting;
+        let at = self.asked.iter().position(|asked| matches!(asked, ReplicaState::NotYet))?;
+        self.asked[at] = ReplicaState::Waiting;
         Some(at)
     }
 
-    /// Takes one answer; "I hold nothing" is an answer with empty siblings. Only a replica's first
-    /// answer counts.
+    /// Records a reply. A replica without the key replies with empty siblings. Only a replica's
+    /// first reply counts.
     pub fn record(&mut self, at: usize, outcome: Result<T, E>) -> Verdict {
-        if matches!(self.asked.get(at), Some(Asked::Waiting)) {
-            self.asked[at] = outcome.map_or_else(Asked::Failed, Asked::Answered);
+        if matches!(self.asked.get(at), Some(ReplicaState::Waiting)) {
+            self.asked[at] = outcome.map_or_else(ReplicaState::Failed, ReplicaState::Answered);
             self.judge();
         }
         self.verdict
     }
 
-    /// What is known so far.
     pub fn verdict(&self) -> Verdict {
         self.verdict
     }
 
     /// How many have answered.
     pub fn answered(&self) -> usize {
-        self.asked.iter().filter(|asked| matches!(asked, Asked::Answered(_))).count()
+        self.asked.iter().filter(|asked| matches!(asked, ReplicaState::Answered(_))).count()
     }
 
     /// How many have been asked and not answered.
     pub fn waiting(&self) -> usize {
-        self.asked.iter().filter(|asked| matches!(asked, Asked::Waiting)).count()
+        self.asked.iter().filter(|asked| matches!(asked, ReplicaState::Waiting)).count()
     }
 
-    /// The places of the replicas that failed, and why.
+    /// Returns the index and error of each replica that failed.
     pub fn failures(&self) -> impl Iterator<Item = (usize, &E)> {
         self.asked.iter().enumerate().filter_map(|(at, asked)| match asked {
-            Asked::Failed(error) => Some((at, error)),
+            ReplicaState::Failed(error) => Some((at, error)),
             _ => None,
         })
     }
 
-    /// The places of the replicas that were asked and have not answered.
+    /// Returns the indexes of the replicas that were asked and have not replied.
     pub fn silent(&self) -> impl Iterator<Item = usize> {
-        self.asked.iter().enumerate().filter(|(_, asked)| matches!(asked, Asked::Waiting)).map(|(at, _)| at)
+        self.asked.iter().enumerate().filter(|(_, asked)| matches!(asked, ReplicaState::Waiting)).map(|(at, _)| at)
     }
 
-    /// The answers so far, with the places of those who gave them.
+    /// Returns the replies so far, each with its replica's index.
     pub fn answers(&self) -> impl Iterator<Item = (usize, &T)> {
         self.asked.iter().enumerate().filter_map(|(at, asked)| match asked {
-            Asked::Answered(siblings) => Some((at, siblings)),
+            ReplicaState::Answered(siblings) => Some((at, siblings)),
             _ => None,
         })
     }
@@ -267,7 +263,7 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
         if self.verdict != Verdict::Pending {
             return;
         }
-        let failed = self.asked.iter().filter(|asked| matches!(asked, Asked::Failed(_))).count();
+        let failed = self.asked.iter().filter(|asked| matches!(asked, ReplicaState::Failed(_))).count();
         if self.answered() >= self.needed {
             self.verdict = Verdict::Reached;
         } else if self.asked.len() - failed < self.needed {
@@ -277,7 +273,7 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
 }
 
 impl<E: Clone> ReadTally<Siblings, E> {
-    /// All that the answers so far know together.
+    /// Returns the merge of all replies so far.
     pub fn merged(&self) -> Siblings {
         let mut answers = self.answers().map(|(_, siblings)| siblings);
         let mut merged = answers.next().cloned().unwrap_or_default();
@@ -285,13 +281,13 @@ impl<E: Clone> ReadTally<Siblings, E> {
         merged
     }
 
-    /// What the answers say, if all say the same; else the tally as it is.
+    /// Returns the common reply if all replies are equal, and otherwise the unchanged tally.
     pub fn unanimous(self) -> Result<Siblings, Self> {
         let first = self.answers().next().map(|(_, siblings)| siblings);
         if self.answers().any(|(_, siblings)| Some(siblings) != first) {
             return Err(self);
         }
-        let answered = |asked| if let Asked::Answered(siblings) = asked { Some(siblings) } else { None };
+        let answered = |asked| if let ReplicaState::Answered(siblings) = asked { Some(siblings) } else { None };
         Ok(self.asked.into_iter().find_map(answered).unwrap_or_default())
     }
 
@@ -353,7 +349,7 @@ mod tests {
         assert_eq!(quorum.in_cluster_of(30), quorum);
     }
 
-    /// A permutation of replies in which some arrive twice: (place, whether it succeeded).
+    /// Whether each replica succeeds, and an order of replies in which some arrive twice.
     fn arrivals(count: usize) -> impl Strategy<Value = (Vec<bool>, Vec<usize>)> {
         let outcomes = prop::collection::vec(any::<bool>(), count);
         let order = prop::collection::vec(0..count, 0..count)
@@ -379,8 +375,8 @@ mod tests {
             prop_assert_eq!(tally.verdict(), if counted >= w { Verdict::Reached } else { Verdict::Failed });
         }
 
-        /// However many stand-ins have no room: each spare is asked once, for one place; a place
-        /// counts once, for the node that holds it at last.
+        /// However many fallbacks are full, each spare is asked once, for one index. Each index
+        /// counts once, for the last node that holds it.
         #[test]
         fn spares_take_the_places_of_stand_ins_that_are_full(
             stand_ins in prop::collection::vec(any::<bool>(), 1..6), has_room in prop::collection::vec(any::<bool>(), 10),
@@ -418,8 +414,8 @@ mod tests {
         ) {
             let mut tally: ReadTally<Siblings, ()> = ReadTally::new(r, outcomes.len());
             let mut asked = std::collections::BTreeSet::new();
-            // Replies arrive in the given order as far as the replica has been asked; each failure
-            // makes room for the next question.
+            // Replicas that were asked reply in the given order. Each failure allows another
+            // request.
             for _ in 0..outcomes.len() + 1 {
                 while let Some(at) = tally.ask() {
                     prop_assert!(asked.insert(at), "asked twice");

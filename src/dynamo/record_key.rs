@@ -1,4 +1,4 @@
-//! Where a record lives: partition, table and key as one byte string, which is its storage key.
+//! A record's storage key: partition, table and key in one byte string.
 //!
 //! ```text
 //!  +-----------------+-----------+---+------------------------+
@@ -6,7 +6,7 @@
 //!  +-----------------+-----------+---+------------------------+
 //! ```
 //!
-//! Partition first, so that a partition is one contiguous range: it can be scanned, moved and
+//! The partition comes first, so that it is one contiguous range that can be scanned, moved and
 //! dropped as a whole.
 
 use std::fmt;
@@ -25,7 +25,7 @@ const PARTITION_BYTES: usize = 4;
 #[serde(try_from = "Bytes", into = "Bytes")]
 pub struct RecordKey(Bytes);
 
-/// The bytes are not a record key: no peer of this version sends them.
+/// The bytes are not a record key. No peer of this version sends such bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a record key: partition, table and key are not all there")]
 pub struct RecordKeyError;
@@ -40,9 +40,9 @@ impl RecordKey {
         Self(bytes.into())
     }
 
-    /// Joins table and key in one go, and puts in front the partition that `partition_of` finds for
-    /// the bytes of the partition key. `append_key` appends the key's bytes, about `key_bytes` of
-    /// them, and says how many are those of the partition key.
+    /// Builds the key in one allocation. `append_key` appends about `key_bytes` bytes of key and
+    /// returns the length of the partition key within them. `partition_of` maps that partition key
+    /// to its partition.
     pub fn placed(
         table: &str,
         key_bytes: usize,
@@ -58,13 +58,12 @@ impl RecordKey {
         Self(bytes.into())
     }
 
-    /// The partition it belongs to.
     pub fn partition(&self) -> PartitionId {
         let (partition, _) = self.0.split_first_chunk::<PARTITION_BYTES>().unwrap_or((&[0; PARTITION_BYTES], &[]));
         PartitionId(u32::from_be_bytes(*partition))
     }
 
-    /// The table's name; empty where the bytes are not text.
+    /// Returns the table's name, or an empty string if it is not UTF-8.
     pub fn table(&self) -> &str {
         let rest = &self.0[PARTITION_BYTES..];
         let end = rest.iter().position(|byte| *byte == TABLE_END).unwrap_or(0);

@@ -1,7 +1,7 @@
-//! Dots and spans as bytes: their numbers one after the other, eight bytes each, little endian.
+//! Serializes dots and spans as consecutive little-endian 64-bit words.
 //!
-//! They are in every message and every record, several at a time. As structures of numbers they
-//! would cost more to write and to read than everything else beside the value itself.
+//! Every message and record holds several of them. As serde structs they would cost more to encode
+//! and decode than everything else except the value.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,11 +9,9 @@ use std::marker::PhantomData;
 use serde::de::{Error, Visitor};
 use serde::{Deserializer, Serializer};
 
-/// A value of `N` numbers.
+/// A value that consists of `N` 64-bit words.
 pub(super) trait Words<const N: usize>: Sized {
-    /// Its numbers.
     fn to_words(&self) -> [u64; N];
-    /// The value that has these numbers.
     fn from_words(words: [u64; N]) -> Self;
 }
 

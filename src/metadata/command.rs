@@ -1,4 +1,4 @@
-//! What can be asked of the metadata, and why it is refused.
+//! The commands that change the metadata.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,10 +7,10 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{SettingChange, TableBinding, TableName, TableSchema};
 
-/// What shall become of a table's R or W.
+/// How to change a table's N, R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QuorumChoice {
-    /// As it is.
+    /// Keep the current value.
     #[default]
     Keep,
     /// The cluster's default.
@@ -29,12 +29,11 @@ impl QuorumChoice {
     }
 }
 
-/// What is to be altered of a table.
+/// A change of a table's N, R and W.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alteration {
-    /// The table.
     pub table: TableName,
-    /// How many replicas each item has. Another number moves partitions.
+    /// How many replicas each item has. Changing it moves partitions.
     pub n: QuorumChoice,
     /// How many replicas a read waits for.
     pub r: QuorumChoice,
@@ -50,21 +49,19 @@ pub enum TableChange {
     Create(TableSchema),
     /// Alters N, R and W.
     Alter(Alteration),
-    /// Changes what the DynamoDB API says of a table.
+    /// Changes the table's DynamoDB settings.
     Configure {
-        /// The table.
         table: TableName,
-        /// The changes: all are made, or none.
+        /// The changes, which are applied atomically.
         changes: Vec<SettingChange>,
     },
     /// Drops a table with all its items.
     Drop {
-        /// The table.
         table: TableName,
     },
     /// Makes all of these changes, or none.
     Guarded {
-        /// Unless each of these holds, the change is refused as one of a missing table.
+        /// Each of these must hold, or the change is refused with `NoSuchTable`.
         bindings: Vec<TableBinding>,
         /// The changes, in order.
         changes: Vec<TableChange>,
@@ -72,7 +69,7 @@ pub enum TableChange {
 }
 
 impl TableChange {
-    /// Changes the settings of this very table, and never those of a later one with its name.
+    /// Changes the settings of exactly this table, never of a later one with the same name.
     #[must_use]
     pub fn configure_bound(table: &TableSchema, changes: Vec<SettingChange>) -> Self {
         let changes = vec![Self::Configure { table: table.name.clone(), changes }];
@@ -80,59 +77,53 @@ impl TableChange {
     }
 }
 
-/// One change of who belongs to the cluster and who owns what.
+/// One change of the cluster's membership or ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RingChange {
-    /// A change waits to be committed from now on.
+    /// Stages a change for the next commit.
     Stage(StagedChange),
-    /// What waits is forgotten.
+    /// Discards the staged changes.
     Abort,
-    /// What waits is done: partitions begin to move.
+    /// Commits the staged changes, so that partitions begin to move.
     Commit {
         /// The revision of the metadata in which this was planned.
         planned_at: u64,
-        /// The owners in the next ring, as places among its members by name.
+        /// The owners in the next ring, as indexes into its members sorted by name.
         owners: Vec<u16>,
     },
-    /// A new replica holds all of these partitions.
+    /// Reports that a new replica has fully copied these partitions.
     Arrived {
-        /// The replica.
         node: NodeId,
-        /// The epoch of the ring that it knew: what it says is of no other transition.
+        /// The epoch of the ring that the replica knew, so that the report cannot apply to another
+        /// move.
         ring_epoch: u64,
-        /// The partitions.
         partitions: Vec<PartitionId>,
     },
-    /// So many old replicas of these partitions refuse reads of before that no quorum of them is
-    /// left.
+    /// Reports that so many old replicas of these partitions refuse older reads that the rest
+    /// cannot form a quorum.
     Release {
-        /// The epoch of the ring that was known.
+        /// The epoch of the ring that the reporting node knew.
         ring_epoch: u64,
-        /// The partitions.
         partitions: Vec<PartitionId>,
     },
-    /// Writes that depend on what an item is are not put in order at this node any more, because it
-    /// cannot be reached; or are again.
+    /// Stops an unreachable node from being a sequencer, or reinstates it.
     Sideline {
-        /// The node.
         node: NodeId,
         /// Whether it is sidelined from now on.
         sidelined: bool,
     },
-    /// What moves goes back to where it came from. What is staged is forgotten: it was meant for
+    /// Reverses the current move. It also discards the staged changes, because they were meant for
     /// another ring.
     Cancel {
         /// The epoch of the ring in which the move began.
         began: u64,
     },
-    /// A member that owns nothing any more, and keeps nothing for others, is no member from now on.
+    /// Removes a member that owns no partitions and keeps no hints.
     Dismiss {
-        /// The member.
         node: NodeId,
     },
-    /// A member is reached at another address from now on.
+    /// Changes a member's address.
     Readdress {
-        /// The member.
         node: NodeId,
         /// Its bridge address.
         address: String,
@@ -143,12 +134,10 @@ pub enum RingChange {
 #[expect(clippy::large_enum_variant, reason = "commands are few, and none is kept for long")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The member takes part in the log under this number from now on: its disk is a new one, or
-    /// was set back.
+    /// Gives a member a new id in the log, because its disk is new or was rolled back.
     Enrol {
-        /// The member.
         node: NodeId,
-        /// Its number.
+        /// Its new id.
         log_id: u64,
     },
     /// The tables change.

@@ -1,9 +1,8 @@
-//! Who belongs to the cluster, and the changes of that which have been staged and wait to be
-//! committed.
+//! The cluster's members, and the staged membership changes that wait for a commit.
 //!
 //! ```text
 //!   Stage ──▶ staged ──▶ plan: the next ring ──▶ Commit ──▶ partitions move
-//!               └── Abort                               ──▶ a node that owns nothing is no member
+//!               └── Abort                               ──▶ a node that owns nothing is removed
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,12 +24,10 @@ pub struct MemberAddress {
     pub address: String,
 }
 
-/// A member, and under which number it takes part in the log.
+/// A member and its id in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrolled {
-    /// Who it is.
     pub known: MemberAddress,
-    /// The number.
     pub log_id: u64,
 }
 
@@ -41,36 +38,34 @@ pub enum StagedChange {
     Join(Enrolled),
     /// A member hands over what it owns, and leaves.
     Leave {
-        /// The member.
         node: NodeId,
     },
-    /// A new node takes the place of a member that will not come back.
+    /// A new node replaces a member that will not come back.
     Replace {
         /// The member that is lost, with its copies.
         dead: NodeId,
-        /// Who takes its place.
+        /// The new node.
         with: Enrolled,
     },
-    /// A member shall own more or less than before.
+    /// A member gets another weight.
     Reweigh {
-        /// The member.
         node: NodeId,
         /// Its share, relative to those of the others.
         weight: u32,
     },
-    /// Some partitions get other owners, and all shares stay as they are. It is staged by itself;
-    /// one that is staged later takes its place.
+    /// Some partitions get other owners, and the shares stay the same. An exchange is staged alone,
+    /// and a later one replaces it.
     Exchange {
         /// The new owners.
         owners: BTreeMap<PartitionId, NodeId>,
-        /// No operator has asked for it: the node that staged it commits it at once, or has been
-        /// lost.
+        /// Whether a node staged it instead of an operator. That node commits it at once, unless
+        /// the node is lost first.
         automatic: bool,
     },
 }
 
 impl StagedChange {
-    /// The members that the change is about: each one once among those that are staged.
+    /// Returns the nodes that the change affects. A node may appear in only one staged change.
     pub fn nodes(&self) -> Vec<&NodeId> {
         match self {
             Self::Join(newcomer) => vec![&newcomer.known.member.id],
@@ -80,7 +75,7 @@ impl StagedChange {
         }
     }
 
-    /// Who is new.
+    /// Returns the node that joins, if any.
     pub fn newcomer(&self) -> Option<&Enrolled> {
         match self {
             Self::Join(newcomer) | Self::Replace { with: newcomer, .. } => Some(newcomer),
@@ -88,7 +83,7 @@ impl StagedChange {
         }
     }
 
-    /// Who will be no member any more.
+    /// Returns the member that is removed, if any.
     pub fn goes(&self) -> Option<&NodeId> {
         match self {
             Self::Leave { node } | Self::Replace { dead: node, .. } => Some(node),
@@ -107,19 +102,17 @@ impl StagedChange {
 pub struct Plan {
     /// The next ring.
     pub ring: Ring,
-    /// What moves, beside the least that has to.
+    /// How much moves, compared with the minimum.
     pub movement: Movement,
-    /// For each node that is concerned: how many partitions it owns and how many copies it keeps,
-    /// before and after.
+    /// Each node's partitions and copies, before and after.
     pub nodes: BTreeMap<NodeId, [Share; 2]>,
     /// The copies that nodes have to fetch, by partition.
     pub fetches: Vec<(PartitionId, NodeId)>,
-    /// The fewest replicas that any partition has at any time until everything has moved, copies on
-    /// lost nodes not counted.
+    /// The fewest replicas that any partition has during the move, not counting lost nodes.
     pub fewest_replicas: usize,
 }
 
-/// What a node has of a ring.
+/// A node's share of a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
     /// Partitions that it owns.
@@ -128,7 +121,7 @@ pub struct Share {
     pub copies: u32,
 }
 
-/// The members as they would be.
+/// Returns the members after the staged changes.
 pub(super) fn next_members(present: &[Member], staged: &[StagedChange]) -> Vec<Member> {
     let gone: BTreeSet<&NodeId> = staged.iter().filter_map(StagedChange::goes).collect();
     let mut members: Vec<Member> = present.iter().filter(|member| !gone.contains(&member.id)).cloned().collect();
@@ -149,8 +142,8 @@ pub(super) fn lost(staged: &[StagedChange]) -> BTreeSet<NodeId> {
     staged.iter().filter_map(dead).collect()
 }
 
-/// What the staged changes lead to. A node that replaces another one takes its places before
-/// anything else is decided.
+/// Plans the staged changes. A replacement inherits the lost node's partitions before the claim
+/// runs.
 pub(super) fn plan(present: &Ring, staged: &[StagedChange]) -> Result<Plan, CommandError> {
     if let [StagedChange::Exchange { owners, .. }] = staged {
         return Ok(described(present, exchanged(present, owners)?, &BTreeSet::new()));

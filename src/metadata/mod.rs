@@ -1,13 +1,13 @@
-//! LAYER 0. What the whole cluster has to agree on, as a value: the members, who owns what and how
-//! far it has come, and the tables.
+//! The state that the whole cluster agrees on: the members, the ring with its moves, and the
+//! tables.
 //!
 //! ```text
 //!   Command ──▶ the log decides the order ──▶ Metadata::apply on every node
 //!           ──▶ the same Metadata everywhere, revision by revision
 //! ```
 //!
-//! Nothing here knows how the log works, nor what time it is: the same commands in the same order
-//! lead to the same metadata.
+//! This module knows neither the log nor the time, so the same commands in the same order always
+//! yield the same metadata.
 
 mod command;
 mod command_error;

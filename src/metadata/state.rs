@@ -16,38 +16,37 @@ use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring};
 use crate::item::{SettingChange, TableBinding, TableId, TableName, TableSchema};
 
-/// So many proposals are remembered: more than there are in the time in which a proposer repeats
-/// its question.
+/// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
+/// while a proposer retries.
 const RECENT_MAX: usize = 256;
 
-/// The number of the metadata with which a cluster is founded.
+/// The revision of a newly founded cluster.
 const FIRST_REVISION: u64 = 1;
 
-/// What all nodes know alike, as of some entry of the log.
+/// The metadata as of some entry of the log. It is the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     /// Counts the changes.
     #[serde(rename = "epoch")]
     revision: u64,
-    /// N, R and W of tables that do not say otherwise: what a table's own are checked with.
+    /// The default N, R and W. They also complete a table's own values for validation.
     defaults: [u8; 3],
     members: BTreeMap<NodeId, Enrolled>,
     #[serde(with = "shared")]
     topology: Arc<Topology>,
     /// Changes of the members that wait to be committed.
     staged: Vec<StagedChange>,
-    /// The revision in which something was staged last.
+    /// The revision in which a change was last staged.
     staged_at: u64,
-    /// By name.
+    /// Sorted by name.
     tables: Vec<TableSchema>,
-    /// The next table's. None is ever given twice.
+    /// The id of the next table. Ids are never reused.
     next_table: u32,
-    /// What became of the latest proposals, by number: one that is made again, because its answer
-    /// was lost, is done once.
+    /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
     recent: VecDeque<(u64, Result<u64, CommandError>)>,
 }
 
-/// Tells a table that was dropped from one that this node has not heard of yet.
+/// Distinguishes a dropped table from one that this node has not heard of yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveTables {
     ids: BTreeSet<TableId>,
@@ -55,7 +54,7 @@ pub struct LiveTables {
 }
 
 impl LiveTables {
-    /// Whether there was a table with this number and is none any more.
+    /// Whether a table with this id existed and was dropped.
     #[must_use]
     pub fn is_dropped(&self, id: TableId) -> bool {
         id != TableId::BUILT_IN && id < self.next && !self.ids.contains(&id)
@@ -75,8 +74,8 @@ impl LiveTables {
 }
 
 impl Metadata {
-    /// Of a cluster that has just been founded: its members, its ring, and the built-in table.
-    /// `quorum` are the cluster's defaults.
+    /// Returns the metadata of a newly founded cluster, with only the built-in table. `quorum`
+    /// holds the cluster's defaults.
     #[must_use]
     pub fn founded(members: Vec<Enrolled>, ring: Ring, quorum: Quorum) -> Self {
         let members = members.into_iter().map(|member| (member.known.member.id.clone(), member)).collect();
@@ -114,32 +113,31 @@ impl Metadata {
         self.revision()
     }
 
-    /// All tables, by name.
+    /// Returns all tables, sorted by name.
     #[must_use]
     pub fn tables(&self) -> &[TableSchema] {
         &self.tables
     }
 
-    /// All members of the cluster, by name: also those that are about to leave, until they own
-    /// nothing any more.
+    /// Returns all members by name, including leaving ones that have not been dismissed yet.
     #[must_use]
     pub fn members(&self) -> &BTreeMap<NodeId, Enrolled> {
         &self.members
     }
 
-    /// The same, without their numbers in the log.
+    /// Returns the members without their ids in the log.
     #[must_use]
     pub fn addresses(&self) -> Vec<MemberAddress> {
         self.members.values().map(|member| member.known.clone()).collect()
     }
 
-    /// Under which number each member takes part in the log.
+    /// Returns each member's id in the log.
     #[must_use]
     pub fn log_ids(&self) -> BTreeMap<NodeId, u64> {
         self.members.iter().map(|(node, member)| (node.clone(), member.log_id)).collect()
     }
 
-    /// Who owns what, and what moves.
+    /// Returns the ring and the move in progress.
     #[must_use]
     pub fn topology(&self) -> &Arc<Topology> {
         &self.topology
@@ -166,18 +164,15 @@ impl Metadata {
         Ok((plan, RingChange::Commit { planned_at: self.staged_at, owners }))
     }
 
-    /// Which of the tables that ever were are there.
+    /// Returns which table ids are in use.
     #[must_use]
     pub fn live_tables(&self) -> LiveTables {
         LiveTables { ids: self.tables.iter().map(|table| table.id).collect(), next: TableId(self.next_table) }
     }
 
-    /// Carries out a proposal, unless one of this number has been carried out lately. The answer is
-    /// the revision in which it holds. On an error nothing that counts has changed.
-    ///
-    /// # Errors
-    ///
-    /// See [`CommandError`].
+    /// Applies a proposal and returns the revision from which it holds. A recent proposal with the
+    /// same number is not applied again, and returns its first outcome. An error changes only the
+    /// record of recent proposals.
     pub fn apply(&mut self, number: u64, command: &Command) -> Result<u64, CommandError> {
         if let Some((_, outcome)) = self.recent.iter().find(|(known, _)| *known == number) {
             return outcome.clone();
@@ -219,9 +214,9 @@ impl Metadata {
         Ok(())
     }
 
-    /// What the log begins anew with where most of its voters are lost: all that is known, and
-    /// `node` under its new number. The revision and the ring's epoch leap, because some nodes may
-    /// go by changes that only those voters knew.
+    /// Returns the metadata for a log that restarts after losing most of its voters, with `node`
+    /// under its new id. The revision and the ring's epoch jump by `leap`, because some nodes may
+    /// be using changes that only the lost voters knew.
     #[must_use]
     pub fn anew(&self, node: &NodeId, log_id: u64, leap: u64) -> Self {
         let mut anew = self.clone();
@@ -244,7 +239,7 @@ impl Metadata {
         if self.staged.contains(change) {
             return Ok(false);
         }
-        // A later exchange takes the place of an earlier one.
+        // A later exchange replaces an earlier one.
         let others = |staged: &&StagedChange| !(staged.is_exchange() && change.is_exchange());
         if self.staged.iter().filter(others).any(|staged| staged.is_exchange() || change.is_exchange()) {
             return Err(CommandError::ExchangeAlone);
@@ -330,7 +325,7 @@ impl Metadata {
         Ok(true)
     }
 
-    /// Members weigh what the ring says.
+    /// Copies the members' weights from the ring.
     fn weigh(&mut self, ring: &Ring) {
         for member in ring.members() {
             if let Some(known) = self.members.get_mut(&member.id) {
@@ -339,8 +334,8 @@ impl Metadata {
         }
     }
 
-    /// A node that was to be replaced stays a member; a new one owns nothing in the end, and
-    /// leaves.
+    /// Cancels a move. A node that was to be replaced stays a member. A joining node ends up owning
+    /// nothing, and leaves.
     fn cancel(&mut self, began: u64) -> Result<bool, CommandError> {
         let mut topology = Topology::clone(&self.topology);
         let refused = |reason: CancelError| CommandError::NotCancelled { began, reason: reason.to_string() };
@@ -370,7 +365,7 @@ impl Metadata {
         self.step_on(ring_epoch, |topology| topology.release(partitions))
     }
 
-    /// What was said of a transition that is over changes nothing.
+    /// Applies a step of the move. A report about an earlier ring changes nothing.
     fn step_on(&mut self, ring_epoch: u64, step: impl FnOnce(&mut Topology) -> bool) -> bool {
         if self.topology.ring().epoch() != ring_epoch {
             return false;
@@ -383,8 +378,8 @@ impl Metadata {
         changed
     }
 
-    /// Once nothing moves any more, a node that was replaced is no member any more. One that leaves
-    /// does so itself, when it has handed over what it keeps for others.
+    /// Installs the topology, and removes replaced nodes once the move has finished. A leaving node
+    /// is dismissed separately, after it has handed over its hints.
     fn set_topology(&mut self, topology: Topology) {
         if let (Some(moving), None) = (self.topology.transition(), topology.transition()) {
             self.members.retain(|node, _| !moving.lost().contains(node));
@@ -457,7 +452,7 @@ impl Metadata {
         self.check_quorum(schema)?;
         let n = usize::from(schema.n.unwrap_or(self.defaults[0]));
         if self.topology.transition().is_some_and(|moving| !moving.levels().contains(&Level::same(n))) {
-            // Its replicas would be others than those that partitions move to.
+            // The move was not planned for this N, so it would not fill the table's replicas.
             return Err(CommandError::RingMoves);
         }
         match self.place(&schema.name) {
@@ -495,7 +490,7 @@ impl Metadata {
         Ok(true)
     }
 
-    /// The owners stay. Each partition has another number of replicas in the end, for this table.
+    /// Begins the move that changes a table's N. The owners stay the same.
     fn resize(&mut self, id: TableId, before: [u8; 3], now: [u8; 3]) -> Result<(), CommandError> {
         let levels = self.levels().into_iter().map(Level::same);
         let own = Level { before: before[0].into(), now: now[0].into() };
@@ -503,7 +498,7 @@ impl Metadata {
         let ring = Ring::clone(topology.ring());
         let begun =
             topology.begin_resizing(ring, levels.chain([own]).collect(), [(id.0, before)].into(), BTreeSet::new());
-        // It was looked at before that nothing moves.
+        // The caller has checked that nothing moves.
         begun.map_err(|_| CommandError::RingMoves)?;
         self.set_topology(topology);
         Ok(())
@@ -530,7 +525,7 @@ impl Metadata {
             return Err(CommandError::BuiltIn { table: table.clone() });
         }
         let settings = &self.tables[at].settings;
-        // What is not whole yet is in its backup.
+        // A table that is still being restored may be dropped, because its backup has all its data.
         if settings.deletion_protected && !settings.later.is_restoring {
             return Err(CommandError::Protected { table: table.clone() });
         }
@@ -552,13 +547,13 @@ impl Metadata {
         self.tables.binary_search_by(|known| known.name.as_str().cmp(table.as_str()))
     }
 
-    /// Stands for all that it says, but for proposals that changed nothing.
+    /// Returns a hash of the metadata, without the record of recent proposals.
     #[must_use]
     pub fn digest(&self) -> u64 {
         xxh3_64(&Self { recent: VecDeque::new(), ..self.clone() }.to_bytes())
     }
 
-    /// What a snapshot holds.
+    /// Serializes the metadata for a snapshot.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         Bytes::from(rmp_serde::to_vec(self).expect("metadata is plain data"))
@@ -571,7 +566,7 @@ impl Metadata {
     }
 }
 
-/// A shared value is stored as the value.
+/// Serializes an `Arc<T>` as a plain `T`.
 mod shared {
     use std::sync::Arc;
 

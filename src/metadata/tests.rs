@@ -1,5 +1,4 @@
-//! Laws of the metadata: tables keep their numbers, none comes back, and what is refused changes
-//! nothing.
+//! Tables keep their ids, a dropped table never comes back, and a refused command changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -174,7 +173,7 @@ fn ring_change() -> impl Strategy<Value = RingChange> {
     ]
 }
 
-/// All nodes hold these partitions, and old replicas let go of them.
+/// Reports these partitions as copied by all nodes, and releases them.
 fn moved(
     apply: &mut impl FnMut(&RingChange) -> Result<Metadata, TestCaseError>,
     committed: &Metadata,
@@ -188,8 +187,8 @@ fn moved(
 }
 
 proptest! {
-    /// Whatever is asked for in whatever order: all nodes come to the same, what is refused changes
-    /// nothing, every owner is a member, and once everything has moved the ring is at rest.
+    /// For any commands in any order, all nodes reach the same state, a refused command changes
+    /// nothing, every owner is a member, and the ring settles once everything has moved.
     #[test]
     fn members_and_ring_stay_in_step(changes in prop::collection::vec((ring_change(), any::<bool>(), any::<bool>()), 0..80)) {
         let (mut one, mut other) = (founded(), founded());
@@ -275,7 +274,7 @@ fn what_cannot_be_staged_or_committed_is_refused_with_its_reason() {
     assert_eq!(metadata.apply(999, &five), Err(CommandError::RingMoves));
 }
 
-/// All pairs of partitions whose owners may change places.
+/// Returns all pairs of partitions whose owners may be swapped.
 fn swaps(ring: &Ring) -> Vec<BTreeMap<PartitionId, NodeId>> {
     let pairs = ring
         .partition_ids()
@@ -333,8 +332,7 @@ fn an_exchange_of_owners_is_planned_and_committed_by_itself() {
     assert_eq!(metadata.plan().map(drop), Err(CommandError::RingMoves));
 }
 
-/// A replacement takes the places of a node that is lost: what has settled there cannot go back to
-/// it.
+/// Partitions that have settled on a replacement cannot go back to the lost node.
 #[test]
 fn a_replacement_goes_back_only_while_nothing_has_settled() {
     let begun = |settled: usize| {
@@ -413,7 +411,7 @@ fn another_n_moves_partitions_and_a_cancel_gives_the_table_its_old_numbers() {
 }
 
 #[test]
-fn metadata_that_begin_anew_keep_everything_and_leave_no_room_for_what_is_lost() {
+fn restarted_metadata_keeps_everything_and_supersedes_lost_changes() {
     let mut before = founded();
     before.apply(1, &create(table("kept"))).expect("created");
     let after = before.anew(&node("b"), 77, 1_000);
@@ -423,8 +421,8 @@ fn metadata_that_begin_anew_keep_everything_and_leave_no_room_for_what_is_lost()
     let (topology, epoch) = (after.topology(), before.topology().epoch() + 1_000);
     assert_eq!(topology.ring(), before.topology().ring());
     for partition in topology.ring().partition_ids() {
-        // A step that only the lost voters knew is older than this, and so is a version that was
-        // written in it.
+        // Any step that only the lost voters knew is older than this, and so is any version written
+        // in it.
         assert_eq!((topology.epoch(), topology.fence(partition), topology.tenure(partition)), (epoch, epoch, epoch));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::dynamo::versions::siblings::Siblings;
 
-/// No page is larger however large a frame may be, because other messages wait behind it.
+/// The page size limit even with larger frames, because other messages wait behind a page.
 const PAGE_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// An upper bound for an encoded version without its value, or for an encoded span of a context.

@@ -35,7 +35,7 @@ impl<T: Serialize> Payload for T {
     }
 }
 
-/// Whether a frame asks or answers.
+/// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum FrameKind {
@@ -43,15 +43,15 @@ pub enum FrameKind {
     Request = 1,
     /// Answers the request with the same id.
     Reply = 2,
-    /// "Are you there?" Answered with `Pong`.
+    /// A liveness check, answered with `Pong`.
     Ping = 3,
-    /// "I am here."
+    /// The reply to a `Ping`.
     Pong = 4,
 }
 
-/// The operation of a [`FrameKind::Ping`] that the accepting side of a connection sends when its
-/// process is about to end: what has been asked is answered, and nothing more should be. Nothing
-/// answers it. A build that does not know it ignores it, like every ping that comes this way.
+/// The operation of a [`FrameKind::Ping`] that the accepting side sends when its process is about
+/// to exit. Pending requests are still answered, but no new ones should be sent. It gets no reply.
+/// A build that does not know it ignores it, like every ping in this direction.
 pub const FAREWELL: u16 = 1;
 
 /// The operation of a [`FrameKind::Reply`] that stands for a reply that could not be sent because
@@ -59,21 +59,20 @@ pub const FAREWELL: u16 = 1;
 /// cannot decode the payload, so it too fails only that request.
 pub(crate) const UNSENT_REPLY: u16 = 0;
 
-/// A frame as it came off a connection.
+/// A frame read from a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Request or reply.
     pub kind: FrameKind,
     /// The number of the operation; see `operation`.
     pub operation: u16,
-    /// Chosen by the side that asks, echoed by the side that answers.
+    /// Chosen by the requester and echoed in the reply.
     pub id: u64,
     /// MessagePack.
     pub payload: Bytes,
 }
 
-/// The bytes are not a frame. The connection cannot be trusted from here on and is closed; nothing
-/// of the frame was acted on.
+/// The bytes are not a valid frame. The frame was not acted on, and the connection is closed
+/// because the rest of the stream cannot be trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
     /// Longer than the bound.
@@ -90,7 +89,7 @@ pub enum FrameError {
         /// The announced length.
         length: usize,
     },
-    /// Neither a request nor a reply.
+    /// The kind byte is not a [`FrameKind`].
     #[error("unknown frame kind {kind}")]
     UnknownKind {
         /// The byte found.
@@ -98,18 +97,18 @@ pub enum FrameError {
     },
 }
 
-/// A payload could not be written or understood.
+/// A payload could not be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PayloadError {
-    /// It is not the MessagePack that this operation has.
+    /// The payload does not match the operation's message type.
     #[error("operation {operation}: the payload is not understood: {reason}")]
     NotUnderstood {
         /// The operation's number.
         operation: u16,
-        /// What the decoder said.
+        /// The codec's error message.
         reason: String,
     },
-    /// Encoded, it exceeds the bound.
+    /// The encoded message exceeds the frame limit.
     #[error("operation {operation}: the message has {length} bytes, bridge.frame_max_bytes = {max}")]
     TooLong {
         /// The operation's number.
@@ -121,7 +120,7 @@ pub enum PayloadError {
     },
 }
 
-/// How many frames these bytes are; `None`: they do not begin and end with one.
+/// Counts the frames in `bytes`. Returns `None` unless they are a sequence of whole frames.
 pub fn count_frames(mut bytes: &[u8]) -> Option<u64> {
     let mut count = 0;
     while !bytes.is_empty() {
@@ -145,7 +144,7 @@ impl Frame {
             return Err(FrameError::TooShort { length });
         }
         if buffer.len() < LENGTH_BYTES + length {
-            // Grow by what has arrived, not by what a stranger announced.
+            // Grow in small steps, because the announced length is untrusted.
             buffer.reserve((LENGTH_BYTES + length - buffer.len()).min(64 * 1024));
             return Ok(None);
         }
@@ -157,7 +156,7 @@ impl Frame {
         Ok(Some(Self { kind, operation, id, payload: frame }))
     }
 
-    /// Whether the other side is about to end: see [`FAREWELL`].
+    /// Whether the other side is about to exit. See [`FAREWELL`].
     pub fn is_farewell(&self) -> bool {
         self.kind == FrameKind::Ping && self.operation == FAREWELL
     }
@@ -167,19 +166,19 @@ impl Frame {
         (self.kind == FrameKind::Reply && self.operation == UNSENT_REPLY).then(|| self.decode().unwrap_or_default())
     }
 
-    /// The payload as a value.
+    /// Decodes the payload.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
         decode(self.operation, &self.payload)
     }
 }
 
-/// A payload as a value of `operation`.
+/// Decodes a payload. `operation` is used only in the error.
 pub fn decode<T: DeserializeOwned>(operation: u16, payload: &[u8]) -> Result<T, PayloadError> {
     T::deserialize(&mut deserializer(payload)).map_err(|error| not_understood(operation, error))
 }
 
-/// The same, and a second value behind it; `None`: there is none, or it is one that this version
-/// does not know.
+/// Like [`decode`], but also decodes a second value after the first. That is `None` if it is
+/// missing or this version cannot decode it.
 pub fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     operation: u16,
     payload: &[u8],

@@ -1,21 +1,21 @@
-//! The first words on a connection: who is there, to which cluster does it belong, and does it know
-//! the secret?
+//! The handshake that opens a connection. It establishes who the other side is, which cluster it
+//! belongs to, and whether it knows the secret.
 //!
 //! ```text
 //!  dialler                              listener
 //!    "SLIP" version Hello   ────────▶      admit(Hello): name, UUID, role, identity
 //!                           ◀────────   "SLIP" version Result<Welcome, Refusal>
-//!    Proof                  ────────▶      (secret known? does another process have its place?)
+//!    Proof                  ────────▶      (secret known? does the node run twice?)
 //!                           ◀────────   Result<Ready, Refusal>
 //! ```
 //!
-//! Between members a [`Claim`] follows the `Hello` and the `Welcome`, in the same message: which
-//! life of its node each side is. It is a map with names, and a build that does not know it passes
-//! over it.
+//! Between members, a [`Claim`] follows the `Hello` and the `Welcome` in the same message, and
+//! identifies each side's process. It is encoded as a map with field names, and a build that does
+//! not know it skips it.
 //!
-//! Version, cluster name and UUID are checked before anything else is parsed; until `Ready` no
-//! message is longer than 64 KiB. With a secret each side proves that it knows it by an HMAC over
-//! both nonces; the secret itself never travels.
+//! Version, cluster name and UUID are checked before anything else is parsed. Until `Ready`, no
+//! message is longer than 64 KiB. If there is a secret, each side proves that it knows it by an
+//! HMAC over both nonces. The secret itself is never sent.
 
 use std::{fmt, io};
 
@@ -38,10 +38,10 @@ const MAGIC: [u8; 4] = *b"SLIP";
 /// misunderstand a newer one.
 pub const PROTOCOL_VERSION: u16 = 5;
 
-/// No message of the handshake is longer, in bytes.
+/// The maximum length of a handshake message.
 const MESSAGE_MAX_BYTES: u32 = 64 * 1024;
 
-/// What all members of a cluster know, and no other process does.
+/// The secret that the members of a cluster share.
 #[derive(Clone)]
 pub struct Secret(Vec<u8>);
 
@@ -58,10 +58,10 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// What the dialler wants to be.
+/// The role that the dialler requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// A member of the cluster, or one that is being founded with it.
+    /// A member of the cluster, or a node that is founding it.
     Peer {
         /// Its name and address.
         member: MemberAddress,
@@ -91,9 +91,8 @@ impl Role {
 pub struct Hello {
     /// The cluster's name; a client need not know it.
     pub cluster_name: Option<String>,
-    /// The cluster's UUID, as far as the dialler knows one.
+    /// The cluster's UUID, if the dialler knows it.
     pub cluster_uuid: Option<Uuid>,
-    /// What it wants to be.
     pub role: Role,
     /// Drawn at random for this connection.
     pub nonce: [u8; 16],
@@ -102,7 +101,7 @@ pub struct Hello {
 /// The listener's answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
-    /// Who answers.
+    /// The listener's name and address.
     pub member: MemberAddress,
     /// Its data directory's id.
     pub directory: u64,
@@ -119,7 +118,7 @@ struct Proof {
     proof: Option<[u8; 32]>,
 }
 
-/// Why a listener sent a dialler away. Nothing it said has been acted on.
+/// Why a listener refused a dialler. Nothing that the dialler sent has been acted on.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum Refusal {
     /// Another protocol version.
@@ -152,7 +151,7 @@ pub enum Refusal {
         /// The address it gave.
         address: String,
     },
-    /// Another node goes by that name.
+    /// Another node has that name.
     #[error("another node goes by the name `{node}`")]
     NameTaken {
         /// The name it gave.
@@ -164,7 +163,7 @@ pub enum Refusal {
     /// The cluster is not founded yet.
     #[error("the cluster is being founded: {waiting_for}")]
     Founding {
-        /// What it waits for.
+        /// What the founding is waiting for.
         waiting_for: String,
     },
     /// Too many connections.
@@ -176,18 +175,18 @@ pub enum Refusal {
     /// The message is not a handshake.
     #[error("not a Slipring handshake")]
     NotUnderstood,
-    /// The dialler looks for its cluster, and this node cannot tell whether what it knows of it
-    /// still holds.
+    /// The dialler is looking for its cluster, and this node reaches too few members to know that
+    /// its own view is current.
     #[error(
         "this node reaches {reachable} of {members} members: it may know a cluster that is long another one, ask a member that reaches most"
     )]
     Isolated {
         /// How many members it reaches, itself and the dialler included.
         reachable: u32,
-        /// How many there are, as it knows.
+        /// How many members it knows of.
         members: u32,
     },
-    /// Another process of the node was connected a moment ago. Said only to those who make a
+    /// Another process of the node was connected a moment ago. Sent only to a dialler with a
     /// [`Claim`].
     #[error("another process of `{node}` was connected from {other} until a moment ago: it has to fall silent first")]
     LifeInDoubt {
@@ -196,7 +195,7 @@ pub enum Refusal {
         /// Where the other process runs.
         other: String,
     },
-    /// Another process of the node is alive, too. Said only to those who make a [`Claim`].
+    /// Another process of the node is alive. Sent only to a dialler with a [`Claim`].
     #[error("`{node}` runs twice: another process with a copy of its data directory runs at {other}")]
     RunsTwice {
         /// The name it gave.
@@ -206,7 +205,7 @@ pub enum Refusal {
     },
 }
 
-/// Why there is no connection.
+/// Why the handshake failed.
 #[derive(Debug, Error)]
 pub enum HandshakeError {
     /// The operating system reports an error, or the other side closed the connection.
@@ -227,12 +226,12 @@ pub enum HandshakeError {
     /// A message could not be understood or is too long.
     #[error("an unintelligible handshake")]
     NotUnderstood,
-    /// It did not prove that it knows the secret.
+    /// The other side did not prove that it knows the secret.
     #[error("the other side does not know the cluster secret (cluster.secret_file)")]
     WrongSecret,
 }
 
-/// Introduces this side to a listener. On a stream that may change threads, so may this.
+/// Performs the dialler's side of the handshake. The future is `Send` if the stream is.
 pub async fn dial(
     stream: &mut (impl ByteStream + ?Sized),
     hello: &Hello,
@@ -241,8 +240,7 @@ pub async fn dial(
     dial_as(stream, hello, None, secret).await.map(|(welcome, _)| welcome)
 }
 
-/// The same for a member, which says which life of its node it is, and hears the same of the
-/// listener.
+/// Like [`dial`], for a member. It sends its own [`Claim`] and returns the listener's.
 pub async fn dial_as(
     stream: &mut (impl ByteStream + ?Sized),
     hello: &Hello,
@@ -270,8 +268,8 @@ pub async fn dial_as(
     Ok((welcome, theirs))
 }
 
-/// Receives a dialler. `admit` decides on its `Hello`; a refusal is sent before the connection is
-/// given up.
+/// Performs the listener's side of the handshake. `admit` decides on the `Hello`. A refusal is sent
+/// before the connection is closed.
 pub async fn accept(
     stream: &mut dyn ByteStream,
     secret: Option<&Secret>,
@@ -280,8 +278,8 @@ pub async fn accept(
     accept_as(stream, secret, None, admit, |_, _| Ok(())).await.map(|(hello, ())| hello)
 }
 
-/// The same for a member, which says which life of its node it is. `enter` has the last word, once
-/// the dialler has proved that it knows the secret.
+/// Like [`accept`], for a member, which sends its own [`Claim`]. `enter` makes the final decision,
+/// after the dialler has proved that it knows the secret.
 pub async fn accept_as<T>(
     stream: &mut dyn ByteStream,
     secret: Option<&Secret>,
@@ -429,7 +427,7 @@ mod tests {
         verdict: Result<Welcome, Refusal>,
     ) -> (Result<Welcome, HandshakeError>, Result<Hello, HandshakeError>) {
         let (mut near, mut far) = duplex(1 << 16);
-        // Each side owns its end, so that one that gives up hangs up.
+        // Each side owns its end, so that a side that fails closes the connection.
         tokio::join!(async move { dial(&mut near, &hello(), dialler.as_ref()).await }, async move {
             accept(&mut far, listener.as_ref(), |_| verdict).await
         },)

@@ -1,5 +1,5 @@
-//! LAYER 2. Bytes to messages and back: frames, the numbered operations, the handshake, and the
-//! pumps that move them.
+//! The wire protocol: frames, numbered operations, the handshake, and the loops that read and write
+//! connections.
 //!
 //! ```text
 //!   connection   magic | version | Hello -> <- Welcome | Proof -> <- Ready | frames both ways

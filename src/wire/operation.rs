@@ -1,7 +1,7 @@
-//! The numbered operations of the bridge: who may ask for each, its message type, and what answers
-//! it.
+//! The numbered operations of the bridge, each with its permitted callers and its request, reply
+//! and error types.
 //!
-//! A number is never reused and never changes its meaning: a test compares recorded frames with
+//! A number is never reused and never changes its meaning. A test compares recorded frames with
 //! what this version writes.
 
 use std::fmt::Debug;
@@ -20,16 +20,14 @@ use crate::messages::{
 pub trait BridgeRequest:
     Message<Result = Result<Self::Reply, Self::Error>> + Serialize + DeserializeOwned + Send + 'static
 {
-    /// Its number.
+    /// The operation that carries this request.
     const OPERATION: Operation;
-    /// What answers it.
     type Reply: Serialize + DeserializeOwned + Debug + Send + 'static;
-    /// What refuses it.
     type Error: Serialize + DeserializeOwned + Debug + Send + 'static;
 }
 
-/// Who asks for an operation.
-enum Asker {
+/// The roles that may request an operation.
+enum Caller {
     /// Clients. Admins may do the same.
     Client,
     Peer,
@@ -37,7 +35,7 @@ enum Asker {
     PeerOrAdmin,
 }
 
-impl Asker {
+impl Caller {
     const fn is(self, role: &Role) -> bool {
         match role {
             Role::Client => matches!(self, Self::Client),
@@ -49,7 +47,7 @@ impl Asker {
 
 macro_rules! operations {
     ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident, $message:ty => $reply:ty, $error:ty;)*) => {
-        /// What a request frame asks for.
+        /// The operation that a request frame invokes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u16)]
         pub enum Operation { $($(#[$doc])* $name = $number,)* }
@@ -63,10 +61,10 @@ macro_rules! operations {
                 self as u16
             }
 
-            /// Whether a connection of this role may ask for it.
+            /// Whether a connection of this role may request the operation.
             pub const fn is_for(self, role: &Role) -> bool {
                 match self {
-                    $(Self::$name => Asker::$asker.is(role),)*
+                    $(Self::$name => Caller::$asker.is(role),)*
                 }
             }
 
@@ -94,146 +92,146 @@ operations! {
     Delete = 2 for Client, client::Delete => client::PutReply, client::PutError;
     /// Read an item.
     Get = 3 for Client, client::Get => client::GetReply, client::GetError;
-    /// A slice of a table.
+    /// Read a page of a table.
     Scan = 4 for Client, client::Scan => client::ScanReply, client::GetError;
-    /// Who holds what of a key.
+    /// Show which nodes hold which versions of a key.
     Where = 5 for Client, client::Where => client::WhereReply, client::GetError;
-    /// The tables.
+    /// List the tables.
     ListTables = 6 for Client, client::ListTables => Vec<crate::item::TableSchema>, admin::AdminError;
-    /// Items of one partition key.
+    /// Read the items of one partition key.
     Query = 7 for Client, client::Query => client::QueryReply, client::GetError;
-    /// Change an item as it is.
+    /// Change an item depending on its current value.
     Modify = 8 for Client, modify::Modify => modify::Modified, modify::ModifyError;
-    /// Change several items, or none.
+    /// Change several items atomically.
     TransactWrite = 9 for Client, transaction::TransactWrite => transaction::Transacted, transaction::TransactError;
-    /// Several items as they were at one time.
+    /// Read several items as of one instant.
     TransactGet = 10 for Client, transaction::TransactGet => Vec<Option<bytes::Bytes>>, transaction::TransactGetError;
-    /// Items in the order of an index.
+    /// Read items in the order of an index.
     QueryIndex = 11 for Client, index::QueryIndex => index::QueryIndexReply, index::QueryIndexError;
     /// Mint a dot.
     CoordinateWrite = 20 for Peer, replica::CoordinateWrite => crate::dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
-    /// Hold a copy.
+    /// Store a copy.
     WriteReplica = 21 for Peer, replica::WriteReplica => (), replica::WriteReplicaError;
-    /// Show a copy.
+    /// Read a copy.
     ReadReplica = 22 for Peer, replica::ReadReplica => crate::dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
-    /// Show a slice of copies.
+    /// Read a page of copies.
     ScanReplica = 23 for Peer, replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError;
-    /// Show a copy unless it is like mine.
+    /// Read a copy, unless it equals the caller's.
     CompareReplica = 24 for Peer, replica::CompareReplica => Option<crate::dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
-    /// Rumours of who is up, answered with rumours.
+    /// Exchange the failure detector's rumours.
     Gossip = 25 for Peer, detection::Gossip => detection::Rumours, crate::messages::LinkError;
-    /// Messages of the log of metadata.
+    /// Deliver messages of the metadata log.
     StepLog = 26 for Peer, metadata::StepLog => (), crate::messages::LinkError;
-    /// It takes part in that log under this number.
+    /// Announce the caller's id in the metadata log.
     EnrolLog = 27 for Peer, metadata::EnrolLog => (), crate::messages::LinkError;
-    /// Have this agreed on.
+    /// Propose a command to the metadata log.
     Propose = 28 for Peer, metadata::Propose => u64, metadata::ProposeError;
-    /// Change an item where its writes are put in order.
+    /// Change an item on its sequencer.
     SequenceModify = 29 for Peer, modify::SequenceModify => modify::Modified, modify::ModifyError;
-    /// The digest of a partition.
+    /// Read the digest of a partition.
     ReadRoot = 30 for Peer, repair::ReadRoot => repair::RootState, repair::RepairError;
-    /// The digests of its buckets.
+    /// Read the digests of a partition's buckets.
     ReadLeaves = 31 for Peer, repair::ReadLeaves => Vec<crate::dynamo::anti_entropy::merkle::Digest>, repair::RepairError;
-    /// The keys of some buckets.
+    /// List the keys of some buckets.
     ListBuckets = 32 for Peer, repair::ListBuckets => repair::BucketSlice, repair::RepairError;
-    /// A tree and its records do not fit.
+    /// Report that a tree does not match its records.
     DistrustTree = 33 for Peer, repair::DistrustTree => (), repair::RepairError;
-    /// What it holds of tombstones.
+    /// Compare tombstones with the node's copies.
     ProbeTombstones = 34 for Peer, garbage::ProbeTombstones => Vec<crate::dynamo::tombstones::collection::CopyState>, garbage::CollectError;
-    /// Delete them.
+    /// Delete tombstones.
     CollectTombstones = 35 for Peer, garbage::CollectTombstones => u64, garbage::CollectError;
-    /// Where it keeps hints for some nodes.
+    /// List the partitions with hints for some nodes.
     HintedPartitions = 36 for Peer, hints::HintedPartitions => Vec<crate::dynamo::ring::PartitionId>, crate::messages::LinkError;
-    /// Which revision of the metadata it goes by.
+    /// Read the node's revision of the metadata.
     ReadEpoch = 37 for Peer, metadata::ReadEpoch => u64, crate::messages::LinkError;
-    /// The metadata that it goes by.
+    /// Fetch the node's metadata.
     FetchMetadata = 38 for Peer, metadata::FetchMetadata => Option<metadata::FetchedMetadata>, crate::messages::LinkError;
-    /// What it knows of its part in a move.
+    /// Read the node's progress in a move.
     TendMove = 39 for Peer, ring::TendMove => ring::MoveTended, crate::messages::LinkError;
-    /// The state of things.
+    /// Describe the status.
     DescribeStatus = 40 for Admin, admin::DescribeStatus => admin::Status, admin::AdminError;
-    /// The members.
+    /// Describe the members.
     DescribeNodes = 41 for Admin, admin::DescribeNodes => Vec<admin::NodeRow>, admin::AdminError;
-    /// The ring.
+    /// Describe the ring.
     DescribeRing = 42 for Admin, admin::DescribeRing => admin::RingDescription, admin::AdminError;
-    /// The metrics.
+    /// Read the metrics.
     ReadMetrics = 43 for Admin, admin::ReadMetrics => String, admin::AdminError;
-    /// What waits for other nodes.
+    /// Describe the pending hints.
     DescribeHints = 44 for Admin, admin::DescribeHints => Vec<admin::HintsRow>, admin::AdminError;
-    /// Who reaches whom.
+    /// Describe which node reaches which.
     DescribeLinks = 45 for Admin, detection::DescribeLinks => Vec<crate::dynamo::failure_detection::link_matrix::LinkCell>, admin::AdminError;
-    /// How far anti-entropy is.
+    /// Describe the progress of anti-entropy.
     DescribeRepair = 46 for Admin, repair::DescribeRepair => repair::RepairStatus, admin::AdminError;
-    /// Run, pause or resume it.
+    /// Run, pause or resume anti-entropy.
     ControlRepair = 47 for Admin, repair::ControlRepair => repair::RepairStatus, repair::ControlRepairError;
-    /// Which tombstones are there, and why.
+    /// Describe the remaining tombstones, and why they are kept.
     DescribeTombstones = 48 for Admin, garbage::DescribeTombstones => garbage::TombstoneReport, admin::AdminError;
-    /// What is asked of the cluster.
+    /// Describe the load of the cluster.
     DescribeLoad = 50 for Admin, load::DescribeLoad => load::ClusterLoad, admin::AdminError;
-    /// What is asked of this node.
+    /// Read the load of this node.
     ReadLoad = 51 for PeerOrAdmin, load::ReadLoad => load::NodeLoad, crate::messages::LinkError;
-    /// How the metadata stands.
+    /// Describe the state of the metadata log.
     DescribeMetadata = 52 for Admin, metadata::DescribeMetadata => metadata::MetadataStatus, admin::AdminError;
     /// Create, alter, drop tables.
     ChangeTables = 53 for Admin, metadata::ChangeTables => u64, metadata::ChangeError;
     /// Stage a node that waits to be joined.
     StageNode = 54 for Admin, ring::StageNode => crate::dynamo::node_id::NodeId, ring::StageError;
-    /// Which processes of other members are connected.
+    /// Read which processes of other members are connected.
     ReadLives = 60 for Peer, lives::ReadLives => lives::KnownLives, crate::messages::LinkError;
-    /// Stage another change, or forget all.
+    /// Stage another change, or discard the staged ones.
     ChangeRing = 55 for Admin, ring::ChangeRing => u64, metadata::ChangeError;
-    /// What a commit would do.
+    /// Describe what a commit would do.
     DescribePlan = 56 for Admin, ring::DescribePlan => ring::PlanDescription, metadata::ChangeError;
-    /// Commit.
+    /// Commit the staged changes.
     CommitPlan = 57 for Admin, ring::CommitPlan => u64, metadata::ChangeError;
-    /// What moves.
+    /// Describe the moves in progress.
     DescribeTasks = 58 for Admin, ring::DescribeTasks => Vec<ring::TaskRow>, admin::AdminError;
     /// Balance the load.
     Rebalance = 59 for Admin, balancing::Rebalance => balancing::Rebalancing, balancing::RebalanceError;
-    /// Show a slice of an index.
+    /// Read a page of an index.
     ReadIndex = 61 for Peer, index::ReadIndex => index::IndexSlice, index::ReadIndexError;
-    /// How far it is with its indexes.
+    /// Read the node's progress in building its indexes.
     ReadIndexStates = 62 for Peer, index::ReadIndexStates => Vec<index::IndexState>, crate::messages::LinkError;
-    /// Compare an index with what it holds.
+    /// Check an index against the node's records.
     CheckOwnIndex = 63 for Peer, index::CheckOwnIndex => index::NodeCheck, crate::messages::LinkError;
-    /// How far all members are with their indexes.
+    /// Describe all members' progress in building their indexes.
     DescribeIndexes = 64 for Admin, index::DescribeIndexes => Vec<index::IndexRow>, admin::AdminError;
     /// Compare an index with its table.
     CheckIndex = 65 for Admin, index::CheckIndex => Vec<(crate::dynamo::node_id::NodeId, Option<index::NodeCheck>)>, index::CheckIndexError;
-    /// Go on without the voters that are lost.
+    /// Restart the metadata log without its lost voters.
     RecoverMetadata = 66 for Admin, metadata::RecoverMetadata => metadata::Recovery, metadata::RecoverError;
-    /// Begin no write, and delete nothing.
+    /// Pause writes and deletions for a snapshot.
     StandStill = 67 for Peer, backup::PauseWrites => (), backup::HeldError;
-    /// Keep all as it is now.
+    /// Take a snapshot.
     HoldInstant = 68 for Peer, backup::HoldInstant => (), backup::HeldError;
-    /// Go on.
+    /// Resume writes.
     GoOn = 69 for Peer, backup::ResumeWrites => bool, crate::messages::LinkError;
-    /// Show some of what it has kept.
+    /// Read a page of a snapshot.
     ReadHeld = 70 for Peer, backup::ReadHeld => backup::HeldSlice, backup::HeldError;
-    /// Keep it no longer.
+    /// Release a snapshot.
     ReleaseHeld = 71 for Peer, backup::ReleaseHeld => (), crate::messages::LinkError;
     /// Take, check, restore or delete a backup.
     StartBackupTask = 72 for Admin, backup::StartBackupTask => (), admin::AdminError;
-    /// How far that is.
+    /// Describe the progress of a backup task.
     DescribeBackupTask = 73 for Admin, backup::DescribeBackupTask => Option<backup::BackupProgress>, admin::AdminError;
-    /// The backups.
+    /// List the backups.
     ListBackups = 74 for Admin, backup::ListBackups => Vec<backup::BackupSummary>, admin::AdminError;
-    /// Say what is done with backups there.
+    /// List the backup tasks on the node.
     ReadBackupWork = 75 for Peer, backup::ReadBackupWork => Vec<(u64, backup::BackupTask)>, crate::messages::LinkError;
-    /// Show some of the log of changes.
+    /// Read a page of the change log.
     ReadChanges = 76 for Peer, archive::ReadChanges => archive::ChangePage, archive::ChangeLogError;
-    /// Delete what is archived of it.
+    /// Delete the archived part of the change log.
     ForgetChanges = 77 for Peer, archive::ForgetChanges => (), archive::ChangeLogError;
-    /// Show some records for the base of an archive.
+    /// Read a page of records for the base of an archive.
     ReadBase = 78 for Peer, backup::ReadBase => backup::HeldSlice, archive::ChangeLogError;
-    /// The archives.
+    /// List the archives.
     ListArchives = 79 for Admin, archive::ListArchives => Result<Vec<archive::ArchiveSummary>, String>, admin::AdminError;
-    /// Say whether the cluster has written to a folder for backups.
+    /// Check whether the cluster has written to a backup folder.
     ShareBackupFolder = 90 for Peer, backup::ShareBackupFolder => bool, crate::messages::LinkError;
-    /// The backups of other clusters.
+    /// List the backups of other clusters.
     ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
-    /// The archives of other clusters.
+    /// List the archives of other clusters.
     ListForeignArchives = 92 for Admin, archive::ListForeignArchives => std::collections::BTreeMap<u64, String>, admin::AdminError;
-    /// Say whether an archive is in the node's place for backups.
+    /// Check whether an archive is in the node's backup location.
     FindArchive = 100 for Peer, archive::FindArchive => archive::ArchivePresence, archive::ChangeLogError;
 }

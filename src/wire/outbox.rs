@@ -1,7 +1,7 @@
-//! Frames on their way out: all senders append to one buffer, one writer task takes all of it per
+//! Outgoing frames. All senders append to one buffer, and one writer task writes all of it per
 //! wake-up.
 //!
-//! A write per frame costs five to six times the throughput of this.
+//! This gives five to six times the throughput of one write per frame.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,10 +14,10 @@ use tokio::sync::Notify;
 
 use super::frame::{Frame, FrameError, FrameKind, Payload, PayloadError, encode_payload};
 
-/// No more requests are read from a connection while more bytes of replies than this wait for it.
+/// Reading requests pauses while more than this many bytes of replies are queued.
 const HIGH_WATER_BYTES: usize = 4 * 1024 * 1024;
 
-/// A buffer that a burst has made larger than this is given back, in bytes.
+/// A buffer that a burst has grown beyond this size is freed.
 const KEPT_BYTES: usize = 1024 * 1024;
 
 /// The outgoing half of a connection. Clones share it.
@@ -30,11 +30,11 @@ struct Shared {
     buffer: Mutex<BytesMut>,
     frame_max_bytes: usize,
     closed: AtomicBool,
-    /// How many answers have ever been pushed.
+    /// The number of replies pushed so far.
     replies: AtomicU64,
-    /// Wakes the writer: there is something to write, or nothing will come any more.
+    /// Wakes the writer when there is something to write or the outbox is closed.
     filled: Notify,
-    /// Wakes the reader: the writer has taken the buffer.
+    /// Wakes the reader when the writer has taken the buffer.
     taken: Notify,
 }
 
@@ -53,7 +53,7 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame. On a closed outbox it goes nowhere.
+    /// Queues a frame. A closed outbox discards it.
     pub fn push<T: Serialize>(
         &self,
         kind: FrameKind,
@@ -88,27 +88,25 @@ impl Outbox {
         self.buffer().len()
     }
 
-    /// How many answers have ever been queued.
+    /// Returns the number of replies queued so far.
     pub fn replies(&self) -> u64 {
         self.shared.replies.load(Ordering::Relaxed)
     }
 
-    /// Nothing more goes out after what is queued.
+    /// Closes the outbox. Frames that are already queued are still written.
     pub fn close(&self) {
         self.shared.closed.store(true, Ordering::Release);
         self.shared.filled.notify_one();
         self.shared.taken.notify_one();
     }
 
-    /// Whether it has been closed.
     pub fn is_closed(&self) -> bool {
         self.shared.closed.load(Ordering::Acquire)
     }
 
     /// Writes what is pushed until the outbox is closed and empty, or the connection breaks.
     pub async fn write_to(&self, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
-        // The two buffers change places at each turn, so that neither grows from nothing again and
-        // again.
+        // Swap two buffers, so that both keep their capacity.
         let mut batch = BytesMut::new();
         loop {
             std::mem::swap(&mut *self.buffer(), &mut batch);
@@ -139,7 +137,7 @@ impl Outbox {
     }
 }
 
-/// Why a connection was given up.
+/// Why reading from a connection stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadStopped {
     /// The other side closed it.
@@ -148,14 +146,14 @@ pub enum ReadStopped {
     /// The operating system reports an error.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// What came is not a frame.
+    /// The bytes received are not a valid frame.
     #[error("{0}")]
     Frame(#[from] FrameError),
 }
 
 /// Reads until the connection ends and hands on all frames of one read as one batch.
 ///
-/// While the other side does not take what waits in `outbox`, nothing more is read from it.
+/// Reading pauses while `outbox` is backed up because the other side does not read.
 pub async fn read_batches(
     reader: impl AsyncRead + Unpin,
     outbox: &Outbox,
@@ -164,8 +162,8 @@ pub async fn read_batches(
     read_frames(reader, outbox.shared.frame_max_bytes, Some(outbox), hand_on).await
 }
 
-/// Like [`read_batches`], for the side that sends the requests. It reads on however much waits in
-/// `outbox`. If both sides paused, large requests and large replies would block each other.
+/// Like [`read_batches`], for the side that sends the requests. It keeps reading however full
+/// `outbox` is. If both sides paused, large requests and large replies would deadlock.
 pub(crate) async fn read_replies(
     reader: impl AsyncRead + Unpin,
     outbox: &Outbox,

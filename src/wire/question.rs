@@ -1,5 +1,5 @@
-//! One question over a connection of its own, for nodes without a link to the other one: one of
-//! them is a member no more, or not yet.
+//! Sends one request over a dedicated connection. It serves nodes without a link between them,
+//! because one of them has left the cluster or has not joined yet.
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -8,10 +8,11 @@ use super::frame::{Frame, FrameKind, encode};
 use super::operation::BridgeRequest;
 use super::transport::ByteStream;
 
-/// Bound of an answer, in bytes.
+/// The maximum size of the request or reply frame.
 const ANSWER_MAX_BYTES: usize = 1 << 20;
 
-/// Asks, and waits for the answer. `None`: the connection ended, or what came was none.
+/// Sends the request and waits for the reply. Returns `None` if the connection ends, or if the
+/// reply is an error or malformed.
 pub async fn ask<M: BridgeRequest>(stream: &mut dyn ByteStream, question: &M) -> Option<M::Reply> {
     let mut buffer = BytesMut::new();
     encode(&mut buffer, FrameKind::Request, M::OPERATION.number(), 1, question, ANSWER_MAX_BYTES).ok()?;
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_hangs_up_has_not_answered() {
+    async fn a_closed_connection_yields_no_reply() {
         let (mut near, far) = duplex(1 << 10);
         drop(far);
         assert!(ask(&mut near, &ReadEpoch).await.is_none());

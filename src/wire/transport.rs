@@ -1,4 +1,4 @@
-//! How bytes travel: TCP, or whatever a simulation puts in its place.
+//! The transport under the bridge, which is TCP or a simulation's replacement for it.
 
 use std::future::Future;
 use std::io;
@@ -21,7 +21,7 @@ pub trait Connector {
     fn connect(&self, address: &str) -> Connecting;
 }
 
-/// A connection that is waited for: the stream, and where it comes from.
+/// A pending accept, which yields the stream and the remote address.
 pub type Accepting<'a> = Pin<Box<dyn Future<Output = io::Result<(Box<dyn ByteStream>, String)>> + 'a>>;
 
 /// Receives connections.
@@ -38,8 +38,8 @@ impl Acceptor for TcpAcceptor {
     fn accept(&self) -> Accepting<'_> {
         Box::pin(async {
             let (stream, from) = self.0.accept().await?;
-            // Without it replies wait for the other side's delayed acknowledgement; the connection
-            // works all the same.
+            // Without this, replies wait for the other side's delayed acknowledgement. A failure is
+            // ignored, because the connection still works.
             let _ = stream.set_nodelay(true);
             Ok((Box::new(stream) as Box<dyn ByteStream>, from.to_string()))
         })

@@ -1,5 +1,5 @@
-//! Members of one log over a network that loses, doubles and reorders, on disks that forget what
-//! was not synced: they agree, and go on agreeing.
+//! Members of a log agree and make progress on a network that loses, duplicates and reorders
+//! messages, and on disks that lose unsynced writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ use crate::consensus::{
     StepRefusal, Stored, next_change,
 };
 
-/// One member: what it has in memory, what is on its disk, and what it has applied.
+/// One member with its memory, its disk and its applied state.
 struct Member {
     group: Option<LogGroup>,
     disk: Stored,
     /// Written, and not synced yet.
     unsynced: Vec<(Vec<Change>, Option<u64>)>,
     applied: BTreeMap<u64, Bytes>,
-    /// What the applied entries have led to: all commands, in order.
+    /// All applied commands, concatenated in order.
     state: Vec<u8>,
 }
 
@@ -29,7 +29,7 @@ const ENTRIES_MAX: usize = 12;
 struct World {
     members: BTreeMap<u64, Member>,
     wire: Vec<Message>,
-    /// What was agreed on at each place, by any member.
+    /// The command that any member has applied at each index.
     agreed: BTreeMap<u64, Bytes>,
     rng: StdRng,
 }
@@ -68,7 +68,7 @@ impl World {
         self.settle(id);
     }
 
-    /// What was not synced is forgotten.
+    /// Stops a member and drops its unsynced writes.
     fn crash(&mut self, id: u64) {
         let member = self.members.get_mut(&id).expect("a member");
         member.group = None;
@@ -85,7 +85,7 @@ impl World {
         let member = self.members.get_mut(&id).expect("a member");
         if let Some(group) = &mut member.group {
             let effects = group.take_effects();
-            self.carry_out(id, effects);
+            self.run_effects(id, effects);
         }
         self.compact(id, ENTRIES_MAX);
     }
@@ -95,11 +95,11 @@ impl World {
         let state = Bytes::from(member.state.clone());
         if let Some(group) = member.group.as_mut().filter(|group| group.wants_snapshot(most)) {
             let effect = group.compact(state);
-            self.carry_out(id, effect.into_iter().collect());
+            self.run_effects(id, effect.into_iter().collect());
         }
     }
 
-    fn carry_out(&mut self, id: u64, effects: Vec<Effect>) {
+    fn run_effects(&mut self, id: u64, effects: Vec<Effect>) {
         for effect in effects {
             let member = self.members.get_mut(&id).expect("a member");
             match effect {
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// The disk has the oldest of what was written.
+    /// Makes the oldest unsynced write durable.
     fn sync(&mut self, id: u64) {
         let member = self.members.get_mut(&id).expect("a member");
         if member.unsynced.is_empty() {
@@ -126,13 +126,13 @@ impl World {
         changes.into_iter().for_each(|change| write(&mut member.disk, change));
         if let (Some(number), Some(group)) = (then, &mut member.group) {
             let effects = group.persisted(number);
-            self.carry_out(id, effects);
+            self.run_effects(id, effects);
         }
     }
 
     fn deliver(&mut self, message: &Message) -> Option<Result<(), StepRefusal>> {
         let outcome = self.with(message.to, |group| group.step(message));
-        // Links tell whether a message has arrived.
+        // Like a real link, report whether the message arrived.
         match (&outcome, message.kind) {
             (None, kind) => self.with(message.from, |group| group.unreachable(message.to, kind)),
             (Some(_), Kind::Snapshot) => self.with(message.from, |group| group.snapshot_arrived(message.to)),
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// Time passes on a network and disks without faults, until `holds` or for too long.
+    /// Runs without faults until `holds` is true. Panics if that takes too long.
     fn calm(&mut self, holds: impl Fn(&Self) -> bool) {
         let ids: Vec<u64> = self.members.keys().copied().collect();
         for id in &ids {
@@ -220,7 +220,7 @@ fn term(member: &Member) -> u64 {
     member.group.as_ref().map_or(0, LogGroup::term)
 }
 
-/// A message that says nothing but this.
+/// Returns a message whose other fields are empty.
 pub(crate) fn message(kind: Kind, from: u64, to: u64, term: u64) -> Message {
     Message {
         kind,
@@ -240,7 +240,7 @@ pub(crate) fn message(kind: Kind, from: u64, to: u64, term: u64) -> Message {
     }
 }
 
-/// What `LogOnDisk` does with a change, on a value.
+/// Applies a change to `disk` the way `LogOnDisk` does.
 pub(crate) fn write(disk: &mut Stored, change: Change) {
     match change {
         Change::Hard(hard) => disk.hard = hard,
@@ -297,7 +297,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 /// Lets the leader take one step toward the electorate that these members need.
-fn care(world: &mut World, members: &[u64]) {
+fn adjust_electorate(world: &mut World, members: &[u64]) {
     let Some(leader) = world.leader() else { return };
     let known = |group: &LogGroup| -> BTreeMap<u64, Candidate> {
         let candidate = |id: u64| Candidate { is_there: true, has_caught_up: group.has_caught_up(id), stays: true };
@@ -305,7 +305,7 @@ fn care(world: &mut World, members: &[u64]) {
     };
     world.with(leader, |group| {
         let change = next_change(group.electorate(), &known(group), leader);
-        // The one before may not have been applied yet.
+        // The previous change may not have been applied yet.
         change.map(|change| group.propose_change(change))
     });
 }
@@ -322,7 +322,7 @@ fn a_lost_disk_is_replaced_by_a_new_number_and_the_log_goes_on() {
     world.add(9, Stored::default());
     let members: Vec<u64> = world.members.keys().copied().collect();
     for _ in 0..20 {
-        care(&mut world, &members);
+        adjust_electorate(&mut world, &members);
         let looks = std::cell::Cell::new(0);
         world.calm(|_| looks.replace(looks.get() + 1) > 20);
     }
@@ -331,7 +331,7 @@ fn a_lost_disk_is_replaced_by_a_new_number_and_the_log_goes_on() {
     assert_eq!(world.members[&9].state, b"before");
 }
 
-/// Whether all members have the log from the beginning, or one hands it on to the others.
+/// This holds both when all members start with the log and when only one does.
 #[test]
 fn a_new_log_has_a_leader_within_a_second() {
     for has_log in [1..=1, 1..=3_u64] {
@@ -348,8 +348,8 @@ fn a_new_log_has_a_leader_within_a_second() {
     }
 }
 
-/// Entries of a leader that was lost are replaced by those of the next one: said twice at once,
-/// that is no sign of a disk that was set back.
+/// A new leader replaces the uncommitted entries of the old one. Receiving that append twice in a
+/// row is no sign of a rolled-back disk.
 #[test]
 fn an_append_that_comes_twice_replaces_what_was_never_agreed_on() {
     let mut stored = first_stored(&[1, 2, 3]);

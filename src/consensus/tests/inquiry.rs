@@ -1,11 +1,11 @@
-//! A voter whose disk was set back to an older copy does no harm with its vote.
+//! A voter whose disk was rolled back to an older copy does no harm with its vote.
 
 use bytes::Bytes;
 
 use super::group::message;
 use crate::consensus::{Content, Effect, Electorate, Entry, HardState, Kind, LogGroup, Message, Stored};
 
-/// A voter beside 2 and 3 that starts on a disk with entries up to this one, all of the first term.
+/// Starts voter 1 of three on a disk with entries up to `last`, all of term 1.
 fn started(term: u64, last: u64) -> LogGroup {
     let electorate = Electorate { voters: vec![1, 2, 3], learners: Vec::new() };
     let begun = LogGroup::genesis(electorate, Bytes::new());
@@ -16,7 +16,7 @@ fn started(term: u64, last: u64) -> LogGroup {
     group
 }
 
-/// What it sends; its disk is instant.
+/// Returns the messages that the member sends when its writes complete at once.
 fn sent(group: &mut LogGroup) -> Vec<Message> {
     let mut effects = group.take_effects();
     let mut sent = Vec::new();
@@ -40,7 +40,7 @@ fn votes(group: &mut LogGroup, from: u64, term: u64, (log_term, index): (u64, u6
     sent(group).iter().any(|sent| sent.kind == Kind::VoteReply && sent.to == from && !sent.reject)
 }
 
-/// What a member answers that knows the log to be agreed on up to here.
+/// Returns the pre-vote reply of a member with this commit term and index.
 fn answer(from: u64, term: u64, (commit_term, commit): (u64, u64)) -> Message {
     Message { reject: true, commit, commit_term, ..message(Kind::PreVoteReply, from, 1, term) }
 }
@@ -59,14 +59,14 @@ fn it_asks_every_other_voter_before_it_votes() {
 }
 
 #[test]
-fn it_waits_no_longer_than_nobody_asks_for_votes_anyway() {
+fn the_inquiry_times_out_before_the_election_timeout() {
     let mut group = started(1, 3);
     (0..15).for_each(|_| group.tick());
     assert!(votes(&mut group, 2, 2, (1, 3)));
 }
 
 #[test]
-fn it_helps_no_candidate_that_lacks_what_is_agreed_on() {
+fn it_votes_for_no_candidate_that_lacks_committed_entries() {
     let mut group = started(1, 3);
     group.tick();
     group.step(&answer(2, 1, (1, 2))).expect("an answer");
@@ -76,7 +76,7 @@ fn it_helps_no_candidate_that_lacks_what_is_agreed_on() {
 }
 
 #[test]
-fn it_does_not_stand_itself_without_what_is_agreed_on_unless_that_is_gone_for_good() {
+fn it_does_not_campaign_without_committed_entries_unless_they_are_lost() {
     let mut group = started(1, 3);
     group.tick();
     group.step(&answer(3, 1, (1, 5))).expect("an answer");

@@ -1,5 +1,5 @@
-//! The crate `raft` ends the process where it is used against its rules. Nothing that a disk,
-//! another member or time does may lead there.
+//! The `raft` crate panics when it is used against its rules. No disk behaviour, message or timing
+//! may cause that.
 
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -17,7 +17,7 @@ const SELF: u64 = 1;
 #[derive(Clone, Debug)]
 enum Event {
     Tick(u8),
-    /// The disk has the oldest of what waits for it.
+    /// The oldest pending write becomes durable.
     Written,
     Heard(Box<Message>),
     Proposed,
@@ -27,13 +27,13 @@ enum Event {
     Restarted,
     NotReached(u64, Kind),
     SnapshotArrived(u64),
-    /// The others vote for it, in whatever term it stands.
+    /// The others vote for the member, in whatever term it campaigns.
     Elected,
-    /// Another member acknowledges all that this one has.
+    /// Another member acknowledges all entries of this one.
     Acknowledged(u64),
 }
 
-/// A member, and a disk that takes its time.
+/// A member with a slow disk.
 struct Subject {
     group: LogGroup,
     disk: Stored,
@@ -55,10 +55,10 @@ impl Subject {
 
     fn settle(&mut self) {
         let effects = self.group.take_effects();
-        self.carry_out(effects);
+        self.run_effects(effects);
     }
 
-    fn carry_out(&mut self, effects: Vec<Effect>) {
+    fn run_effects(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Persist { changes, then } => self.unwritten.push((changes, then)),
@@ -76,7 +76,7 @@ impl Subject {
         changes.into_iter().for_each(|change| super::group::write(&mut self.disk, change));
         if let Some(number) = then {
             let effects = self.group.persisted(number);
-            self.carry_out(effects);
+            self.run_effects(effects);
         }
     }
 
@@ -98,7 +98,7 @@ impl Subject {
             Event::Resigned => self.group.resign(),
             Event::Compacted => {
                 let effect = self.group.compact(Bytes::new());
-                self.carry_out(effect.into_iter().collect());
+                self.run_effects(effect.into_iter().collect());
             }
             Event::Restarted => *self = Self::new(self.disk.clone()),
             Event::NotReached(member, kind) => self.group.unreachable(*member, *kind),
@@ -154,13 +154,12 @@ fn changes() -> impl Strategy<Value = MemberChange> {
     (0_u64..5, ranks).prop_map(|(member, rank)| MemberChange { member, rank })
 }
 
-/// Small numbers, so that they often fit what the member has, and now and then one that is beyond
-/// all others.
+/// Mostly small numbers, which often match the member's log, and occasionally a huge one.
 fn numbers() -> impl Strategy<Value = u64> {
     prop_oneof![30 => 0_u64..9, 1 => Just(u64::MAX), 1 => Just(u64::MAX / 4 - 1)]
 }
 
-/// Entries that follow each other, mostly.
+/// Entries that are mostly consecutive.
 fn entries(after: u64, term: u64) -> impl Strategy<Value = Vec<Entry>> {
     vec((contents(), 0_u64..30), 0..4).prop_map(move |made| {
         let place = |(at, (content, odd)): (usize, (Content, u64))| {
@@ -216,7 +215,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn nothing_that_is_said_or_done_ends_the_process(
+    fn no_message_or_event_causes_a_panic(
         voters in prop::sample::select(vec![vec![1], vec![1, 2], vec![1, 2, 3], vec![2, 3]]),
         events in vec(events(), 1..60),
     ) {
@@ -225,7 +224,7 @@ proptest! {
     }
 }
 
-/// A leader that has dropped the entries that this member lacks.
+/// Returns the snapshot message of a leader that has compacted the entries this member lacks.
 fn snapshot_of(index: u64) -> Message {
     let electorate = Electorate { voters: vec![1, 2, 3], learners: Vec::new() };
     let snapshot = Some(Snapshot { index, term: 2, electorate, state: Bytes::new() });
@@ -248,7 +247,7 @@ fn a_snapshot_waits_for_a_full_disk_while_the_leader_is_gone() {
 }
 
 #[test]
-fn what_contradicts_the_log_shows_that_a_disk_was_set_back() {
+fn a_message_that_contradicts_committed_entries_reveals_a_rollback() {
     let mut subject = Subject::new(begun(&[1, 2, 3]));
     let entry = |index, term| Entry { index, term, content: Content::Nothing };
     let append = Message { index: 1, log_term: 1, commit: 3, ..said(Kind::Append, 2, 2) };

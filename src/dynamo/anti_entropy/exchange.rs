@@ -1,15 +1,16 @@
-//! Which ranges to compare with whom and when, and what to move once two copies differ.
+//! Schedules the comparison of ranges with peers, and decides what to transfer when two copies
+//! differ.
 //!
 //! ```text
 //!  range        one partition and one peer that is its other primary
-//!  due          dirty at once; else once in every interval, each at a moment of its own
-//!  compare      root ── equal ──▶ verified as of the moment of asking
+//!  due          at once if dirty; otherwise once per interval, at staggered times
+//!  compare      root ── equal ──▶ verified as of the time of the request
 //!                 └─ leaves ── list the keys of those that differ ── pull, push ──▶ verified
 //! ```
 //!
-//! Both sides compare each range, for each wants to know by itself how old its proof is, and a root
-//! costs next to nothing; one of the two, by the [partition's parity](drives), moves the records.
-//! If it does not, the other one does after a while.
+//! Both sides compare each range, because each needs its own verification time and comparing roots
+//! is cheap. Only one of them, chosen by the [partition's parity](drives), transfers the records.
+//! If it fails to, the other one takes over after a while.
 
 use std::collections::BTreeMap;
 
@@ -22,41 +23,40 @@ use crate::dynamo::ring::topology::{Phase, Topology};
 /// The first wait after a comparison that failed, in ms; it doubles up to [`RETRY_MAX_MS`].
 const RETRY_MIN_MS: u64 = 1_000;
 
-/// The longest wait after one.
+/// The longest wait after a failed comparison.
 const RETRY_MAX_MS: u64 = 60_000;
 
-/// The longest where this node fetches the partition, and others wait for it.
+/// The longest wait if this node is fetching the partition, because other nodes wait for that.
 const RETRY_AWAITED_MAX_MS: u64 = 2_000;
 
-/// How soon a range is compared again of which a side goes by an older ring, in ms.
+/// The delay before a range is compared again when one side uses an older ring.
 const LOOK_AGAIN_MS: u64 = 300;
 
-/// How soon a range is looked at again that hints are bringing up to date, in ms.
+/// The delay before a range is checked again while hints are bringing it up to date.
 const HINTS_PAUSE_MS: u64 = 1_000;
 
-/// For so long at most hints come first, in ms: they may be stuck.
+/// How long hints take priority over repair at most, because they may be stuck.
 const HINTS_FIRST_MAX_MS: u64 = 600_000;
 
-/// A node that does not drive a range moves the records itself once it has differed this often.
-const PATIENCE: u32 = 4;
+/// A node that does not drive a range transfers the records itself after this many failures.
+const TAKEOVER_FAILURES: u32 = 4;
 
-/// What is known of one range.
+/// The state of one range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// All that both sides held at this instant (ms since the Unix epoch), both hold. `None`:
-    /// nothing is known.
+    /// Both sides have everything that either had at this time (ms since the Unix epoch). `None` if
+    /// the range was never verified.
     pub verified_ms: Option<u64>,
     /// There is a reason to believe that the copies differ.
     pub dirty: bool,
-    /// Since when this process knows of it.
+    /// When this process learned of the range.
     known_since_ms: u64,
     due_ms: u64,
-    /// Since when a comparison is wanted. One that began before says nothing of what has been seen
-    /// since.
+    /// When a comparison was last requested. One that began earlier does not satisfy the request.
     wanted_ms: u64,
-    /// Comparisons in a row that did not end with two equal copies.
+    /// Consecutive comparisons that did not end with equal copies.
     failures: u32,
-    /// Since when it has been left to hints, if it is.
+    /// Since when repair has been waiting for hints, if it is.
     waits_since_ms: Option<u64>,
     mover: Mover,
     /// The epoch of the partition's latest step.
@@ -64,10 +64,10 @@ pub struct Range {
     is_moving: bool,
 }
 
-/// Which side moves the records where two copies differ.
+/// Which side transfers the records when two copies differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mover {
-    /// One of the two, by the partition's number.
+    /// The side that [`drives`] chooses.
     ByParity,
     /// This node fetches the partition.
     Local,
@@ -75,7 +75,7 @@ enum Mover {
     Peer,
 }
 
-/// What is known of all ranges of one peer, in few numbers.
+/// A summary of all ranges shared with one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// How many ranges there are.
@@ -84,8 +84,8 @@ pub struct Progress {
     pub verified: u64,
     /// How many are dirty.
     pub dirty: u64,
-    /// How long ago the least recently verified one was, in ms; one that never has been counts from
-    /// when it became known.
+    /// The age of the oldest verification. A range that was never verified counts from when it
+    /// became known.
     pub oldest_ms: u64,
 }
 
@@ -97,14 +97,14 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// A schedule in which every range comes once in an interval.
+    /// Returns an empty schedule that compares every range once per interval.
     pub fn new(interval_ms: u64) -> Self {
         Self { ranges: BTreeMap::new(), interval_ms: interval_ms.max(1) }
     }
 
-    /// The ranges are those of `local`. New ones are due at once; what is known of the others
-    /// stays. While partitions move, every replica that takes writes takes part, for tables of up
-    /// to `widest` replicas, and a replica that fetches what it lacks is the one to move it.
+    /// Updates the set of ranges to those of `local`. New ranges are due at once, and the others
+    /// keep their state. While a partition moves, every replica that accepts writes takes part, for
+    /// tables of up to `widest` replicas, and the fetching replica transfers the records.
     pub fn follow(&mut self, topology: &Topology, local: &NodeId, widest: usize, now_ms: u64) {
         let mut old = std::mem::take(&mut self.ranges);
         let ring = topology.ring();
@@ -134,7 +134,7 @@ impl Schedule {
                     is_moving: false,
                 };
                 let known = old.remove(&place).unwrap_or(fresh);
-                // What was verified before the partition's latest step says nothing of now.
+                // A verification from before the partition's latest step is out of date.
                 let fence = topology.fence(partition);
                 let is_moving = topology.phase(partition) != Phase::Settled;
                 let stepped = known.fence != fence && is_moving;
@@ -144,16 +144,16 @@ impl Schedule {
         }
     }
 
-    /// What an earlier life knew.
+    /// Restores a verification time that was stored before a restart.
     pub fn restore(&mut self, peer: &NodeId, partition: PartitionId, verified_ms: u64, now_ms: u64) {
         if let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) {
-            // A clock that has been set back must not make a range look fresh for ever.
+            // A clock that was set back must not make a range look fresh forever.
             range.verified_ms = Some(verified_ms.min(now_ms));
             range.due_ms = verified_ms.min(now_ms) + self.interval_ms / 2;
         }
     }
 
-    /// Compare it at once. Returns whether that is a range of this node.
+    /// Makes the range due at once. Returns `false` if this node has no such range.
     pub fn mark_dirty(&mut self, peer: &NodeId, partition: PartitionId, now_ms: u64) -> bool {
         let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) else { return false };
         range.dirty = true;
@@ -162,8 +162,8 @@ impl Schedule {
         true
     }
 
-    /// Compare all ranges of this peer from `from_ms` on: it was away, and may have missed or lost
-    /// anything.
+    /// Makes all ranges of this peer due at `from_ms`, because it was away and may have missed or
+    /// lost anything.
     pub fn expect_all(&mut self, peer: &NodeId, from_ms: u64) {
         for (_, range) in self.of_mut(peer) {
             range.due_ms = from_ms;
@@ -181,12 +181,13 @@ impl Schedule {
         due.into_iter().take(limit).map(|(.., partition)| partition).collect()
     }
 
-    /// Both sides hold all that either held at `at_ms`, when the comparison began. `jitter` (0 to
-    /// 1) spreads the next comparisons. Returns whether it was dirty, and is no more.
+    /// Records that both sides have everything that either had at `at_ms`, when the comparison
+    /// began. `jitter` (0 to 1) spreads the next comparisons. Returns whether this cleared the
+    /// dirty flag.
     pub fn verified(&mut self, peer: &NodeId, partition: PartitionId, at_ms: u64, jitter: f64) -> bool {
         let interval_ms = self.interval_ms;
         let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) else { return false };
-        // Early enough that a range is not older than the interval when its turn has come.
+        // Schedule early enough that the verification never gets older than the interval.
         let wait_ms = interval_ms as f64 * (0.5 + 0.4 * jitter.clamp(0.0, 1.0));
         range.verified_ms = range.verified_ms.max(Some(at_ms));
         range.failures = 0;
@@ -199,8 +200,8 @@ impl Schedule {
         std::mem::take(&mut range.dirty)
     }
 
-    /// The comparison did not come to an end, or the copies differ and are the other side's to
-    /// repair.
+    /// Backs off because the comparison did not finish, or because the copies differ and the other
+    /// side has to repair them.
     pub fn failed(&mut self, peer: &NodeId, partition: PartitionId, now_ms: u64, jitter: f64) {
         let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) else { return };
         let longest_ms = if range.mover == Mover::Local { RETRY_AWAITED_MAX_MS } else { RETRY_MAX_MS };
@@ -209,15 +210,15 @@ impl Schedule {
         range.due_ms = now_ms + (wait_ms as f64 * (0.5 + 0.5 * jitter.clamp(0.0, 1.0))) as u64;
     }
 
-    /// Compare the range again in a moment: a side goes by an older ring yet.
+    /// Retries the range shortly, because one side still uses an older ring.
     pub fn look_again(&mut self, peer: &NodeId, partition: PartitionId, now_ms: u64) {
         if let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) {
             range.due_ms = now_ms + LOOK_AGAIN_MS;
         }
     }
 
-    /// Of the partitions that this node fetches, how many comparisons have failed and wait for
-    /// their next try, and in how many ms the first has its turn.
+    /// Returns how many ranges that this node fetches are backing off after a failure, and the ms
+    /// until the first retry.
     pub fn waiting(&self, now_ms: u64) -> (usize, Option<u64>) {
         let waits = |range: &&Range| range.mover == Mover::Local && range.failures > 0;
         let waiting: Vec<u64> =
@@ -225,18 +226,19 @@ impl Schedule {
         (waiting.len(), waiting.into_iter().min())
     }
 
-    /// Whatever is fetched, by this node or from it, is compared at once.
+    /// Makes all ranges due at once that this node fetches or that a peer fetches from it.
     pub fn try_again(&mut self, now_ms: u64) {
         for range in self.ranges.values_mut().filter(|range| range.mover != Mover::ByParity) {
             (range.due_ms, range.failures) = (now_ms, 0);
         }
     }
 
-    /// The copies differ, and hints are on their way that say why. Whether to leave it to them and
-    /// look again a little later.
+    /// Called when the copies differ and pending hints explain it. Returns whether to leave the
+    /// repair to the hints, in which case the range is checked again shortly.
     pub fn waits_for_hints(&mut self, peer: &NodeId, partition: PartitionId, now_ms: u64) -> bool {
         let Some(range) = self.ranges.get_mut(&(peer.clone(), partition)) else { return false };
-        // A move waits for this comparison, and a hint may wait for the end of the move.
+        // A move waits for this comparison, and a hint may wait for the move, so waiting could
+        // deadlock.
         if range.is_moving {
             return false;
         }
@@ -248,17 +250,16 @@ impl Schedule {
         true
     }
 
-    /// Whether this node moves the records where the copies in this range differ.
+    /// Whether this node transfers the records when the copies of this range differ.
     pub fn moves(&self, local: &NodeId, peer: &NodeId, partition: PartitionId) -> bool {
         let Some(range) = self.ranges.get(&(peer.clone(), partition)) else { return false };
         match range.mover {
             Mover::Local => true,
             Mover::Peer => false,
-            Mover::ByParity => drives(local, peer, partition) || range.failures >= PATIENCE,
+            Mover::ByParity => drives(local, peer, partition) || range.failures >= TAKEOVER_FAILURES,
         }
     }
 
-    /// What is known of a range.
     pub fn range(&self, peer: &NodeId, partition: PartitionId) -> Option<&Range> {
         self.ranges.get(&(peer.clone(), partition))
     }
@@ -268,21 +269,21 @@ impl Schedule {
         self.ranges.iter().map(|((peer, partition), range)| (peer, *partition, range))
     }
 
-    /// How many ranges there are, and how many of them have been verified at this instant or later.
+    /// Returns the number of ranges, and how many were verified at `at_ms` or later.
     pub fn verified_since(&self, at_ms: u64) -> (u64, u64) {
         let done =
             self.ranges.values().filter(|range| range.verified_ms.is_some_and(|verified_ms| verified_ms >= at_ms));
         (self.ranges.len() as u64, done.count() as u64)
     }
 
-    /// The peers that there are ranges with.
+    /// Returns the peers that share a range with this node.
     pub fn peers(&self) -> Vec<NodeId> {
         let mut peers: Vec<NodeId> = self.ranges.keys().map(|(peer, _)| peer.clone()).collect();
         peers.dedup();
         peers
     }
 
-    /// How things stand with a peer.
+    /// Summarizes the ranges shared with a peer.
     pub fn progress(&self, peer: &NodeId, now_ms: u64) -> Progress {
         let mut progress = Progress::default();
         for (_, range) in self.of(peer) {
@@ -307,7 +308,7 @@ impl Schedule {
     }
 }
 
-/// Which of the two sides of a range moves the records: half of the partitions each.
+/// Whether `local` is the side that transfers the records. Each side drives half the partitions.
 pub fn drives(local: &NodeId, peer: &NodeId, partition: PartitionId) -> bool {
     (local < peer) == partition.0.is_multiple_of(2)
 }
@@ -315,15 +316,13 @@ pub fn drives(local: &NodeId, peer: &NodeId, partition: PartitionId) -> bool {
 /// One reading of a partition's leaves on both sides.
 #[derive(Clone, Debug)]
 pub struct Reading {
-    /// This node's.
     pub ours: Vec<Digest>,
-    /// The peer's.
     pub theirs: Vec<Digest>,
 }
 
-/// The leaves that differ in two readings, some time apart. Writes on their way make leaves differ
-/// that have nothing to be repaired: what one side said at one time, and the other at the other, is
-/// an equal copy too.
+/// Returns the leaves that differ in two readings taken some time apart. Writes in flight cause
+/// differences that need no repair. So a leaf counts as equal if any reading of one side matches
+/// any reading of the other.
 pub fn still_differing(first: &Reading, second: &Reading) -> LeafSet {
     let pairs = [
         (&first.ours, &first.theirs),
@@ -341,27 +340,26 @@ pub fn untouched(first: &Reading, second: &Reading) -> LeafSet {
     (0..=u8::MAX).filter(|leaf| !changed.iter().any(|set| set.contains(*leaf))).collect()
 }
 
-/// Keys of one side, in order, with what stands for their records.
+/// The sorted keys of one side, with the digests of their records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
-    /// Key and digest.
     pub records: Vec<(RecordKey, Digest)>,
     /// The list covers the keys up to and including this one; `None`: to the end.
     pub covers_up_to: Option<RecordKey>,
 }
 
-/// What two lists say together.
+/// The result of comparing two key lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Differences {
-    /// Keys that only this side holds, or holds otherwise.
+    /// Keys that the other side lacks or holds in a different version.
     pub push: Vec<RecordKey>,
-    /// Keys that only the other side holds, or holds otherwise.
+    /// Keys that this side lacks or holds in a different version.
     pub pull: Vec<RecordKey>,
     /// Both lists have been compared up to here; `None`: to the end.
     pub compared_up_to: Option<RecordKey>,
 }
 
-/// Compares two lists as far as both go.
+/// Compares two lists over the keys that both cover.
 pub fn differences(ours: &Listed, theirs: &Listed) -> Differences {
     let ends = [&ours.covers_up_to, &theirs.covers_up_to];
     let end = ends.into_iter().flatten().min();
@@ -444,8 +442,8 @@ mod tests {
             prop_assert_eq!(pull, lacking(&theirs, &ours));
         }
 
-        /// A leaf that was equal at any two of the readings is left alone; one that has not changed
-        /// and that differs is not.
+        /// A leaf that was equal in any pair of readings is ignored. An unchanged leaf that differs
+        /// is found.
         #[test]
         fn leaves_that_differ_for_good_are_found(
             rotten in prop::collection::btree_set(any::<u8>(), 0..5), first in any::<u8>(), second in any::<u8>(),
@@ -453,8 +451,8 @@ mod tests {
             let mut base = vec![digest(1); LEAVES];
             let (ours, mut theirs) = (base.clone(), base.clone());
             rotten.iter().for_each(|leaf| theirs[usize::from(*leaf)] = digest(9));
-            // A write is on its way to the peer in the first reading, another from it in the
-            // second.
+            // One write is in flight to the peer during the first reading, and another from the
+            // peer during the second.
             let mut late = ours.clone();
             late[usize::from(first)] = digest(2);
             base[usize::from(first)] = digest(2);
@@ -471,8 +469,7 @@ mod tests {
             prop_assert!((0..=255).all(|leaf| found.contains(leaf) == rotten.contains(&leaf)), "{:?}", found);
         }
 
-        /// Every pair of primaries compares every partition, both see to it, exactly one of them
-        /// moves records.
+        /// Both primaries of every pair compare each partition, and exactly one transfers records.
         #[test]
         fn every_range_is_driven_by_one_side(nodes in 2..6_usize) {
             let ring = ring(nodes);
@@ -491,8 +488,8 @@ mod tests {
             }
         }
 
-        /// However the comparisons end and whenever: no range is forgotten, and with a peer that
-        /// answers none grows older than the interval.
+        /// Whichever comparisons fail, no range is forgotten. Once the peer responds, no
+        /// verification gets older than the interval.
         #[test]
         fn no_range_starves(failures in prop::collection::vec(any::<bool>(), 0..60), jitter in 0.0..1.0_f64) {
             let ring = ring(3);
@@ -500,7 +497,7 @@ mod tests {
             schedule.follow(&Topology::settled(ring.clone()), &node(0), 3, 0);
             let peer = node(1);
             let mut outcomes = failures.into_iter();
-            // What has failed is tried again by then.
+            // Every failed comparison has been retried by this time.
             let mut answers_since_ms = RETRY_MAX_MS;
             let mut now_ms = 0;
             while now_ms < answers_since_ms + 200_000 {
@@ -523,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dirty_comes_first_and_at_once() {
+    fn dirty_ranges_come_first_and_at_once() {
         let ring = ring(3);
         let mut schedule = Schedule::new(100_000);
         schedule.follow(&Topology::settled(ring.clone()), &node(0), 3, 0);
@@ -543,10 +540,9 @@ mod tests {
         assert_eq!(schedule.due(&peer, 3_000, 99).len(), 15);
     }
 
-    /// A range that is marked, or asked for, while it is being compared gets another comparison
-    /// that begins then.
+    /// A range that is marked dirty or requested during a comparison is compared again.
     #[test]
-    fn a_comparison_that_began_before_it_was_wanted_is_not_the_one() {
+    fn a_comparison_that_began_before_the_request_does_not_satisfy_it() {
         let mut schedule = Schedule::new(100_000);
         schedule.follow(&Topology::settled(ring(3)), &node(0), 3, 0);
         let (peer, partition) = (node(1), PartitionId(7));

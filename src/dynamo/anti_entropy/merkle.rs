@@ -1,4 +1,4 @@
-//! Whether two replicas hold the same of a partition, told by few bytes.
+//! Digests that show in a few bytes whether two replicas of a partition are equal.
 //!
 //! ```text
 //!  root      the sum of the leaves
@@ -6,18 +6,17 @@
 //!  digest    128 bits of (key, content) of one record
 //! ```
 //!
-//! A Merkle tree (Dynamo, section 4.7) whose inner nodes are sums modulo 2^128 instead of hashes of
-//! their children: a write replaces its record's digest in the sums without looking at any other
-//! record. Sums of digests of different sets are equal with a chance of 2^-128; against an attacker
-//! who *looks* for such sets they prove nothing, and need not: a client that may write records may
-//! also delete them.
+//! This is a Merkle tree (Dynamo, section 4.7) whose inner nodes are sums modulo 2^128 instead of
+//! hashes of their children. So a write updates the sums without reading any other record.
+//! Different sets have equal sums with a probability of 2^-128. An attacker could construct such
+//! sets, but gains nothing, because a client that may write records may also delete them.
 //!
-//! 256 leaves: a partition takes 4 KiB (1 MiB for 256 partitions), the leaves of one travel in one
-//! message, and one differing record among a million in a partition leads to 4,000 keys.
+//! With 256 leaves a tree takes 4 KiB (1 MiB for 256 partitions) and fits in one message. One
+//! differing record among a million in a partition means listing about 4,000 keys.
 //!
-//! The digest covers what replicas converge to, and nothing else: the clock, the dots, the
-//! expiries. Not `born`, which tells since when this disk has the record; and not whether an
-//! expired value has been reaped, for replicas reap at different moments.
+//! The digest covers only what replicas converge to: the clock, the dots and the expiry times. It
+//! omits `born`, which is local to a disk. It also omits whether an expired value has been reaped,
+//! because replicas reap at different times.
 
 use std::fmt;
 
@@ -30,15 +29,15 @@ use crate::dynamo::words::{self, Words};
 /// How many leaves a tree has.
 pub const LEAVES: usize = 256;
 
-/// Stands for a set of records: the sum of what stands for each of them.
+/// The digest of a set of records, which is the sum of the digests of the records.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(u128);
 
 impl Digest {
-    /// Of the set that holds nothing.
+    /// The digest of the empty set.
     pub const EMPTY: Self = Self(0);
 
-    /// Of one record. A key that holds nothing is no record.
+    /// Returns the digest of one record. Empty siblings count as no record.
     pub fn of_record(key: &[u8], siblings: &Siblings) -> Self {
         if siblings.is_empty() {
             return Self::EMPTY;
@@ -48,13 +47,13 @@ impl Digest {
         Self(xxh3_128(&bytes))
     }
 
-    /// Of a set in which one part has been replaced by another.
+    /// Returns the digest of the set after `before` in it is replaced by `after`.
     #[must_use]
     pub const fn replaced(self, before: Self, after: Self) -> Self {
         Self(self.0.wrapping_sub(before.0).wrapping_add(after.0))
     }
 
-    /// As it is stored.
+    /// Returns the stored form.
     pub const fn to_bytes(self) -> [u8; 16] {
         self.0.to_le_bytes()
     }
@@ -120,7 +119,7 @@ impl fmt::Debug for Tree {
 }
 
 impl Tree {
-    /// Stands for all records.
+    /// Returns the digest of all records.
     pub fn root(&self) -> Digest {
         self.root
     }
@@ -135,14 +134,14 @@ impl Tree {
         self.leaves[usize::from(leaf)]
     }
 
-    /// A record of this leaf has changed; [`Digest::EMPTY`] where there was, or is, none.
+    /// Updates the tree for a changed record. [`Digest::EMPTY`] stands for a missing record.
     pub fn replace(&mut self, leaf: u8, before: Digest, after: Digest) {
         let place = &mut self.leaves[usize::from(leaf)];
         *place = place.replaced(before, after);
         self.root = self.root.replaced(before, after);
     }
 
-    /// Sets a leaf to what it is known to be.
+    /// Overwrites a leaf and updates the root.
     pub fn set_leaf(&mut self, leaf: u8, digest: Digest) {
         let before = std::mem::replace(&mut self.leaves[usize::from(leaf)], digest);
         self.root = self.root.replaced(before, digest);
@@ -166,17 +165,14 @@ impl LeafSet {
         Self(std::array::from_fn(|word| self.0[word] & other.0[word]))
     }
 
-    /// Whether the leaf is one of them.
     pub fn contains(&self, leaf: u8) -> bool {
         self.0[usize::from(leaf) / 64] >> (leaf % 64) & 1 == 1
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0 == [0; LEAVES / 64]
     }
 
-    /// How many there are.
     pub fn len(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
@@ -242,7 +238,7 @@ mod tests {
         siblings
     }
 
-    /// A set of records: the content of each key stands for itself as a number.
+    /// A set of records, with a number standing in for the content of each key.
     type Records = BTreeMap<u16, u64>;
 
     fn digest(key: u16, content: u64) -> Digest {
@@ -308,7 +304,7 @@ mod tests {
         }
     }
 
-    /// Replicas reap at different moments, and must not differ meanwhile, nor for ever.
+    /// Replicas reap at different times, which must not make them differ.
     #[test]
     fn reaping_does_not_change_a_digest() {
         let mut unreaped = Siblings::default();

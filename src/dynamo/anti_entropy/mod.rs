@@ -1,4 +1,4 @@
-//! Anything about comparing replicas: digests of what they hold, and when to look.
+//! Comparing replicas: digests of their records, and the schedule of comparisons.
 
 pub mod exchange;
 pub mod merkle;

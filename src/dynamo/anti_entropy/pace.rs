@@ -1,44 +1,43 @@
-//! How fast background work may go: a budget per second, and less of it while requests take longer
-//! than they used to.
+//! Rate-limits background work. It has a budget per second, which shrinks while client requests are
+//! slower than usual.
 
 use crate::dynamo::latency::Latencies;
 
-/// The least share of its budget that background work keeps: it slows down, and does not stop.
+/// The minimum share of the budget, so that background work slows down but never stops.
 const LEAST_SHARE: f64 = 1.0 / 16.0;
 
-/// The share that it may have while clients are served. Above it speed is found by going a little
-/// too fast again and again, and each time requests wait.
+/// The maximum share while clients are served. A higher limit would be probed by repeated
+/// overshooting, and each overshoot delays requests.
 const SERVED_SHARE: f64 = 1.0 / 10.0;
 
-/// Requests that take this many times as long as usual are a reason to slow down. They may take 1.5
-/// times as long; what is measured comes some seconds late, and speed is found by going a little
-/// too fast again and again.
+/// Background work slows down when requests take this many times their usual latency. The goal is
+/// at most 1.5 times. The margin exists because measurements lag by seconds and the rate is found
+/// by overshooting.
 const TOLERANCE: f64 = 1.25;
 
-/// How much of a new observation goes into what is usual: of a higher one only where nothing was
-/// spent meanwhile, or as little as may be.
+/// The weight of a new observation in the usual latency. A higher latency counts only while
+/// background work is idle or at its minimum share.
 const LEARNING: f64 = 0.05;
 
-/// So much may be spent at once, in seconds' worth of what may be spent now.
+/// The burst size, in seconds at the current rate.
 const BURST_S: f64 = 0.05;
 
-/// A budget of several kinds of things per second, such as records and bytes.
+/// A budget per second for `K` resources, such as records and bytes.
 #[derive(Clone, Debug)]
 pub struct Pace<const K: usize> {
     per_s: [f64; K],
-    /// May be negative: what was spent beyond the budget is waited for.
+    /// The remaining budget. It is negative after overspending, which the caller waits off.
     left: [f64; K],
     at_ms: u64,
     share: f64,
     /// Whether anything was spent since the last observation.
     worked: bool,
-    /// Of reads and of writes.
+    /// The usual latencies of reads and writes.
     usual_s: Latencies,
 }
 
 impl<const K: usize> Pace<K> {
-    /// A full budget. As much may be spent as while clients are served, until it is known that none
-    /// is.
+    /// Returns a full budget. It assumes that clients are being served until it observes otherwise.
     pub fn new(per_s: [u64; K], now_ms: u64) -> Self {
         let per_s = per_s.map(|rate| (rate as f64).max(1.0));
         Self {
@@ -51,8 +50,8 @@ impl<const K: usize> Pace<K> {
         }
     }
 
-    /// Spends, and says how many ms to wait before going on. `at_most` is the share that the other
-    /// side allows.
+    /// Spends from the budget and returns how many ms to wait before continuing. `at_most` is the
+    /// share that the other side allows.
     pub fn spend(&mut self, spent: [u64; K], at_most: f64, now_ms: u64) -> u64 {
         self.worked = true;
         let share = self.share.min(at_most).max(LEAST_SHARE);
@@ -68,10 +67,10 @@ impl<const K: usize> Pace<K> {
         (wait_s * 1_000.0).ceil().max(0.0) as u64
     }
 
-    /// How long reads and writes take now. If either takes more than usual, half the speed; else,
-    /// or without requests, a little faster again.
+    /// Records the current latencies of reads and writes. The share halves if either is above
+    /// usual, and otherwise grows a little.
     pub fn observe(&mut self, latencies_s: Latencies) {
-        // What is slow although next to nothing is done is slow for another reason.
+        // If background work is nearly idle, slow requests have another cause.
         let undisturbed = !std::mem::take(&mut self.worked) || self.share <= LEAST_SHARE;
         let both = self.usual_s.iter_mut().zip(latencies_s);
         let slower = both.fold(false, |slower, (usual_s, latency_s)| {
@@ -87,7 +86,7 @@ impl<const K: usize> Pace<K> {
     }
 }
 
-/// Whether it takes longer than usual; and learns what is.
+/// Returns whether the latency is above usual, and updates the usual latency.
 fn is_unusual(usual_s: &mut Option<f64>, latency_s: f64, undisturbed: bool) -> bool {
     let known_s = *usual_s.get_or_insert(latency_s);
     let weight = match latency_s < known_s {
@@ -133,14 +132,15 @@ mod tests {
         }
     }
 
-    /// What it makes slow itself must not become usual, or it would go on making it slow.
+    /// Latency that the background work causes must not become the baseline, or the work would
+    /// never back off.
     #[test]
-    fn what_it_slows_down_itself_does_not_become_usual() {
+    fn self_inflicted_latency_does_not_become_usual() {
         let mut pace = Pace::new([100], 0);
         (0..50).for_each(|_| pace.observe([Some(0.01), None]));
         for round in 0..200 {
             pace.spend([1], 1.0, round * 1_000);
-            // Requests are slow as soon as it goes at more than a tenth of its speed.
+            // Requests are slow whenever the work uses more than a tenth of its budget.
             let latency_s = if pace.share() > 0.1 { 0.02 } else { 0.01 };
             pace.observe([Some(latency_s), None]);
             assert!(round < 5 || pace.share() < 0.13, "{} in round {round}", pace.share());
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn it_goes_no_faster_than_somebody_else_allows() {
+    fn it_goes_no_faster_than_the_other_side_allows() {
         let mut pace = Pace::new([5_000], 0);
         pace.spend([25], 1.0, 0);
         assert_eq!(pace.spend([50], 1.0, 0), 100);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slow_for_good_becomes_usual() {
+    fn lasting_latency_becomes_usual() {
         let mut pace = Pace::new([100], 0);
         (0..50).for_each(|_| pace.observe([Some(0.01), None]));
         (0..200).for_each(|_| pace.observe([Some(0.1), None]));

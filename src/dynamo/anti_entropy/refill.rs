@@ -1,4 +1,4 @@
-//! When a replica that has lost its disk gets its vote back.
+//! Decides when a replica that has lost its disk may serve reads again.
 //!
 //! ```text
 //!   a holds x, b missed it, c held x and lost its disk
@@ -31,8 +31,8 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Notes a fetch that began under this fence. Fetches under an older fence count no more,
-    /// because records may have moved since from a replica that was not asked to one that was.
+    /// Records a fetch that began under this fence. It discards fetches under another fence,
+    /// because records may since have moved from a replica that was not asked to one that was.
     pub fn add(&mut self, source: &NodeId, fence: u64) {
         if fence != self.fence {
             *self = Self { fence, from: BTreeSet::new() };

@@ -1,26 +1,24 @@
-//! The trees of a node's shard, and how they get to the disk in the same batch as the records that
-//! they stand for.
+//! The Merkle trees of a shard, and how they are persisted in the same batch as their records.
 //!
 //! ```text
 //!  tree/log/GENERATION/SHARD/SLOT   the leaves that one batch has changed, as they are after it;
 //!                                   one such write per batch, not per record
 //!  tree/page/PARTITION              all leaves of a partition, as they are after the batch with
 //!                                   this number
-//!  tree/whole  (GENERATION)         since this life a partition without a page has no records
-//!  tree/off    (GENERATION)         up to this life records were written without their trees,
-//!                                   so nothing older counts
+//!  tree/whole  (GENERATION)         since this generation, a partition without a page is empty
+//!  tree/off    (GENERATION)         up to this generation, records were written without trees,
+//!                                   so all older tree state is invalid
 //! ```
 //!
-//! A write of its own for each leaf would cost every put one more insertion into the engine. So a
-//! batch writes the leaves that it changes as one value, into one of a ring of slots in turn.
-//! Before a slot is written again, the partitions that it still speaks for get a page.
-//! [`recover`](super::tree_recovery::recover) puts pages and slots together.
+//! Writing each leaf separately would cost every put one more insertion into the engine. So a batch
+//! writes all its changed leaves as one value, into the next slot of a circular log. Before a slot
+//! is reused, the partitions that still depend on it get a page.
+//! [`recover`](super::tree_recovery::recover) combines pages and slots.
 //!
-//! The values are absolute, and batches follow each other without waiting. If a batch is refused
-//! and a later one is taken, that one's leaves count records that are not there. The shard learns
-//! of it a moment later and writes those leaves anew; `settled` tells a recovery in between that it
-//! must not believe what it sees: the batches after `settled` count only if none of them is
-//! missing.
+//! The values are absolute, and batches are pipelined. If a batch is refused and a later one
+//! commits, the later one's leaves count records that do not exist. The shard soon learns of this
+//! and rewrites those leaves. For a crash in between, each slot names the last `settled` batch.
+//! Recovery trusts the batches after it only if none of them is missing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -30,52 +28,51 @@ use super::merkle::{Digest, LEAVES, Tree, leaf_of};
 use super::tree_recovery::{LOG_PREFIX, OFF_KEY, PAGE_PREFIX, Recovered, WHOLE_KEY};
 use crate::dynamo::ring::PartitionId;
 
-/// What all of it begins with in the metadata.
+/// The prefix of all tree keys in the meta keyspace.
 pub const TREE_PREFIX: &[u8] = b"tree/";
 
-/// Batches whose leaves are kept before their slots are used again: what a start reads, at most,
-/// beside the pages.
+/// The number of slots in the log. It bounds what recovery reads in addition to the pages.
 ///
-/// More than there are ever batches on their way: of one that is overwritten before it is settled
-/// it would be unknown whether it was taken.
+/// It must exceed the number of batches in flight. Otherwise a slot could be overwritten before it
+/// is settled, and recovery could not tell whether its batch had committed.
 pub const SLOTS: u64 = 16_384;
 
-/// Pages that one batch carries, as long as that suffices: with it all 16,384 partitions a ring may
-/// have get theirs in time.
+/// The usual limit of pages per batch. It is enough to page the maximum of 16,384 partitions before
+/// their slots are reused.
 const PAGES_PER_BATCH: usize = 8;
 
-/// Put this value there, or (`None`) delete it.
+/// A key and its new value, or `None` to delete the key.
 pub type TreeWrite = (Bytes, Option<Bytes>);
 
-/// A batch on its way to the disk.
-struct Flight {
+/// A batch that is being committed.
+struct PendingBatch {
     ticket: u64,
     seq: u64,
     leaves: Vec<(PartitionId, u8)>,
-    /// With the first batch that each page stood for.
+    /// The pages in the batch, each with the first batch that it covers.
     pages: Vec<(PartitionId, u64)>,
-    /// Those among them that say whether their partition is believed.
+    /// The partitions whose page was written to record a change of trust.
     trust_said: Vec<PartitionId>,
     deleted: Vec<Bytes>,
-    /// Whether it carried the marker that the trees are whole.
+    /// Whether the batch carries the `tree/whole` marker.
     whole: bool,
 }
 
-/// The trees of one shard in one life.
+/// The trees of one shard, for one run of the process.
 pub struct TreeLog {
     generation: u64,
     shard: u16,
     slots: u64,
     trees: BTreeMap<PartitionId, Tree>,
-    /// Partitions whose tree may say other than their records.
+    /// Partitions whose tree may not match their records.
     distrusted: BTreeSet<PartitionId>,
-    /// Partitions of which the disk may not say whether they are believed. What is written of one
-    /// that is not takes its page along, or the next life would believe it; one that is believed
-    /// again is said to be with the next batch, or the next life would check it once more.
+    /// Partitions whose trust on disk may be out of date. A distrusted one gets a page with its
+    /// next change, or the next start would trust it. One that is trusted again gets a page with
+    /// the next batch, or the next start would check it again.
     trust_unwritten: BTreeSet<PartitionId>,
-    /// Partitions that have been checked, where a missing page does not mean an empty partition.
+    /// Partitions that have been checked against their records. Needed when `whole` is false.
     checked: BTreeSet<PartitionId>,
-    /// A partition without a page is one without records.
+    /// Whether a partition without a page is known to be empty.
     whole: bool,
     write_whole_marker: bool,
     seq: u64,
@@ -84,16 +81,16 @@ pub struct TreeLog {
     changed: Vec<(PartitionId, u8)>,
     /// The first batch that has changed a partition since its last page.
     unpaged: BTreeMap<PartitionId, u64>,
-    /// The same, by age. May name a partition that has got its page since.
+    /// The entries of `unpaged`, oldest first. May include partitions that have been paged since.
     by_age: VecDeque<(u64, PartitionId)>,
-    /// Wanted with the next batches, however young.
+    /// Partitions that get a page with one of the next batches, regardless of age.
     wanted_pages: BTreeSet<PartitionId>,
     obsolete: Vec<Bytes>,
-    flights: VecDeque<Flight>,
+    flights: VecDeque<PendingBatch>,
 }
 
 impl TreeLog {
-    /// Goes on from what an earlier life left. `generation` is greater than any before.
+    /// Resumes from the recovered state. `generation` must be greater than any earlier one.
     pub fn new(generation: u64, shard: usize, recovered: Recovered) -> Self {
         let Recovered { slots, trees, distrusted, checked, whole, write_whole_marker, leftover, obsolete } = recovered;
         Self {
@@ -117,10 +114,10 @@ impl TreeLog {
         }
     }
 
-    /// A record is about to be replaced in the batch that is being gathered.
+    /// Updates the tree for a record that the next batch replaces.
     ///
-    /// The leaf is written also where the digest stays: the record that it replaces may be on its
-    /// way, and be refused.
+    /// The leaf is written even if the digest is unchanged, because the write of the replaced
+    /// record may still be in flight, and be refused.
     pub fn replace(&mut self, key: &[u8], partition: PartitionId, before: Digest, after: Digest) {
         let leaf = leaf_of(key);
         self.trees.entry(partition).or_default().replace(leaf, before, after);
@@ -132,24 +129,24 @@ impl TreeLog {
         self.trees.get(&partition).map_or(Digest::EMPTY, Tree::root)
     }
 
-    /// The digests of its buckets.
+    /// The partition's leaf digests.
     pub fn leaves(&self, partition: PartitionId) -> [Digest; LEAVES] {
         self.trees.get(&partition).map_or([Digest::EMPTY; LEAVES], |tree| *tree.leaves())
     }
 
-    /// Whether the tree is known to say what the records say.
+    /// Whether the tree is known to match the records.
     pub fn trusts(&self, partition: PartitionId) -> bool {
         !self.distrusted.contains(&partition) && (self.whole || self.checked.contains(&partition))
     }
 
-    /// Something does not fit: the tree counts again once it has been checked.
+    /// Marks the tree as untrusted until it has been checked against the records.
     pub fn distrust(&mut self, partition: PartitionId) {
         if self.distrusted.insert(partition) {
             self.trust_unwritten.insert(partition);
         }
     }
 
-    /// The records say this. Returns how many leaves said otherwise.
+    /// Installs leaves that were computed from the records. Returns how many leaves were wrong.
     pub fn checked(&mut self, partition: PartitionId, leaves: &[Digest; LEAVES]) -> usize {
         let tree = self.trees.entry(partition).or_default();
         let wrong: Vec<u8> = (0..=u8::MAX).filter(|leaf| tree.leaf(*leaf) != leaves[usize::from(*leaf)]).collect();
@@ -169,12 +166,12 @@ impl TreeLog {
         wrong.len()
     }
 
-    /// Whether something waits for the next batch.
+    /// Whether there are tree writes for the next batch.
     pub fn has_writes(&self) -> bool {
         !self.changed.is_empty() || !self.wanted_pages.is_empty()
     }
 
-    /// What has to go into the batch with this ticket. Nothing where the batch changes no tree.
+    /// Returns the tree writes for the batch with this ticket, which may be none.
     pub fn take_writes(&mut self, ticket: u64) -> Vec<TreeWrite> {
         if !self.has_writes() {
             return Vec::new();
@@ -203,12 +200,12 @@ impl TreeLog {
         if whole {
             writes.push((Bytes::from_static(WHOLE_KEY), Some(generation_value(self.generation))));
         }
-        self.flights.push_back(Flight { ticket, seq: self.seq, leaves, pages, trust_said, deleted, whole });
+        self.flights.push_back(PendingBatch { ticket, seq: self.seq, leaves, pages, trust_said, deleted, whole });
         writes
     }
 
-    /// The pages that say whether their partition is believed: where it is again, or where it is
-    /// not and this batch changes it. `changed` is sorted.
+    /// Returns the pages that record a change of trust: for partitions that are trusted again, and
+    /// for distrusted ones that this batch changes. `changed` must be sorted.
     fn take_pages_of_trust(&mut self, changed: &[PartitionId]) -> Vec<(PartitionId, u64)> {
         let is_due = |partition: &&PartitionId| changed.binary_search(partition).is_ok() || self.trusts(**partition);
         let news: Vec<PartitionId> = self.trust_unwritten.iter().filter(is_due).copied().collect();
@@ -221,7 +218,7 @@ impl TreeLog {
         pages
     }
 
-    /// The pages that are due, each with the first batch that it stands for.
+    /// Returns the pages that are due, each with the first batch that it covers.
     fn take_pages(&mut self) -> Vec<(PartitionId, u64)> {
         let mut pages = Vec::new();
         if let Some(partition) = self.wanted_pages.pop_first() {
@@ -230,7 +227,8 @@ impl TreeLog {
         }
         while let Some((first, partition)) = self.by_age.front().copied() {
             let (age, is_current) = (self.seq - first, self.unpaged.get(&partition) == Some(&first));
-            // At half the way round, and at the latest with the batch that writes the slot again.
+            // A page is due after half the slots, and at the latest in the batch that reuses its
+            // slot.
             if is_current && (age < self.slots / 2 || (pages.len() >= PAGES_PER_BATCH && age < self.slots)) {
                 break;
             }
@@ -243,8 +241,8 @@ impl TreeLog {
         pages
     }
 
-    /// Batches up to this ticket are on the disk, or (`refused`) are not and never will be: then
-    /// what they said has to be said again.
+    /// Reports that the batches up to this ticket have committed or, if `refused`, never will. The
+    /// tree writes of refused batches are queued again.
     pub fn settle(&mut self, ticket: u64, refused: bool) {
         while let Some(flight) = self.flights.pop_front_if(|flight| flight.ticket <= ticket) {
             self.settled = flight.seq;
@@ -272,7 +270,7 @@ impl TreeLog {
         )
     }
 
-    /// This batch, the settled one, the leaves.
+    /// Encodes a slot: this batch's number, the last settled batch's number, and the leaves.
     fn encode_log(&self, leaves: &[(PartitionId, u8)]) -> Bytes {
         let mut bytes = Vec::with_capacity(16 + 21 * leaves.len());
         bytes.extend_from_slice(&self.seq.to_be_bytes());
@@ -296,8 +294,8 @@ impl TreeLog {
     }
 }
 
-/// What a life without trees writes with its first batch, so that a later one does not believe the
-/// old ones.
+/// Returns the marker that a process without trees writes with its first batch, so that a later
+/// start does not trust the old trees.
 pub fn trees_are_off(generation: u64) -> (Bytes, Bytes) {
     (Bytes::from_static(OFF_KEY), generation_value(generation))
 }
@@ -324,11 +322,10 @@ mod tests {
 
     const PARTITIONS: u32 = 4;
 
-    /// Few, so that they are used again and again.
+    /// Few slots, so that they are reused often.
     const SLOTS: u64 = 6;
 
-    /// A disk with records (by key: a number that stands for the content) and with what the trees
-    /// wrote.
+    /// A disk with records (a number stands in for each content) and the tree writes.
     #[derive(Clone, Default)]
     struct Disk {
         records: BTreeMap<u8, u64>,
@@ -344,7 +341,7 @@ mod tests {
     /// A node with one or two shards that share a disk.
     struct Life {
         logs: Vec<TreeLog>,
-        /// What each key will hold once all that is on its way is there.
+        /// The ticket and content of the latest write in flight for each key.
         latest: BTreeMap<u8, (u64, u64)>,
         flying: VecDeque<(usize, Batch)>,
         ticket: u64,
@@ -397,8 +394,7 @@ mod tests {
             self.flying.push_back((shard, Batch { ticket, records: vec![(key, content)], meta }));
         }
 
-        /// The oldest batch reaches the disk, or is refused; its shard is told at once (the other
-        /// batches fly meanwhile).
+        /// Commits or refuses the oldest batch and informs its shard. Later batches stay in flight.
         fn land(&mut self, disk: &mut Disk, refused: bool) {
             let Some((shard, batch)) = self.flying.pop_front() else { return };
             if !refused {
@@ -494,7 +490,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
-        /// `kill -9` at any instant: the trees are there and right, with nothing to rebuild.
+        /// After `kill -9` at any instant the trees are correct and need no rebuild.
         #[test]
         fn after_a_crash_the_trees_say_what_the_records_say(steps in steps(0)) {
             play(steps, |life, disk| {
@@ -503,7 +499,7 @@ mod tests {
             })?;
         }
 
-        /// With refused batches between those that are taken, what is not certain is not trusted.
+        /// When refused batches lie between committed ones, uncertain trees are not trusted.
         #[test]
         fn after_refusals_and_a_crash_no_tree_that_is_trusted_is_wrong(steps in steps(4)) {
             play(steps, |life, disk| {
@@ -515,9 +511,9 @@ mod tests {
             })?;
         }
 
-        /// A value that has rotted is no reason to believe what is left.
+        /// One damaged value never leaves a wrong tree trusted.
         #[test]
-        fn what_rots_is_not_trusted(steps in steps(0), at: prop::sample::Index, put_after: bool) {
+        fn damaged_tree_state_is_not_trusted(steps in steps(0), at: prop::sample::Index, put_after: bool) {
             let mut disk = Disk::default();
             let mut life = Life::begin(1, 1, &disk);
             for step in steps {
@@ -558,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_without_trees_makes_them_worthless() {
+    fn a_run_without_trees_invalidates_them() {
         let mut disk = Disk::default();
         let mut life = Life::begin(1, 1, &disk);
         life.put(&disk, 1, 1);
@@ -579,7 +575,7 @@ mod tests {
         life.check(&disk).unwrap();
     }
 
-    /// What a start has to read stays bounded, however many lives there were.
+    /// The amount that recovery reads stays bounded, however many restarts there were.
     #[test]
     fn slots_of_earlier_lives_are_cleared_away() {
         let mut disk = Disk::default();
@@ -593,23 +589,23 @@ mod tests {
         assert!(disk.meta.len() as u64 <= u64::from(PARTITIONS) + 3 * SLOTS + 2, "{} values", disk.meta.len());
     }
 
-    /// What cannot be read when a write is taken back leaves a leaf that may be wrong: the next
-    /// life must know that, too.
+    /// If a record is unreadable when a write is rolled back, its leaf may be wrong. That distrust
+    /// must survive a restart.
     #[test]
-    fn what_is_not_believed_is_not_believed_by_the_next_life() {
+    fn distrust_survives_a_restart() {
         let mut disk = Disk::default();
         let mut life = Life::begin(1, 1, &disk);
         life.put(&disk, 1, 10);
         life.land(&mut disk, false);
         assert!(life.trusts_all());
-        // The record that a refused write was to replace cannot be read: as if there were none.
+        // The record that a refused write was to replace is unreadable, so it counts as missing.
         life.put(&disk, 1, 11);
         let (_, refused) = life.flying.pop_front().expect("a batch");
         life.logs[0].settle(refused.ticket, true);
         life.latest.clear();
         life.logs[0].distrust(partition(1));
         life.logs[0].replace(&[1], partition(1), digest(1, 11), Digest::EMPTY);
-        // The first batch that says so is refused as well.
+        // The first batch that records the distrust is refused as well.
         life.put(&disk, 2, 20);
         life.land(&mut disk, true);
         life.put(&disk, 2, 21);
@@ -618,7 +614,7 @@ mod tests {
         assert!(!next.logs[0].trusts(partition(1)), "it says other than the record");
         next.check(&disk).expect("what is believed is right");
 
-        // Once it has been checked, the next life believes it, whatever else waits for a page.
+        // After a check the next start trusts the tree, even if other partitions wait for a page.
         let mut life = next;
         let of = partition(1);
         let held = expected(&disk, of);

@@ -1,9 +1,9 @@
-//! What a start makes of the pages and slots that earlier lives left. See
+//! Rebuilds the trees at startup from the stored pages and slots. See
 //! [`tree_log`](super::tree_log).
 //!
-//! A partition's leaf is what the latest of its page and the later batches says; a life comes after
-//! another by its generation, a batch after another by its number. What is missing or damaged never
-//! passes for an empty partition: it is distrusted, and checked against the records.
+//! A leaf takes its latest value from the partition's page and the later batches, ordered by
+//! generation and then by batch number. Missing or damaged state is never mistaken for an empty
+//! partition. The partition is distrusted, and checked against its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,28 +17,27 @@ pub(crate) const PAGE_PREFIX: &[u8] = b"tree/page/";
 pub(crate) const WHOLE_KEY: &[u8] = b"tree/whole";
 pub(crate) const OFF_KEY: &[u8] = b"tree/off";
 
-/// What a shard begins with.
+/// The recovered tree state of one shard.
 #[derive(Debug, Default)]
 pub struct Recovered {
-    /// In how many slots the batches go round.
+    /// The number of slots in the log.
     pub slots: u64,
-    /// The trees that there are.
     pub trees: BTreeMap<PartitionId, Tree>,
-    /// Partitions whose tree may say other than their records.
+    /// Partitions whose tree may not match their records.
     pub distrusted: BTreeSet<PartitionId>,
-    /// Partitions with a page that says that it is right.
+    /// Partitions whose page is marked as trusted.
     pub checked: BTreeSet<PartitionId>,
-    /// Whether a partition without a page is one without records.
+    /// Whether a partition without a page is known to be empty.
     pub whole: bool,
-    /// Whether that has to be written down first.
+    /// Whether the `tree/whole` marker still has to be written.
     pub write_whole_marker: bool,
-    /// Partitions whose last word is in a slot of an earlier life.
+    /// Partitions whose latest leaves are only in slots of an earlier generation.
     pub leftover: BTreeSet<PartitionId>,
-    /// Slots that are not needed any more.
+    /// The keys of slots that can be deleted.
     pub obsolete: Vec<Bytes>,
 }
 
-/// After which batch of which life.
+/// A generation and a batch number.
 type Moment = (u64, u64);
 
 struct Page {
@@ -53,37 +52,37 @@ struct Logged {
     key: Bytes,
 }
 
-/// The batches of one shard in one life, by number.
+/// The batches of one shard in one generation, by number.
 type Log = BTreeMap<u64, Logged>;
 
-/// Reads what is stored.
+/// The decoded tree keys.
 #[derive(Default)]
 struct Stored {
     pages: BTreeMap<PartitionId, Page>,
     damaged_pages: BTreeSet<PartitionId>,
     logs: BTreeMap<(u64, u16), Log>,
-    /// The life since which the trees are whole.
+    /// The generation since which the trees are complete.
     whole: Option<u64>,
-    /// The last life without trees.
+    /// The last generation that ran without trees.
     off: Option<u64>,
-    /// A slot that cannot be read: its life is not known to be complete.
+    /// The generations and shards with an unreadable slot, whose logs may be incomplete.
     damaged_slots: BTreeSet<(u64, u16)>,
 }
 
-/// What a shard is told of its node.
+/// The facts about its node that a shard needs for recovery.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
-    /// In how many slots the batches go round: more, or as many, as in earlier lives.
+    /// The number of slots in the log. It must be at least that of earlier generations.
     pub slots: u64,
     /// Whether there are records at all.
     pub has_records: bool,
-    /// Whether this shard deletes, for all of them, what is not needed any more.
+    /// Whether this shard deletes the obsolete slots of all shards.
     pub clears_away: bool,
 }
 
-/// `entries` are all keys under [`TREE_PREFIX`](super::tree_log::TREE_PREFIX), the value `None`
-/// where it is damaged; `owns` says which partitions are this shard's. Every shard of a node is
-/// given the same entries.
+/// Recovers one shard's trees. `entries` are all keys under
+/// [`TREE_PREFIX`](super::tree_log::TREE_PREFIX), with `None` for a damaged value. Every shard gets
+/// the same entries, and `owns` selects this shard's partitions.
 pub fn recover(
     entries: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
     owns: impl Fn(PartitionId) -> bool,
@@ -92,7 +91,7 @@ pub fn recover(
     let mut stored = Stored::default();
     entries.into_iter().for_each(|(key, value)| stored.take(&key, value.as_deref()));
     stored.forget_before_off();
-    let gaps = stored.lives_with_gaps(standing.slots);
+    let gaps = stored.generations_with_gaps(standing.slots);
     let whole = stored.whole.is_some() || !standing.has_records;
     let mut result = Recovered { slots: standing.slots, whole, ..Recovered::default() };
     result.write_whole_marker = result.whole && stored.whole.is_none();
@@ -120,7 +119,7 @@ impl Stored {
                 Some(page) => drop(self.pages.insert(partition, page)),
                 None => drop(self.damaged_pages.insert(partition)),
             }
-        } else if let Some((generation, shard)) = key.strip_prefix(LOG_PREFIX).and_then(decode_place) {
+        } else if let Some((generation, shard)) = key.strip_prefix(LOG_PREFIX).and_then(decode_slot_key) {
             match value.and_then(|value| decode_log(key, value)) {
                 Some((seq, logged)) => drop(self.logs.entry((generation, shard)).or_default().insert(seq, logged)),
                 None => drop(self.damaged_slots.insert((generation, shard))),
@@ -128,7 +127,7 @@ impl Stored {
         } else if &key[..] == WHOLE_KEY {
             self.whole = number(value);
         } else if &key[..] == OFF_KEY {
-            // Damaged: as if the trees had been off until now.
+            // If the marker is damaged, assume that the trees were off until now.
             self.off = Some(number(value).unwrap_or(u64::MAX));
         }
     }
@@ -145,9 +144,9 @@ impl Stored {
         self.damaged_slots.retain(|(generation, _)| *generation > off);
     }
 
-    /// The lives of which a batch that matters is missing, or may be: what they and earlier ones
-    /// wrote is not to be believed.
-    fn lives_with_gaps(&self, slots: u64) -> BTreeSet<u64> {
+    /// Returns the generations that lack, or may lack, an unsettled batch. Nothing written in or
+    /// before them can be trusted.
+    fn generations_with_gaps(&self, slots: u64) -> BTreeSet<u64> {
         let has_gap = |log: &Log| {
             log.last_key_value().is_some_and(|(last, logged)| {
                 let mut unsettled = logged.settled + 1..=*last;
@@ -162,7 +161,7 @@ impl Stored {
         for ((generation, _), log) in &self.logs {
             for (seq, logged) in log {
                 for (partition, leaf, digest) in &logged.leaves {
-                    if owns(*partition) && self.is_news(*partition, (*generation, *seq)) {
+                    if owns(*partition) && self.is_newer_than_page(*partition, (*generation, *seq)) {
                         result.trees.entry(*partition).or_default().set_leaf(*leaf, *digest);
                         result.leftover.insert(*partition);
                     }
@@ -171,12 +170,12 @@ impl Stored {
         }
     }
 
-    fn is_news(&self, partition: PartitionId, at: Moment) -> bool {
+    fn is_newer_than_page(&self, partition: PartitionId, at: Moment) -> bool {
         self.pages.get(&partition).is_none_or(|page| page.at < at)
     }
 
-    /// A life with a gap may have written anything about any partition that has no page of a later
-    /// one.
+    /// Distrusts every partition without a page later than the last gap, because the missing batch
+    /// may have changed any of them.
     fn distrust_incomplete(&self, gaps: &BTreeSet<u64>, owns: &impl Fn(PartitionId) -> bool, result: &mut Recovered) {
         let Some(last) = gaps.last() else { return };
         result.whole = false;
@@ -189,13 +188,13 @@ impl Stored {
         }
     }
 
-    /// Slots of lives all of whose words are in pages by now. A log goes as a whole, or the rest
-    /// would look like one with a gap; one with a gap stays, for it says which pages are not to be
-    /// believed.
+    /// Returns the slots of logs that pages fully cover. A log is deleted as a whole, because its
+    /// remainder would look like a log with a gap. A log with a gap is kept, because it shows which
+    /// pages cannot be trusted.
     fn obsolete(&self, gaps: &BTreeSet<u64>) -> Vec<Bytes> {
         let is_paged = |(generation, log): (u64, &Log)| {
             let is_paged = |seq: u64, logged: &Logged| {
-                logged.leaves.iter().all(|(partition, ..)| !self.is_news(*partition, (generation, seq)))
+                logged.leaves.iter().all(|(partition, ..)| !self.is_newer_than_page(*partition, (generation, seq)))
             };
             log.iter().all(|(seq, logged)| is_paged(*seq, logged))
         };
@@ -207,7 +206,7 @@ impl Stored {
     }
 }
 
-fn decode_place(rest: &[u8]) -> Option<(u64, u16)> {
+fn decode_slot_key(rest: &[u8]) -> Option<(u64, u16)> {
     let (generation, rest) = rest.split_first_chunk::<8>()?;
     let (shard, _) = rest.split_first_chunk::<2>()?;
     Some((u64::from_be_bytes(*generation), u16::from_be_bytes(*shard)))

@@ -1,8 +1,8 @@
-//! Who reaches whom: each node tells what it sees of its own links, all nodes pass that on, and the
-//! rows make a matrix.
+//! Which node reaches which. Each node reports its own links as a row, and all nodes gossip the
+//! rows, which form a matrix.
 //!
 //! ```text
-//!            to a      to b      to c       A row is what one node says. `a` reaches `b`,
+//!            to a      to b      to c       A row is one node's report. `a` reaches `b`,
 //!   from a    -       0.4 ms    0.5 ms      but `b` does not reach `a`. Neither of the two
 //!   from b   down!     -        0.4 ms      could know of this asymmetric link alone.
 //!   from c   0.5 ms   0.4 ms     -
@@ -15,49 +15,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::dynamo::node_id::NodeId;
 
-/// How often a node describes its links anew.
+/// How often a node publishes a new row.
 pub const ROW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A row that has not been renewed for this long, and a bit more for each member, says nothing any
-/// more.
+/// A row is stale after this long without an update, plus one [`ROW_INTERVAL`] per known row.
 const STALE_AFTER: Duration = Duration::from_secs(10);
 
-/// What a node sees of its link to another.
+/// A node's view of its link to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkSight {
-    /// To whom.
     pub to: NodeId,
-    /// Whether it can be used by all who need it.
+    /// Whether the links of all threads are up.
     pub up: bool,
     /// The mean round trip, in microseconds.
     pub round_trip_us: Option<u32>,
-    /// Pings without an answer in time, in percent.
+    /// The share of pings without a timely reply.
     pub loss_percent: u8,
 }
 
-/// What a node says of its links.
+/// One node's report on its links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkRow {
-    /// Whose links these are.
     pub from: NodeId,
-    /// The life of that node, and the number of the row in it: of two rows the later one holds.
+    /// The node's generation and a counter within it. The row with the greater revision wins.
     pub revision: (u64, u64),
     /// One for each other member.
     pub links: Vec<LinkSight>,
 }
 
-/// What one cell of the matrix says.
+/// One cell of the matrix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCell {
-    /// Who asks.
     pub from: NodeId,
-    /// Who answers.
     pub to: NodeId,
-    /// Whether it can be used; none where nothing has been heard of it for long.
+    /// Whether the link is usable. `None` if there is no fresh report.
     pub up: Option<bool>,
     /// The mean round trip, in microseconds.
     pub round_trip_us: Option<u32>,
-    /// Pings without an answer in time, in percent.
+    /// The share of pings without a timely reply.
     pub loss_percent: Option<u8>,
     /// It is known to work in one direction and not in the other.
     pub asymmetric: bool,
@@ -66,7 +61,7 @@ pub struct LinkCell {
 struct Known {
     row: LinkRow,
     heard: Duration,
-    /// How often it was passed on from here.
+    /// How often this node has forwarded the row.
     passed_on: u64,
 }
 
@@ -77,7 +72,7 @@ pub struct LinkMatrix {
 }
 
 impl LinkMatrix {
-    /// Takes a row unless a later one of the same node is known. Whether it was taken.
+    /// Stores a row if it is newer than the known one. Returns whether it was stored.
     pub fn take(&mut self, row: LinkRow, now: Duration) -> bool {
         let later = self.rows.get(&row.from).is_none_or(|known| known.row.revision < row.revision);
         if later {
@@ -86,15 +81,15 @@ impl LinkMatrix {
         later
     }
 
-    /// Only these belong to the cluster from now on.
+    /// Drops the rows of nodes that are not in `members`.
     pub fn follow(&mut self, members: &BTreeSet<NodeId>) {
         self.rows.retain(|from, _| members.contains(from));
     }
 
-    /// The row that others have had the least often from here, if any. It counts as passed on.
+    /// Returns the fresh row that this node has forwarded least often, and counts it as forwarded.
     pub fn next_to_pass_on(&mut self, now: Duration) -> Option<LinkRow> {
-        let patience = self.patience();
-        let fresh = self.rows.values_mut().filter(|known| now.saturating_sub(known.heard) < patience);
+        let row_timeout = self.row_timeout();
+        let fresh = self.rows.values_mut().filter(|known| now.saturating_sub(known.heard) < row_timeout);
         let next = fresh.min_by_key(|known| known.passed_on)?;
         next.passed_on += 1;
         Some(next.row.clone())
@@ -119,11 +114,11 @@ impl LinkMatrix {
     }
 
     fn sight(&self, from: &NodeId, to: &NodeId, now: Duration) -> Option<&LinkSight> {
-        let known = self.rows.get(from).filter(|known| now.saturating_sub(known.heard) < self.patience())?;
+        let known = self.rows.get(from).filter(|known| now.saturating_sub(known.heard) < self.row_timeout())?;
         known.row.links.iter().find(|sight| sight.to == *to)
     }
 
-    fn patience(&self) -> Duration {
+    fn row_timeout(&self) -> Duration {
         STALE_AFTER + ROW_INTERVAL * u32::try_from(self.rows.len()).unwrap_or(u32::MAX)
     }
 }
@@ -154,7 +149,7 @@ mod tests {
             said in prop::collection::vec((0..COUNT, 0..5_u64), 0..20),
             order in any::<prop::sample::Index>(),
         ) {
-            // A row is settled by who says it and its revision.
+            // The content of a row is a function of its sender and revision.
             let ups = |from: usize, revision: u64| std::array::from_fn(|to| !(from as u64 * 31 + to as u64 * 7 + revision * 13).is_multiple_of(3));
             let mut latest: BTreeMap<usize, u64> = BTreeMap::new();
             for (from, revision) in &said {
@@ -177,13 +172,12 @@ mod tests {
                 let asymmetric = up(from, to).zip(up(to, from)).is_some_and(|(there, back)| there != back);
                 prop_assert_eq!(cell.asymmetric, asymmetric);
             }
-            // The row of a member that leaves goes with it, and one that comes back has said
-            // nothing yet.
+            // A leaving member's row is dropped, and stays unknown if the member returns.
             let staying: BTreeSet<NodeId> = members.iter().skip(1).cloned().collect();
             matrix.follow(&staying);
             prop_assert_eq!(matrix.cells(&staying, now).len(), (COUNT - 1) * (COUNT - 2));
             prop_assert!(matrix.cells(&members, now).iter().all(|cell| cell.from != node(0) || cell.up.is_none()));
-            // Long after: nothing is known.
+            // Much later, all rows are stale.
             let blank = matrix.cells(&members, now + Duration::from_secs(60));
             prop_assert!(blank.iter().all(|cell| cell.up.is_none() && !cell.asymmetric));
             prop_assert!(matrix.next_to_pass_on(now + Duration::from_secs(60)).is_none());

@@ -1,5 +1,4 @@
-//! How good a link is, from the pings that are sent over it: how long an answer takes, and how many
-//! come late or never.
+//! Measures a link's round-trip time and loss from the pings sent over it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,13 +10,13 @@ pub const LOST_AFTER: Duration = Duration::from_secs(1);
 /// Loss is counted over this many pings.
 const WINDOW: usize = 20;
 
-/// How much the last answer counts in the mean round trip.
+/// The weight of the latest reply in the moving average of the round trip.
 const WEIGHT: f64 = 0.125;
 
-/// What is known of a link.
+/// The measurements of one link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LinkQuality {
-    /// The mean round trip of late; none before the first answer.
+    /// The moving average of the round trip. `None` before the first reply.
     pub round_trip: Option<Duration>,
     /// The share of the last pings that were lost, in percent.
     pub loss_percent: u8,
@@ -35,7 +34,7 @@ pub struct LinkMeter {
 }
 
 impl LinkMeter {
-    /// A ping is sent now: its number.
+    /// Records that a ping is sent, and returns its number.
     pub fn sent(&mut self, now: Duration) -> u64 {
         while let Some(oldest) = self.waiting.first_entry()
             && now.saturating_sub(*oldest.get()) >= LOST_AFTER
@@ -48,13 +47,12 @@ impl LinkMeter {
         self.last
     }
 
-    /// How long the ping of this number has waited for its answer; `None`: it does not wait for
-    /// one.
+    /// Returns how long this ping has been waiting for its reply, or `None` if it is not pending.
     pub fn waited(&self, number: u64, now: Duration) -> Option<Duration> {
         self.waiting.get(&number).map(|sent| now.saturating_sub(*sent))
     }
 
-    /// The ping of this number is answered now.
+    /// Records the reply to a ping.
     pub fn answered(&mut self, number: u64, now: Duration) {
         let Some(sent) = self.waiting.remove(&number) else { return };
         let took = now.saturating_sub(sent);
@@ -63,7 +61,6 @@ impl LinkMeter {
         self.round_trip = Some(mean);
     }
 
-    /// What is known so far.
     pub fn quality(&self) -> LinkQuality {
         let lost = self.lost.iter().filter(|lost| **lost).count();
         let percent = (100 * lost).checked_div(self.lost.len()).unwrap_or(0);

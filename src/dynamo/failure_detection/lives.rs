@@ -1,5 +1,5 @@
-//! Whether a node runs twice: which processes speak in its name, when each was surely alive, and
-//! which of two stays.
+//! Detects a node that runs twice. It tracks which processes claim to be the node and when each was
+//! provably alive, and decides which of two stays.
 //!
 //! ```text
 //!   original  born_by ├───────────────────────────┤ alive_at
@@ -9,11 +9,12 @@
 //!   after it                         ├────────────┤            they do not: one after the other
 //! ```
 //!
-//! A life is one start of a data directory, told apart by its generation. Its span is a proof and
-//! no guess: the life began before `born_by`, and at `alive_at` or later it has answered a
-//! question. So an answer that was delayed by a slow network or a hung machine never makes a double
-//! out of a restart. A life that is connected and does not answer in time only loses its place, and
-//! gets it back unless another life has taken it.
+//! A life is one start of a data directory, identified by its generation. Its span is proven, not
+//! estimated: the life began before `born_by`, and it replied to a request at `alive_at` or later.
+//! So a reply delayed by a slow network or a hung machine never makes a restart look like a
+//! duplicate. The life that members accept as the node holds the node's *place*. A connected life
+//! that does not reply in time only loses its place, and gets it back unless another life has taken
+//! it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,102 +24,97 @@ use serde::{Deserialize, Serialize};
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 
-/// A connected life that has not answered for so long gives way to the next one.
+/// A connected life that has been silent for this long gives way to the next one.
 pub const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Lives that have held the place for about the same time are told apart by their generations:
-/// members measure the time at different instants, and must come to the same answer.
+/// If two lives took the place within this time of each other, their generations decide. Members
+/// measure the time at different instants, but must reach the same verdict.
 const NEAR_MS: i64 = 5_000;
 
-/// What another member has said of a life counts for so long.
-const TOLD_FOR: Duration = Duration::from_secs(10);
+/// How long another member's report of a life stays valid.
+const SIGHTING_VALID_FOR: Duration = Duration::from_secs(10);
 
-/// A life that is neither connected nor spoken of is forgotten after this time.
+/// A life that is neither connected nor reported is forgotten after this time.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
-/// No more lives of one node are remembered: a copy that is started again and again begins another
-/// each time.
+/// The maximum number of lives kept per node. A copy in a restart loop adds one each time.
 const LIVES_MAX: usize = 16;
 
-/// A node that ran twice is reported for so long after the last time that a process of it was
-/// refused.
+/// How long a duplicate node is reported after one of its processes was last refused.
 const REPORTED_FOR: Duration = Duration::from_secs(600);
 
-/// No more doubles are remembered.
+/// The maximum number of duplicates kept.
 const DOUBLES_MAX: usize = 64;
 
-/// How a process introduces itself, beside its name and its data directory.
+/// What a process states about itself, in addition to its name and data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The generation of its data directory: another one for each start.
+    /// The generation of its data directory, which differs for each start.
     #[serde(rename = "epoch")]
     pub generation: u64,
-    /// For how long other members have taken it for the node, without a gap, in ms.
+    /// How long other members have accepted it as the node without interruption.
     pub held_ms: u64,
-    /// Where it listens for other nodes: a TCP port.
+    /// The TCP port on which it listens for other nodes.
     pub port: u16,
-    /// Which of its links to this member it is. A process has each of them once at a time.
+    /// The number of this link. A process has at most one link per number to each member.
     pub link: u32,
 }
 
-/// A life that asks to be taken for a node.
+/// A life's request to be accepted as a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Knock {
-    /// What it says of itself.
     pub claim: Claim,
-    /// Where it runs.
+    /// The address of the process.
     pub address: String,
-    /// It had begun by then.
+    /// The life had started by this time.
     pub born_by: Duration,
-    /// It was still alive then.
+    /// The life was still alive at this time.
     pub alive_at: Duration,
 }
 
-/// What becomes of a life that knocks.
+/// The decision on a [`Knock`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is the node.
+    /// The life is accepted as the node.
     Enters,
-    /// Another life may be alive: it has to answer first, or stay silent for [`PATIENCE`].
+    /// Another life may be alive. It must first reply, or stay silent for [`PATIENCE`].
     Waits {
-        /// Where the other one runs.
+        /// The address of the other life.
         other: String,
     },
     /// Another life is alive as well, and stays.
     Twice {
-        /// Where the other one runs.
+        /// The address of the other life.
         other: String,
     },
 }
 
-/// A life as one member tells another of it. All times count back from the instant of telling.
+/// One member's report of a life to another member. All times count back from the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sighting {
-    /// Whose life it is.
     pub node: NodeId,
     /// The generation of its data directory.
     #[serde(rename = "epoch")]
     pub generation: u64,
     /// For how long it has held its place, in ms.
     pub held_ms: u64,
-    /// It began at least so long ago, in ms.
+    /// It began at least this long ago.
     pub born_ms: u64,
-    /// It was alive at most so long ago, in ms.
+    /// It was alive at most this long ago.
     pub alive_ms: u64,
-    /// Where it runs.
+    /// The address of the process.
     pub address: String,
 }
 
 /// Two processes of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Double {
-    /// The node.
     pub node: NodeId,
-    /// Where the process runs that is taken for the node.
+    /// The address of the process that is accepted as the node.
     pub stays: String,
-    /// Where the one runs that was refused.
+    /// The address of the refused process.
     pub refused: String,
-    /// How long ago that was, in ms.
+    /// The time since the last refusal.
     pub ago_ms: u64,
 }
 
@@ -126,14 +122,14 @@ pub struct Double {
 #[derive(Clone, Debug)]
 struct Life {
     generation: u64,
-    /// Since when it has held the place, in ms of this process; before its beginning the number is
-    /// negative. None while no member takes it for the node.
+    /// When it took the place, in ms since this process started (negative if earlier). `None` while
+    /// no member accepts it as the node.
     held_since_ms: Option<i64>,
     born_by: Duration,
     alive_at: Duration,
     address: String,
     connections: usize,
-    /// When another member has spoken of it last.
+    /// When another member last reported it.
     told_at: Option<Duration>,
     noted_at: Duration,
 }
@@ -143,7 +139,8 @@ impl Life {
         self.alive_at > other.born_by && other.alive_at > self.born_by
     }
 
-    /// The process that has held the place for longer holds what was acknowledged meanwhile.
+    /// The process that has held the place longer wins, because it has the writes that were
+    /// acknowledged in that time.
     fn outranks(&self, other: &Self) -> bool {
         match (self.held_since_ms, other.held_since_ms) {
             (None, _) => false,
@@ -154,7 +151,7 @@ impl Life {
     }
 
     fn is_told(&self, now: Duration) -> bool {
-        self.told_at.is_some_and(|at| now < at + TOLD_FOR)
+        self.told_at.is_some_and(|at| now < at + SIGHTING_VALID_FOR)
     }
 }
 
@@ -162,8 +159,8 @@ impl Life {
 #[derive(Clone, Debug, Default)]
 pub struct Lives {
     lives: BTreeMap<NodeId, Vec<Life>>,
-    /// By node and by where the refused process runs: where the other one runs, and when it was
-    /// refused last.
+    /// Maps a node and the refused address to the accepted address and the time of the last
+    /// refusal.
     doubles: BTreeMap<(NodeId, String), (String, Duration)>,
 }
 
@@ -183,7 +180,7 @@ impl Lives {
                 self.report(node, &other, &knock.address, now);
                 return Verdict::Twice { other };
             }
-            // What others say of a life that is over arrives late: it delays no start.
+            // Reports about an ended life arrive late, so only a connected rival delays a start.
             if rival.connections > 0 && now < rival.alive_at.max(newcomer.born_by) + PATIENCE {
                 waits_for = Some(other);
             }
@@ -227,8 +224,8 @@ impl Lives {
         &mut lives[at]
     }
 
-    /// A life that was let in has a connection more. Returned are the generations of the lives
-    /// whose place it has taken: they are connected no more.
+    /// Counts a new connection of an accepted life. Returns the generations of the lives that it
+    /// displaces, which must be disconnected.
     pub fn enter(&mut self, node: &NodeId, generation: u64, now: Duration) -> Vec<u64> {
         let life = self.entry(node, generation, now);
         life.connections += 1;
@@ -241,7 +238,7 @@ impl Lives {
             .collect()
     }
 
-    /// A connection has ended. With the last one the life has lost its place here.
+    /// Counts a closed connection. With its last connection a life loses its place on this node.
     pub fn leave(&mut self, node: &NodeId, generation: u64) {
         let Some(lives) = self.lives.get_mut(node) else { return };
         if let Some(life) = lives.iter_mut().find(|life| life.generation == generation) {
@@ -249,7 +246,7 @@ impl Lives {
         }
     }
 
-    /// A life has answered what it was asked at this time.
+    /// Records that a life has replied to a request sent at `asked_at`.
     pub fn answered(&mut self, node: &NodeId, generation: u64, asked_at: Duration) {
         let lives = self.lives.get_mut(node).map(Vec::as_mut_slice).unwrap_or_default();
         if let Some(life) = lives.iter_mut().find(|life| life.generation == generation) {
@@ -262,14 +259,14 @@ impl Lives {
         self.lives.get(node).is_some_and(|lives| lives.iter().any(|life| life.connections > 0))
     }
 
-    /// The lives that are connected, for other members.
+    /// Returns the connected lives, as reports for other members.
     pub fn sightings(&self, now: Duration) -> Vec<Sighting> {
         let all = self.lives.iter().flat_map(|(node, lives)| lives.iter().map(move |life| (node, life)));
         let connected = all.filter(|(_, life)| life.connections > 0);
         let sighting = |(node, life): (&NodeId, &Life)| Sighting {
             node: node.clone(),
             generation: life.generation,
-            // What is connected holds the place, be it since this very instant.
+            // A connected life holds the place, so report at least 1 ms.
             held_ms: life.held_since_ms.map_or(1, |since| u64::try_from(whole_ms(now) - since).unwrap_or(1).max(1)),
             born_ms: millis(now.saturating_sub(life.born_by)),
             // Rounded up: it must not seem alive later than it was.
@@ -279,13 +276,13 @@ impl Lives {
         connected.map(sighting).collect()
     }
 
-    /// Takes what another member has answered, who was asked at `asked_at`. Returned are the lives
-    /// that lose their place here to one that is connected there.
+    /// Merges another member's reply to a request sent at `asked_at`. Returns the lives that lose
+    /// their place here to a life connected to that member.
     pub fn hear(&mut self, sightings: Vec<Sighting>, asked_at: Duration, now: Duration) -> Vec<(NodeId, u64)> {
         let mut gone = Vec::new();
         for told in sightings {
-            // The answer was given between the question and now: each end of the span takes the
-            // instant that proves less.
+            // The reply was made between the request and now. Each end of the span uses the instant
+            // that makes the span shorter.
             let Some(alive_at) = asked_at.checked_sub(Duration::from_millis(told.alive_ms)) else { continue };
             let born_by = now.saturating_sub(Duration::from_millis(told.born_ms));
             let claim = Claim { generation: told.generation, held_ms: told.held_ms, port: 0, link: 0 };
@@ -338,7 +335,7 @@ impl Lives {
         lately.map(double).collect()
     }
 
-    /// Another member tells of doubles.
+    /// Merges the duplicates that another member reports.
     pub fn learn(&mut self, doubles: Vec<Double>, now: Duration) {
         for Double { node, stays, refused, ago_ms } in doubles {
             let Some(at) = now.checked_sub(Duration::from_millis(ago_ms)) else { continue };
@@ -349,7 +346,7 @@ impl Lives {
         }
     }
 
-    /// Forgets what is over.
+    /// Drops expired lives and duplicates.
     pub fn forget(&mut self, now: Duration) {
         for lives in self.lives.values_mut() {
             lives.retain(|life| life.connections > 0 || now < life.noted_at + REMEMBERED_FOR);
@@ -363,8 +360,8 @@ fn whole_ms(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX / 2)
 }
 
-/// A restart is never called a double, whatever is late, and of two processes that live at the same
-/// time one stays, the same at every member.
+/// A restart is never taken for a duplicate, whatever is delayed. Of two concurrent processes,
+/// every member keeps the same one.
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -398,7 +395,7 @@ mod tests {
         Verdict::Twice { other: format!("life {other}") }
     }
 
-    /// One member tells another.
+    /// Passes one member's sightings to another.
     fn tell(from: &Lives, to: &mut Lives, now: Duration) -> Vec<u64> {
         let gone: Vec<u64> =
             to.hear(from.sightings(now), now, now).into_iter().map(|(_, generation)| generation).collect();
@@ -431,7 +428,7 @@ mod tests {
         assert!(lives.doubles(at(62_400)).is_empty());
     }
 
-    /// The one may have ended and the other begun within what a clock can tell apart.
+    /// One life may have ended and the other begun within the clock's resolution.
     #[test]
     fn two_lives_that_only_touch_are_no_double() {
         let mut lives = Lives::default();
@@ -451,8 +448,8 @@ mod tests {
         lives.leave(&node(), 7);
         assert_eq!(knocks(&mut lives, 8, 0, at(20_000)), Verdict::Enters);
         lives.answered(&node(), 8, at(30_000));
-        // What was acknowledged meanwhile is with the copy. The original has lost all its links,
-        // and so its place.
+        // The copy has the writes acknowledged meanwhile. The original has lost all its links, and
+        // so its place.
         assert_eq!(knocks(&mut lives, 7, 0, at(30_000)), twice(8));
     }
 
@@ -500,8 +497,8 @@ mod tests {
     }
 
     proptest! {
-        /// Lives of one node after each other, as two members see them. What a life says may arrive
-        /// late, and when it is over; what members tell each other arrives late, too.
+        /// Two members observe consecutive lives of one node. A life's messages may arrive late,
+        /// even after it has ended, and so may the reports between the members.
         #[test]
         fn a_restart_is_never_called_a_double(
             lengths in prop::collection::vec((1..20_000_u64, 1..5_000_u64), 2..8),
@@ -528,7 +525,7 @@ mod tests {
                 let now = at(noticed);
                 match kind {
                     0 | 1 => {
-                        // It has answered the greeting, which was sent before it did.
+                        // The life has replied to a greeting that was sent earlier.
                         let knock = Knock { born_by: now, alive_at: at(happened), ..knock_of(generation, 0, now) };
                         let verdict = members[member].knock(&node(), &knock, now);
                         prop_assert!(!matches!(verdict, Verdict::Twice { .. }), "{verdict:?} at {noticed}");
@@ -537,7 +534,7 @@ mod tests {
                     2 => members[member].answered(&node(), generation, at(happened)),
                     _ => {
                         let told = members[1 - member].sightings(now);
-                        // Asked at once, and answered at any time until now.
+                        // The request is sent now, and the reply arrives after a delay.
                         let gone = members[member].hear(told, now, now + at(happened % 700));
                         prop_assert!(gone.is_empty(), "{gone:?} at {noticed}");
                     }
@@ -546,8 +543,7 @@ mod tests {
             }
         }
 
-        /// Two lives that go on at the same time, of which each member meets one or both, in any
-        /// order.
+        /// Two lives run concurrently, and each member meets one or both, in any order.
         #[test]
         fn of_two_lives_one_stays_and_it_is_the_same_everywhere(
             starts in [0..20_000_u64, 0..20_000_u64],
@@ -556,8 +552,7 @@ mod tests {
         ) {
             let generations = [generations.0, generations.1];
             let mut members = [Lives::default(), Lives::default()];
-            // Since when each life has been taken by a member without a gap, and whether it has
-            // ended.
+            // Since when some member has continuously accepted each life, and whether it has ended.
             let (mut held, mut ended) = ([None::<u64>; 2], [false; 2]);
             for now_ms in (0..60_000).step_by(100) {
                 let now = at(now_ms);

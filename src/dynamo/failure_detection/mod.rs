@@ -1,4 +1,4 @@
-//! Anything about who is up, and which process is which node.
+//! Which nodes are up, and which process is which node.
 
 pub mod link_matrix;
 pub mod link_meter;

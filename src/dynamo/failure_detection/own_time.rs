@@ -1,37 +1,37 @@
-//! Time as a process has lived it: the clock of a failure detector that does not blame others for
-//! its own pauses.
+//! The failure detector's clock. It skips the pauses of this process, so that they are not blamed
+//! on other nodes.
 //!
 //! ```text
 //!   real time   |--|--|--|--------- stalled ---------|--|--|--|--|
 //!   own time    |--|--|--|                           ....-|--|--|
-//!                        stands still, also for a grace, and then goes slower for a while
+//!                        stops for the stall and a grace period, then runs slower for a while
 //! ```
 //!
-//! A process that was not running has heard no answers, so the time that it missed does not count
-//! against others. The answers that came meanwhile lie in its mailboxes and sockets, so there is a
-//! grace to read them. A process that stalls now and then gives all others more time, as Lifeguard
-//! does (Dadgar et al., 2018). Its peers lose nothing by it, because other members watch them too.
+//! A stalled process cannot receive replies, so the stall does not count against other nodes. The
+//! replies wait in its mailboxes and sockets, and the grace period gives it time to read them. A
+//! process that stalls repeatedly gives all others more time, as in Lifeguard (Dadgar et al.,
+//! 2018). Failures are still detected in time, because other members watch the same peers.
 
 use std::time::Duration;
 
-/// How often the owner looks at the clock.
+/// How often the owner must read the clock.
 pub const TICK: Duration = Duration::from_millis(50);
 
-/// A look that comes later than this after the one before it means that the process has stalled.
+/// A gap of this length between two readings means that the process has stalled.
 const STALL_MIN: Duration = Duration::from_millis(150);
 
-/// The most that own time is slowed down by: it runs at `1 / (1 + SLOWNESS_MAX)` then.
+/// The maximum slowdown, at which own time runs at `1 / (1 + SLOWNESS_MAX)` of real time.
 const SLOWNESS_MAX: u32 = 3;
 
 /// Without a stall for this long, time runs a step faster again.
 const STEADY: Duration = Duration::from_secs(5);
 
-/// The clock. Real time is whatever the owner passes, as long as it never goes back.
+/// The clock. The owner passes in real time, which must be monotonic.
 #[derive(Clone, Debug)]
 pub struct OwnTime {
     seen: Duration,
     own: Duration,
-    /// What has to pass yet before own time goes on.
+    /// The remaining grace period, during which own time stands still.
     grace: Duration,
     grace_after_stall: Duration,
     /// How unsteady this process has been: 0 to [`SLOWNESS_MAX`].
@@ -48,7 +48,7 @@ impl OwnTime {
         Self { seen: now, own, grace, grace_after_stall, slowness: 0, steady_since: now, stalls: 0 }
     }
 
-    /// Looks at the real time and returns own time.
+    /// Advances to the real time `now` and returns own time.
     pub fn look(&mut self, now: Duration) -> Duration {
         let passed = now.saturating_sub(self.seen);
         self.seen = self.seen.max(now);
@@ -106,7 +106,7 @@ mod tests {
                 }
                 prop_assert!(own <= lived);
             }
-            // Whatever has been: after a quiet while it runs like any other clock.
+            // After a quiet period the clock runs at full speed again, whatever happened before.
             for _ in 0..(STEADY * (SLOWNESS_MAX + 1)).as_millis() / TICK.as_millis() {
                 now += TICK;
                 time.look(now);

@@ -1,18 +1,17 @@
-//! Which peers may be picked: those that the cluster says are up, and to which this node's own
-//! links work.
+//! Decides which peers may be picked for a request. The cluster must consider the peer up, and this
+//! node's own links to it must work.
 //!
 //! ```text
-//!   what the cluster says    up, suspect ──┐
-//!                            down ─────────┼──▶ reachable, if both say so
+//!   the cluster's verdict    up, suspect ──┐
+//!                            down ─────────┼──▶ reachable, if both are up
 //!   links of every thread    all up ───────┤
 //!                            one down ─────┘
 //!
-//!   A lost link counts at once, for this node only. What the cluster says counts for all nodes.
+//!   A lost link counts at once, for this node only. The cluster's verdict counts for all nodes.
 //! ```
 //!
-//! So a node that only this one cannot reach is not picked here and stays a member in good standing
-//! elsewhere, and one that the others have given up is not picked although a connection to it may
-//! still look alive.
+//! So a peer that only this node cannot reach is avoided here and still used elsewhere. A peer that
+//! the cluster has declared down is avoided even if its connection still looks alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,29 +22,29 @@ use super::steadiness::Steadiness;
 use super::swim::PeerState;
 use crate::dynamo::node_id::NodeId;
 
-/// How a peer stands with this node.
+/// This node's view of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// What the cluster says.
+    /// The cluster's verdict.
     pub state: PeerState,
     /// Whether it may be picked by this node.
     pub reachable: bool,
 }
 
 impl Standing {
-    /// Of whom nothing has been heard.
+    /// The standing of a peer that has not been heard from.
     pub const UNKNOWN: Self = Self { state: PeerState::Down, reachable: false };
 }
 
 struct Peer {
     state: PeerState,
-    /// The threads whose link is up. All of them must be, so that none picks the peer, instead of a
-    /// stand-in, and then has no link.
+    /// The threads whose link is up. All must be up, or a thread without a link would pick the peer
+    /// instead of a fallback.
     links: BTreeSet<usize>,
-    /// Of all links together.
+    /// The steadiness of all links taken together.
     steadiness: Steadiness,
     quality: LinkQuality,
-    /// What has been said of it last.
+    /// The standing that was last returned by `changes`.
     told: Option<Standing>,
 }
 
@@ -74,8 +73,8 @@ impl Standings {
         Self { peers: peers.into_iter().map(unknown).collect(), links_per_peer }
     }
 
-    /// Only these are peers from now on. Nodes that are gone are forgotten. Of new ones it is said
-    /// that nothing is known, because what was said of an earlier membership may still be believed.
+    /// Replaces the set of peers. New peers are reported as unknown, because subscribers may still
+    /// hold a standing from an earlier membership.
     pub fn follow(&mut self, peers: &BTreeSet<NodeId>) {
         self.peers.retain(|node, _| peers.contains(node));
         for node in peers {
@@ -94,14 +93,14 @@ impl Standings {
         peer.steadiness.changed(peer.links.len() == self.links_per_peer, now);
     }
 
-    /// The link has been measured.
+    /// Records new measurements of a link.
     pub fn measured(&mut self, node: &NodeId, quality: LinkQuality) {
         if let Some(peer) = self.peers.get_mut(node) {
             peer.quality = quality;
         }
     }
 
-    /// The cluster says something else of a peer.
+    /// Records the cluster's new verdict on a peer.
     pub fn state_changed(&mut self, node: &NodeId, state: PeerState) {
         if let Some(peer) = self.peers.get_mut(node) {
             peer.state = state;
@@ -113,7 +112,7 @@ impl Standings {
         self.peers.get(node).is_some_and(|peer| peer.links.contains(&thread))
     }
 
-    /// Those whose standing is another than the last time that this was asked.
+    /// Returns the peers whose standing has changed since the last call.
     pub fn changes(&mut self, now: Duration) -> Vec<(NodeId, Standing)> {
         let mut changes = Vec::new();
         for (node, peer) in &mut self.peers {
@@ -126,7 +125,7 @@ impl Standings {
         changes
     }
 
-    /// What this node sees of its links.
+    /// Returns this node's view of its links.
     pub fn sights(&self) -> Vec<LinkSight> {
         let sight = |(node, peer): (&NodeId, &Peer)| LinkSight {
             to: node.clone(),
@@ -163,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_gone_is_forgotten_and_one_that_is_new_is_introduced() {
+    fn a_removed_peer_is_forgotten_and_a_new_one_is_reported() {
         let (b, c) = (NodeId::new("b").unwrap(), NodeId::new("c").unwrap());
         let up = Standing { state: PeerState::Up, reachable: true };
         let mut standings = Standings::new([b.clone()], 1);

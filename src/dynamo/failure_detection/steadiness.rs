@@ -1,9 +1,9 @@
-//! Whether a link can be relied on: one that has just come back is, unless it comes and goes.
+//! Flap damping for one link.
 //!
-//! A link that breaks is unusable at once. One that comes up is usable at once the first times, so
-//! that a node that restarts is back as soon as it can be reached; after several losses in a short
-//! time it must stay up for a while first. A link that flaps is then left alone as a whole, instead
-//! of being picked and lost for every few requests.
+//! A link that breaks is unusable at once. After its first few losses it is usable as soon as it
+//! comes up, so that a restarted node is back quickly. After more losses in a short time it must
+//! first stay up for a while. So a flapping link is avoided altogether, instead of being picked and
+//! lost every few requests.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,17 +11,16 @@ use std::time::Duration;
 /// Losses are remembered for this long.
 const MEMORY: Duration = Duration::from_secs(30);
 
-/// So many losses are nothing unusual: a restart, a short cut.
+/// This many losses are normal, such as for a restart or a brief outage.
 const FORGIVEN: usize = 3;
 
 /// What each further loss adds to the time that a link has to stay up.
 const HOLD_STEP: Duration = Duration::from_millis(500);
 
-/// The longest time that a link has to stay up: longer than the phases of what flaps within two
-/// seconds.
+/// The longest time that a link has to stay up. It outlasts a link that flaps within two seconds.
 pub const HOLD_MAX: Duration = Duration::from_millis(2_500);
 
-/// The recent past of one link.
+/// The recent history of one link.
 #[derive(Clone, Debug, Default)]
 pub struct Steadiness {
     losses: VecDeque<Duration>,

@@ -1,42 +1,40 @@
-//! How fast hints may be handed over: as fast as those who are being served do not notice.
+//! Controls the rate of hinted handoff, which runs as fast as it can without slowing clients.
 //!
 //! ```text
 //!   p99 of requests   no requests   <= 1.25 x baseline   above, of reads or of writes
 //!   rate              doubles       + cap / 200          halves
 //!
 //!   The rate stays within floor..=cap. Reads and writes have a baseline each, because slow writes
-//!   would hide what happens to quick reads. A baseline is learned while nothing is handed over, or
-//!   at the floor. While more is handed over it only falls, because latencies are too high then.
+//!   would hide the effect on quick reads. A baseline is learned while handoff is idle or at the
+//!   floor. At higher rates it can only fall, because handoff inflates the latencies.
 //! ```
 //!
-//! Additive increase, multiplicative decrease (Chiu and Jain, 1989), observed once per tick. The
-//! floor guarantees that hints drain even where requests are slow for another reason; there the
-//! baseline follows, so that the rate comes back.
+//! The controller uses additive increase and multiplicative decrease (Chiu and Jain, 1989), once
+//! per tick. The floor guarantees that hints drain even if requests are slow for another reason. At
+//! the floor the baseline adapts, so that the rate recovers.
 
 use crate::dynamo::latency::Latencies;
 
-/// Requests that take longer than so many times what they took before slow hints down. They may
-/// take 1.5 times as long; the window shows late what the last step has done, and the rate is found
-/// by going a little too fast again and again.
+/// Handoff slows down when requests take this many times their baseline. The goal is at most 1.5
+/// times. The margin exists because measurements lag and the rate is found by overshooting.
 pub const TOLERATED: f64 = 1.25;
 
-/// One step up, as a share of the cap. A window of a few seconds hardly shows what the last step
-/// has done: quick steps overshoot.
+/// One increase, as a share of the cap. Larger steps overshoot, because the measuring window of a
+/// few seconds shows their effect late.
 const STEP_SHARE: f64 = 1.0 / 200.0;
 
-/// The share of a higher measurement in the baseline.
+/// The weight of a higher measurement in the baseline.
 const RISING_SHARE: f64 = 1.0 / 8.0;
 
-/// The share of a lower one: a busy time before hints are handed over must not count for long.
+/// The weight of a lower measurement. It is larger, so that a busy period before the handoff is
+/// soon forgotten.
 const FALLING_SHARE: f64 = 1.0 / 2.0;
 
-/// A batch holds what may be handed over in this time, in seconds: small steps at a low rate, large
-/// groups at a high one.
+/// A batch holds this many seconds' worth of hints at the current rate.
 const BATCH_S: f64 = 0.05;
 
-/// Where clients are served, no more go together: the node that takes them is busy with them, and
-/// requests that come meanwhile wait. With 64 at once a quick read took four times as long, with
-/// eight twice.
+/// The maximum batch size while clients are served, because requests wait while the receiver stores
+/// a batch. A quick read took four times as long with batches of 64, and twice with 8.
 const SERVED_BATCH_MAX: usize = 2;
 
 /// The bounds of the rate, in hints per second.
@@ -59,23 +57,22 @@ impl RateBounds {
 #[derive(Clone, Debug)]
 pub struct HandoffRate {
     bounds: RateBounds,
-    /// Within the bounds.
+    /// Hints per second, always within the bounds.
     rate: f64,
     /// The p99 of reads and of writes without hints being handed over, in seconds; positive.
     baselines_s: Latencies,
-    /// Whether there were requests lately.
+    /// Whether there were requests recently.
     serving: bool,
     throttled: bool,
 }
 
 impl HandoffRate {
-    /// Begins at the floor, and knows nothing of the requests.
+    /// Starts at the floor, without baselines.
     pub fn new(bounds: RateBounds) -> Self {
         Self { bounds, rate: bounds.floor, baselines_s: [None; 2], serving: false, throttled: false }
     }
 
-    /// Takes the p99 of the requests since about the last tick, and whether hints are being handed
-    /// over.
+    /// Adjusts the rate to the p99 latencies since about the last tick.
     pub fn observe(&mut self, p99s_s: Latencies, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;
@@ -110,13 +107,12 @@ impl HandoffRate {
         self.throttled
     }
 
-    /// What reads and writes take without hints being handed over, as far as that is known, in
-    /// seconds.
+    /// Returns the p99 of reads and writes without handoff, in seconds, if known.
     pub fn baselines_s(&self) -> Latencies {
         self.baselines_s
     }
 
-    /// How many hints go together, at most `max`.
+    /// Returns the batch size, at most `max`.
     pub fn batch(&self, max: usize) -> usize {
         let max = if self.serving { max.min(SERVED_BATCH_MAX) } else { max };
         ((self.rate * BATCH_S) as usize).clamp(1, max.max(1))
@@ -132,16 +128,16 @@ fn learned(known: Option<f64>, measured: f64, undisturbed: bool) -> Option<f64> 
     }
 }
 
-/// Spreads what is allowed evenly over time, for all that share it.
+/// Spaces batches evenly over time, across all senders that share it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
-    /// From here on there is room, in seconds.
+    /// The earliest time for the next batch.
     free_at_s: f64,
 }
 
 impl Pace {
-    /// Takes room for `count` hints at `rate` per second. How long to wait before they may go, in
-    /// seconds. What was not used is not saved up.
+    /// Reserves time for `count` hints at `rate` per second, and returns the seconds to wait before
+    /// sending them. Unused time is not saved up.
     pub fn reserve(&mut self, count: usize, rate: f64, now_s: f64) -> f64 {
         let begin = self.free_at_s.max(now_s);
         self.free_at_s = begin + count as f64 / rate.max(1.0);
@@ -157,7 +153,7 @@ mod tests {
 
     use super::{HandoffRate, Pace, RateBounds, TOLERATED};
 
-    /// Any measurement, also impossible ones.
+    /// Any measurement, including invalid ones.
     fn measurement() -> impl Strategy<Value = Option<f64>> {
         prop_oneof![
             3 => (0.000_1_f64..10.0).prop_map(Some),
@@ -184,7 +180,7 @@ mod tests {
         rate
     }
 
-    /// Of reads.
+    /// Returns the baseline of reads.
     fn baseline_s(rate: &HandoffRate) -> f64 {
         rate.baselines_s()[0].expect("learned")
     }
@@ -206,7 +202,7 @@ mod tests {
         }
 
         #[test]
-        fn whoever_is_served_waits_for_few_hints_at_a_time((floor, cap) in bounds(), p99 in 0.001_f64..1.0) {
+        fn batches_are_small_while_clients_are_served((floor, cap) in bounds(), p99 in 0.001_f64..1.0) {
             let mut rate = HandoffRate::new(RateBounds::new(floor, cap.max(10_000)));
             (0..60).for_each(|_| rate.observe([None, None], true));
             prop_assert_eq!(rate.batch(64), 64);
@@ -238,7 +234,7 @@ mod tests {
         }
 
         #[test]
-        fn nobody_served_lets_it_rise_at_once((floor, cap) in bounds()) {
+        fn without_clients_the_rate_rises_quickly((floor, cap) in bounds()) {
             let mut rate = HandoffRate::new(RateBounds::new(floor, cap));
             let ticks = halvings(floor, cap);
             (0..ticks).for_each(|_| rate.observe([None, None], true));
@@ -253,8 +249,7 @@ mod tests {
             rate.observe([Some(base * times), None], true);
             prop_assert!(rate.is_throttled());
             prop_assert!(rate.rate() <= (before / 2.0).max(f64::from(floor)));
-            // Not longer than it takes: at the floor it learns that requests are slow for another
-            // reason.
+            // Stop on reaching the floor, where the baseline would start to adapt.
             (1..halvings(floor, cap)).for_each(|_| rate.observe([Some(base * times), None], true));
             prop_assert_eq!(rate.rate(), f64::from(floor));
         }
@@ -289,7 +284,7 @@ mod tests {
         }
 
         #[test]
-        fn what_goes_keeps_to_the_rate(rate in 1.0_f64..10_000.0, counts in prop::collection::vec(1_usize..64, 1..50), late_s in prop::collection::vec(0.0_f64..0.1, 50)) {
+        fn batches_keep_to_the_rate(rate in 1.0_f64..10_000.0, counts in prop::collection::vec(1_usize..64, 1..50), late_s in prop::collection::vec(0.0_f64..0.1, 50)) {
             let (mut pace, mut now_s, mut sent) = (Pace::default(), 5.0, 0);
             let begin_s = now_s;
             for (count, late_s) in counts.into_iter().zip(late_s) {

@@ -1,16 +1,17 @@
-//! Hints as values: which wait for a node, which are too many or too old, and where each has to go.
+//! The rules of hinted handoff: which hints are pending for a node, when there are too many or they
+//! are too old, and where each must be sent.
 //!
 //! ```text
 //!   a new hint     within max_bytes of its target?   no ──▶ not kept: the range is dirty
-//!   handing over   target still owns the partition?  no ──▶ to its owners of today
+//!   handing over   target still owns the partition?  no ──▶ to its current owners
 //!                  target up?                        yes ─▶ to the target
 //!                  older than max_age?               yes ─▶ to the other primaries; once W hold
-//!                                                           it, given up: the range is dirty
+//!                                                           it, dropped: the range is dirty
 //! ```
 //!
-//! A hint may be one of the W copies that a client was promised, so one that is kept is never given
-//! up before W primaries hold what is in it. A *dirty range* is a partition of which a node misses
-//! writes that no hint will bring; comparing the replicas repairs it.
+//! A hint may be one of the W copies that a client was promised. So a stored hint is never dropped
+//! before W primaries hold its write. A *dirty range* is a partition in which a node misses writes
+//! that no hint will deliver. Anti-entropy repairs it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -20,24 +21,24 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Topology;
 
-/// How much and how long a node keeps for another one.
+/// Limits on the hints that a node keeps for one other node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HintBounds {
     /// Bytes of all hints for one node.
     pub max_bytes: u64,
-    /// The age from which a hint is given up where that costs no promised copy, in ms.
+    /// The age at which a hint is dropped, provided that no promised copy is lost.
     pub max_age_ms: u64,
 }
 
 impl HintBounds {
-    /// What each of several keeps to, so that all together keep to these.
+    /// Returns the bounds for each of `shares` holders that together must stay within these.
     #[must_use]
     pub fn shared_by(self, shares: u64) -> Self {
         Self { max_bytes: self.max_bytes / shares.max(1), ..self }
     }
 
-    /// Whether a target with `held` bytes may have `growth` more. What makes a hint no larger is
-    /// always taken.
+    /// Whether a target's `held` bytes may grow by `growth`. A write that adds no bytes is always
+    /// accepted.
     pub fn take(&self, held: u64, growth: u64) -> bool {
         growth == 0 || held.saturating_add(growth) <= self.max_bytes
     }
@@ -51,17 +52,17 @@ impl HintBounds {
 /// Where a hint has to go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
-    /// To the node that it waits for.
+    /// To the node that it was kept for.
     Target,
-    /// That node stores the partition no longer, or not alone by the other ring while it moves: to
-    /// all who store it.
+    /// To all replicas of the partition, because the target is not one of them or because the
+    /// partition is moving.
     Owners(Vec<NodeId>),
 }
 
-/// Where a hint for `target` has to go, as the ring is.
+/// Returns where a hint for `target` has to go under this topology.
 pub fn destination(topology: &Topology, partition: PartitionId, n: usize, target: &NodeId) -> Destination {
-    // While the partition moves what only one side has may have been copied too late: the hint goes
-    // once both have it.
+    // While the partition moves, a write delivered to only one side may miss the copying. So the
+    // hint is deleted only once both sides have it.
     let is_moving = topology.rings(partition).writing_too.is_some();
     if !is_moving && topology.holds(target, partition, n) {
         return Destination::Target;
@@ -69,37 +70,37 @@ pub fn destination(topology: &Topology, partition: PartitionId, n: usize, target
     Destination::Owners(topology.holders(partition, n).into_iter().cloned().collect())
 }
 
-/// The primaries that can hold in its stead what waits for `target`.
+/// Returns the other primaries, which can hold a hint's write instead of `target`.
 pub fn others(topology: &Topology, partition: PartitionId, n: usize, target: &NodeId) -> Vec<NodeId> {
     topology.rings(partition).reading.primaries(partition, n).filter(|owner| *owner != target).cloned().collect()
 }
 
-/// Whether a hint is no promised copy any more once `holders` primaries have its write on disk.
+/// Whether a hint may be dropped once `holders` primaries have its write on disk.
 pub fn is_dispensable(holders: usize, w: usize) -> bool {
     holders >= w
 }
 
-/// One hint that waits.
+/// One pending hint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Kept {
     bytes: u64,
     since_ms: u64,
 }
 
-/// The hints that wait for one node: their keys, sizes and ages. What is in them is on disk.
+/// The keys, sizes and ages of the hints pending for one node. Their contents are on disk.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {
     keys: BTreeMap<RecordKey, Kept>,
     by_age: BTreeSet<(u64, RecordKey)>,
     per_partition: BTreeMap<PartitionId, usize>,
-    /// By the storage name of the table: how many were first kept at each instant.
+    /// For each table's storage name, the number of hints by the time they were first kept.
     per_table: BTreeMap<Box<str>, BTreeMap<u64, usize>>,
     bytes: u64,
 }
 
 impl Waiting {
-    /// A hint is kept, or has changed its size. It was first kept at `since_ms`. How many bytes it
-    /// had before; `None`: it is new.
+    /// Adds or resizes a hint that was first kept at `since_ms`. Returns its previous size in
+    /// bytes, or `None` if it is new.
     pub fn insert(&mut self, key: RecordKey, bytes: u64, since_ms: u64) -> Option<u64> {
         let before = self.remove(&key);
         *self.per_partition.entry(key.partition()).or_default() += 1;
@@ -115,7 +116,7 @@ impl Waiting {
         before
     }
 
-    /// A hint is gone. How many bytes it had; `None`: there was none.
+    /// Removes a hint. Returns its size in bytes, or `None` if there was none.
     pub fn remove(&mut self, key: &RecordKey) -> Option<u64> {
         let Kept { bytes, since_ms } = self.keys.remove(key)?;
         self.by_age.remove(&(since_ms, key.clone()));
@@ -130,53 +131,50 @@ impl Waiting {
         Some(bytes)
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// Whether nothing waits.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// The bytes of all.
+    /// Returns the total size of the hints.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Whether this one waits.
     pub fn contains(&self, key: &RecordKey) -> bool {
         self.keys.contains_key(key)
     }
 
-    /// The bytes of one; 0 where there is none.
+    /// Returns the size of one hint, or 0 if there is none.
     pub fn bytes_of(&self, key: &RecordKey) -> u64 {
         self.keys.get(key).map_or(0, |kept| kept.bytes)
     }
 
-    /// Since when the oldest waits, in ms.
+    /// Returns when the oldest hint was first kept.
     pub fn oldest_ms(&self) -> Option<u64> {
         self.by_age.first().map(|(since_ms, _)| *since_ms)
     }
 
-    /// Since when the oldest of each table waits, in ms, by the table's storage name.
+    /// Returns when each table's oldest hint was first kept, by the table's storage name.
     pub fn oldest_by_table(&self) -> impl Iterator<Item = (&str, u64)> + use<'_> {
         self.per_table.iter().filter_map(|(table, ages)| Some((&**table, *ages.first_key_value()?.0)))
     }
 
-    /// The partitions that they belong to.
+    /// Returns the partitions that have hints.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<'_> {
         self.per_partition.keys().copied()
     }
 
-    /// The next ones in the order of their keys.
+    /// Returns the keys after `key`, in order.
     pub fn after(&self, key: Option<&RecordKey>) -> impl Iterator<Item = &RecordKey> + use<'_> {
         let start = key.cloned().map_or(Bound::Unbounded, Bound::Excluded);
         self.keys.range((start, Bound::Unbounded)).map(|(key, _)| key)
     }
 
-    /// The next ones in the order of their ages, that were first kept before this instant.
+    /// Returns the hints first kept before `before_ms`, oldest first, resuming behind `after`.
     pub fn older_than<'a>(
         &'a self,
         before_ms: u64,
@@ -187,7 +185,7 @@ impl Waiting {
     }
 }
 
-/// One fewer; none are not counted.
+/// Decrements a count, and removes it at zero.
 fn take_one<K: Ord>(counts: &mut BTreeMap<K, usize>, of: &K) {
     if let Some(count) = counts.get_mut(of) {
         *count -= 1;
@@ -197,7 +195,7 @@ fn take_one<K: Ord>(counts: &mut BTreeMap<K, usize>, of: &K) {
     }
 }
 
-/// The index of waiting hints against a plain map; destinations against the ring.
+/// Checks the index of pending hints against a plain map, and destinations against the ring.
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -302,8 +300,8 @@ mod tests {
         }
     }
 
-    /// Handed to the old owner alone, after the new one has copied all there was, it would be lost
-    /// with the old owner's copy.
+    /// A hint delivered only to the old owner, after the new one has finished copying, would be
+    /// lost with the old owner's copy.
     #[test]
     fn while_a_partition_moves_a_hint_goes_to_both_sides() {
         let (before, after) = (ring(4, 1), ring(5, 1));

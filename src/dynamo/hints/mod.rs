@@ -1,4 +1,4 @@
-//! Anything about writes that are kept for a node that is away.
+//! Hinted handoff: writes that are kept for a node that is away.
 
 pub mod handoff_rate;
 pub mod hint;

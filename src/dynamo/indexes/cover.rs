@@ -1,7 +1,7 @@
-//! The nodes that a query by index asks, where one replica of each partition is enough.
+//! Chooses the nodes for an index query that needs only one replica of each partition.
 //!
-//! They are as few as together hold all partitions, because each node looks through the whole
-//! stretch of its index.
+//! It picks few nodes that together hold all partitions, because each node scans the whole queried
+//! range of its index.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use super::partition_set::PartitionSet;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 
-/// Which partitions each node is asked about. `holders` are the nodes that can be asked about a
-/// partition; `nearest` is asked about all that it holds.
+/// Returns the partitions to query on each node. `holders` gives the available replicas of a
+/// partition. `nearest` is queried for every partition that it holds.
 ///
 /// # Errors
 ///
-/// A partition that no node can be asked about.
+/// Returns a partition that has no available replica.
 pub fn cover(
     partitions: impl IntoIterator<Item = PartitionId>,
     nearest: &NodeId,
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_all_is_asked_alone_and_the_nearest_first() {
+    fn the_nearest_node_is_asked_alone_if_it_holds_everything() {
         let nodes = nodes();
         let all = |_| nodes[..3].to_vec();
         let asked = cover((0..64).map(PartitionId), &nodes[1], all).unwrap();

@@ -1,4 +1,4 @@
-//! An entry of an index: where it is stored, and which record it stands for.
+//! The storage key of an index entry, which also identifies the entry's record.
 //!
 //! ```text
 //!  +-------+-------+------------------+-----------+-----------------+----------------------+
@@ -8,8 +8,8 @@
 //!                  └ the place, by which the entries of an index sort ─────────────────────┘
 //! ```
 //!
-//! An entry lies on the disks of those that hold its record, and is written in the record's batch:
-//! so it is there if and only if the record is. Its value is empty.
+//! An entry is stored on the replicas of its record, and is written in the same batch. So it exists
+//! if and only if the record does. Its value is empty.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -17,28 +17,28 @@ use serde::{Deserialize, Serialize};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
-/// Before the place of an entry: which index it belongs to.
+/// The length of the prefix that identifies an entry's index.
 pub const OWNER_BYTES: usize = 12;
 
 const PARTITION_BYTES: usize = 4;
 const LENGTH_BYTES: usize = 2;
 
-/// An index among those of all tables.
+/// Identifies an index among those of all tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IndexOwner {
     /// The number of its table.
     pub table: u32,
-    /// Its own.
+    /// The number of the index.
     pub index: u64,
 }
 
-/// Where an entry lies in its index.
+/// The position of an entry within its index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EntryPlace(Bytes);
 
 impl IndexOwner {
-    /// What the storage keys of all its entries begin with.
+    /// Returns the common prefix of the storage keys of this index's entries.
     pub fn to_bytes(self) -> [u8; OWNER_BYTES] {
         let mut bytes = [0; OWNER_BYTES];
         bytes[..4].copy_from_slice(&self.table.to_be_bytes());
@@ -60,18 +60,18 @@ impl IndexOwner {
 }
 
 impl EntryPlace {
-    /// The place of a record under one of the keys of the index.
+    /// Returns the position of a record under an index key.
     pub fn new(index_key: &[u8], record: &RecordKey) -> Self {
         let mut bytes = Vec::with_capacity(index_key.len() + PARTITION_BYTES + record.key().len() + LENGTH_BYTES);
         bytes.extend_from_slice(index_key);
         bytes.extend_from_slice(&record.partition().0.to_be_bytes());
         bytes.extend_from_slice(record.key());
-        // Keys have at most 25 KB, escaped and of eight attributes.
+        // The length fits, because even an escaped key of eight attributes has at most 25 KB.
         bytes.extend_from_slice(&u16::try_from(index_key.len()).unwrap_or(u16::MAX).to_be_bytes());
         Self(bytes.into())
     }
 
-    /// The place of a stored entry; `None` where the bytes are none.
+    /// Parses the position from a storage key. Returns `None` if the key is malformed.
     pub fn of_entry(stored: &Bytes) -> Option<Self> {
         (stored.len() >= OWNER_BYTES).then(|| stored.slice(OWNER_BYTES..)).and_then(Self::from_bytes)
     }
@@ -82,7 +82,7 @@ impl EntryPlace {
         (rest.len() >= usize::from(u16::from_be_bytes(*length)) + PARTITION_BYTES).then_some(Self(bytes))
     }
 
-    /// By these entries sort.
+    /// Returns the bytes by which entries sort.
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
     }
@@ -97,13 +97,13 @@ impl EntryPlace {
         PartitionId(u32::from_be_bytes(*self.parts().1))
     }
 
-    /// The record, whose table is stored under this name.
+    /// Returns the record's key. `table` is the storage name of its table.
     pub fn record(&self, table: &str) -> RecordKey {
         RecordKey::new(self.partition(), table, self.parts().2)
     }
 
     fn parts(&self) -> (&[u8], &[u8; PARTITION_BYTES], &[u8]) {
-        // What a peer sends may lack parts: then it names no record.
+        // Bytes from a peer may be truncated. They then yield empty parts, which match no record.
         let (rest, length) = self.0.split_last_chunk::<LENGTH_BYTES>().unwrap_or((&[], &[0; LENGTH_BYTES]));
         let (index_key, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*length))).unwrap_or_default();
         let (partition, item_key) = rest.split_first_chunk::<PARTITION_BYTES>().unwrap_or((&[0; PARTITION_BYTES], &[]));

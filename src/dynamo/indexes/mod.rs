@@ -1,4 +1,4 @@
-//! Secondary indexes: where their entries are, and which nodes are asked for them.
+//! Secondary indexes: where their entries are stored, and which nodes a query contacts.
 
 pub mod cover;
 pub mod entry;

@@ -1,4 +1,4 @@
-//! Some partitions of the ring, a bit for each.
+//! A bit set of partitions.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,6 @@ const BITS: u32 = u64::BITS;
 pub struct PartitionSet(Vec<u64>);
 
 impl PartitionSet {
-    /// Adds a partition.
     pub fn insert(&mut self, PartitionId(number): PartitionId) {
         let at = (number / BITS) as usize;
         if self.0.len() <= at {
@@ -21,35 +20,32 @@ impl PartitionSet {
         self.0[at] |= 1 << (number % BITS);
     }
 
-    /// Whether the partition is one of them.
     pub fn contains(&self, PartitionId(number): PartitionId) -> bool {
         self.0.get((number / BITS) as usize).is_some_and(|bits| bits >> (number % BITS) & 1 == 1)
     }
 
-    /// How many there are.
     pub fn len(&self) -> u32 {
         self.0.iter().map(|bits| bits.count_ones()).sum()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|bits| *bits == 0)
     }
 
-    /// All of them, in order.
+    /// Returns the partitions in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = PartitionId> {
         let count = u32::try_from(self.0.len()).unwrap_or(u32::MAX).saturating_mul(BITS);
         (0..count).map(PartitionId).filter(|partition| self.contains(*partition))
     }
 
-    /// Those that are not in the other set.
+    /// Returns the set difference.
     #[must_use]
     pub fn without(&self, other: &Self) -> Self {
         let others = other.0.iter().chain(std::iter::repeat(&0));
         Self(self.0.iter().zip(others).map(|(bits, others)| bits & !others).collect())
     }
 
-    /// Those that are in both.
+    /// Returns the intersection.
     #[must_use]
     pub fn shared_with(&self, other: &Self) -> Self {
         Self(self.0.iter().zip(&other.0).map(|(bits, others)| bits & others).collect())

@@ -1,49 +1,47 @@
-//! Sums in which what happened longer ago counts for less, and the rates that they stand for.
+//! Exponentially decaying sums, and their conversion to rates.
 //!
 //! ```text
 //!   an event counts  1        1/2       1/4       1/8
 //!   after            0 s      one       two       three half-lives
 //! ```
 //!
-//! So there is no window whose end everything falls off at once, and nothing needs to be kept of
-//! single events.
+//! Unlike a sliding window, decay has no sudden cutoff and stores no individual events.
 
 use std::f64::consts::LN_2;
 
-/// Rates are not told for less time than this, or one event in the first millisecond would be a
-/// thousand per second.
+/// Rates are computed over at least this time. Otherwise one event in the first millisecond would
+/// be a thousand per second.
 const LEAST_AGE_MS: u64 = 1_000;
 
-/// How fast the past fades.
+/// The speed of decay.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Decay {
     half_life_ms: u64,
 }
 
 impl Decay {
-    /// What is this many ms (at least one) old counts half.
+    /// A half-life of 0 counts as 1 ms.
     pub const fn with_half_life_ms(half_life_ms: u64) -> Self {
         Self { half_life_ms: if half_life_ms == 0 { 1 } else { half_life_ms } }
     }
 
-    /// After how many ms a thing counts half.
     pub const fn half_life_ms(self) -> u64 {
         self.half_life_ms
     }
 
-    /// What is left after `elapsed_ms` of what was 1.
+    /// Returns the fraction that remains after `elapsed_ms`.
     pub fn left_after(self, elapsed_ms: u64) -> f64 {
         0.5_f64.powf(self.in_half_lives(elapsed_ms))
     }
 
-    /// What is left of 1 that was spread evenly over the last `elapsed_ms`.
+    /// Returns the fraction that remains of an amount spread evenly over the last `elapsed_ms`.
     pub fn left_of_spread(self, elapsed_ms: u64) -> f64 {
         let x = self.in_half_lives(elapsed_ms) * LN_2;
         if x < 1e-6 { 1.0 } else { -(-x).exp_m1() / x }
     }
 
-    /// What a decayed sum is to be multiplied by for a rate per second, where counting began
-    /// `age_ms` ago: a steady rate is told as it is, from the first second on.
+    /// Returns the factor that turns a decayed sum into a rate per second, if counting began
+    /// `age_ms` ago. A steady rate comes out exactly, from the first second on.
     pub fn per_s(self, age_ms: u64) -> f64 {
         let age_ms = age_ms.max(LEAST_AGE_MS);
         1_000.0 / (age_ms as f64 * self.left_of_spread(age_ms))
@@ -68,7 +66,7 @@ mod tests {
             prop_assert!((left - 0.5_f64.powf(times as f64)).abs() < 1e-12, "{left}");
         }
 
-        /// It is the mean of what is left of parts that came one after the other.
+        /// `left_of_spread` equals the mean of `left_after` over the interval.
         #[test]
         fn a_spread_is_the_mean_of_its_parts(half_life_ms in 100_u64..100_000, elapsed_ms in 1_u64..300_000) {
             let decay = Decay::with_half_life_ms(half_life_ms);
@@ -81,7 +79,7 @@ mod tests {
         }
 
         #[test]
-        fn a_steady_rate_is_told_at_any_age(half_life_ms in 100_u64..60_000, per_ms in 0.001_f64..100.0, age_ms in 1_000_u64..600_000) {
+        fn a_steady_rate_is_exact_at_any_age(half_life_ms in 100_u64..60_000, per_ms in 0.001_f64..100.0, age_ms in 1_000_u64..600_000) {
             let decay = Decay::with_half_life_ms(half_life_ms);
             let sum = per_ms * age_ms as f64 * decay.left_of_spread(age_ms);
             let told = sum * decay.per_s(age_ms);

@@ -1,25 +1,25 @@
-//! Finds the place of a key by its hash, in a table of fixed room: open addressing, and what is
-//! removed leaves no mark behind.
+//! A fixed-size hash table that maps a key's hash to the index of its counter. It uses open
+//! addressing and deletes without tombstones.
 //!
-//! It is never walked through, so that nothing depends on the order of hashes.
+//! It is never iterated, so nothing depends on the order of hashes.
 
-/// Entries for each place, so that searches are short.
-const ROOM: usize = 4;
+/// Table entries per key, which keeps probe sequences short.
+const ENTRIES_PER_KEY: usize = 4;
 
-/// Hashes and the places that they lead to.
+/// Maps hashes to indexes.
 #[derive(Clone, Debug)]
 pub struct KeyIndex {
-    /// A power of two of them, never full.
+    /// The length is a power of two, and the table is never full.
     entries: Vec<Option<(u64, usize)>>,
 }
 
 impl KeyIndex {
     /// For at most `capacity` keys.
     pub fn new(capacity: usize) -> Self {
-        Self { entries: vec![None; (capacity.max(1) * ROOM).next_power_of_two()] }
+        Self { entries: vec![None; (capacity.max(1) * ENTRIES_PER_KEY).next_power_of_two()] }
     }
 
-    /// The place of the key with this hash of which `is_it` says that it is the one.
+    /// Returns the index that is stored under this hash and that `is_it` accepts.
     pub fn find(&self, hash: u64, is_it: impl Fn(usize) -> bool) -> Option<usize> {
         let mut at = self.first(hash);
         while let Some((other, place)) = self.entries[at] {
@@ -31,7 +31,7 @@ impl KeyIndex {
         None
     }
 
-    /// Adds a key that is not there.
+    /// Adds a key, which must not be present.
     pub fn insert(&mut self, hash: u64, place: usize) {
         let mut at = self.first(hash);
         while self.entries[at].is_some() {
@@ -40,7 +40,7 @@ impl KeyIndex {
         self.entries[at] = Some((hash, place));
     }
 
-    /// Takes out a key that is there, and moves up what would not be found behind the gap.
+    /// Removes a key, and shifts back the entries that the gap would make unreachable.
     pub fn remove(&mut self, hash: u64, place: usize) {
         let mut gap = self.first(hash);
         while self.entries[gap] != Some((hash, place)) {
@@ -51,8 +51,7 @@ impl KeyIndex {
         }
         let mut at = self.next(gap);
         while let Some((other, _)) = self.entries[at] {
-            // How far it is from where its search begins: if that is before the gap, it may move
-            // there.
+            // An entry may move into the gap if its probe sequence starts at or before the gap.
             if self.distance(self.first(other), at) >= self.distance(gap, at) {
                 self.entries[gap] = self.entries[at];
                 gap = at;
@@ -63,7 +62,7 @@ impl KeyIndex {
     }
 
     fn first(&self, hash: u64) -> usize {
-        // Whatever does not fit into a place is cut off anyway.
+        // Truncation to `usize` is harmless, because the mask drops those bits anyway.
         hash as usize & (self.entries.len() - 1)
     }
 
@@ -85,8 +84,7 @@ mod tests {
     use super::KeyIndex;
 
     proptest! {
-        /// With few hashes, all of which begin their search at the same places, and keys that share
-        /// a hash.
+        /// Uses few hashes with colliding probe sequences, and keys that share a hash.
         #[test]
         fn it_finds_what_is_there_and_nothing_else(steps in prop::collection::vec((0_usize..24, any::<bool>()), 1..300)) {
             let hash = |key: usize| (key as u64 / 2 * 16) + (key as u64 % 6) / 2;

@@ -1,8 +1,7 @@
-//! The load of partitions and of nodes: how much is asked of copies lately, and whether nodes bear
-//! what is theirs.
+//! The recent request load of partitions and nodes, and whether each node carries its share.
 //!
 //! ```text
-//!   counts since the last look ──▶ LoadMeter ──▶ rates per second, of each partition and of all
+//!   counts since the last sample ──▶ LoadMeter ──▶ rates per second, per partition and in total
 //!   loads and weights of members ──▶ balance ──▶ share, part of the mean, in or outside the band
 //! ```
 
@@ -26,17 +25,17 @@ use crate::dynamo::load::decay::Decay;
 /// paper, section 6.2 and figure 6).
 pub const BAND: f64 = 0.15;
 
-/// What is less than this, per second, is forgotten.
+/// Partitions with a lower request rate are dropped from the meter.
 const FORGOTTEN_PER_S: f64 = 1e-3;
 
-/// What was asked of copies.
+/// Counts of the requests to replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LoadCount {
     /// Copies that were read, or compared.
     pub reads: u64,
     /// Copies that were written, or found to be there already.
     pub writes: u64,
-    /// The size of all of them.
+    /// The total size of those copies.
     pub bytes: u64,
 }
 
@@ -48,7 +47,7 @@ impl AddAssign for LoadCount {
     }
 }
 
-/// What is asked of copies, per second.
+/// Rates of the requests to replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadRates {
     /// Copies read, or compared.
@@ -74,21 +73,21 @@ impl AddAssign for LoadRates {
     }
 }
 
-/// Turns counts into rates. Room: about 100 bytes for each partition that something is asked of.
+/// Turns counts into rates. It takes about 100 bytes per partition with recent requests.
 #[derive(Clone, Debug)]
 pub struct LoadMeter {
     decay: Decay,
     began_ms: u64,
     looked_ms: u64,
-    partitions: BTreeMap<PartitionId, Faded>,
-    total: Faded,
+    partitions: BTreeMap<PartitionId, DecayedSums>,
+    total: DecayedSums,
 }
 
 /// Decayed sums of reads, writes and bytes.
 #[derive(Clone, Copy, Debug, Default)]
-struct Faded([f64; 3]);
+struct DecayedSums([f64; 3]);
 
-impl Faded {
+impl DecayedSums {
     fn fade(&mut self, left: f64) {
         self.0.iter_mut().for_each(|sum| *sum *= left);
     }
@@ -105,12 +104,12 @@ impl Faded {
 }
 
 impl LoadMeter {
-    /// Counting begins now.
+    /// Starts counting at `now_ms`.
     pub fn new(decay: Decay, now_ms: u64) -> Self {
-        Self { decay, began_ms: now_ms, looked_ms: now_ms, partitions: BTreeMap::new(), total: Faded::default() }
+        Self { decay, began_ms: now_ms, looked_ms: now_ms, partitions: BTreeMap::new(), total: DecayedSums::default() }
     }
 
-    /// What was counted since the last look, evenly in between for all that is known.
+    /// Adds the counts since the last call, assuming that they were spread evenly over that time.
     pub fn record(&mut self, counted: impl IntoIterator<Item = (PartitionId, LoadCount)>, now_ms: u64) {
         let elapsed_ms = now_ms.saturating_sub(self.looked_ms);
         self.looked_ms = self.looked_ms.max(now_ms);
@@ -125,12 +124,12 @@ impl LoadMeter {
         self.partitions.retain(|_, faded| faded.rates(per_s).requests_per_s() >= FORGOTTEN_PER_S);
     }
 
-    /// All partitions together, as of the last look.
+    /// Returns the rates of all partitions together, as of the last `record`.
     pub fn total(&self) -> LoadRates {
         self.total.rates(self.per_s())
     }
 
-    /// The partitions that something is asked of, most of it first, as of the last look.
+    /// Returns the partitions with recent requests, busiest first, as of the last `record`.
     pub fn partitions(&self) -> Vec<(PartitionId, LoadRates)> {
         let per_s = self.per_s();
         let rates = self.partitions.iter().map(|(partition, faded)| (*partition, faded.rates(per_s))).collect();
@@ -142,7 +141,7 @@ impl LoadMeter {
     }
 }
 
-/// By requests; of equals the lower partition first.
+/// Sorts by descending request rate, and ties by partition number.
 pub fn most_loaded_first(mut partitions: Vec<(PartitionId, LoadRates)>) -> Vec<(PartitionId, LoadRates)> {
     let requests = |(_, rates): &(PartitionId, LoadRates)| rates.requests_per_s();
     partitions.sort_by(|a, b| requests(b).total_cmp(&requests(a)).then(a.0.cmp(&b.0)));
@@ -152,9 +151,9 @@ pub fn most_loaded_first(mut partitions: Vec<(PartitionId, LoadRates)>) -> Vec<(
 /// How a member's load compares with that of the others.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Balance {
-    /// Its part of the load of all, 0 to 1.
+    /// Its share of the total load, 0 to 1.
     pub share: f64,
-    /// Its load over what its weight would have it bear: 1 is just that.
+    /// Its load divided by the load that its weight calls for. 1 is perfect balance.
     pub of_mean: f64,
 }
 
@@ -165,8 +164,7 @@ impl Balance {
     }
 }
 
-/// Compares loads, each with the weight (at least 1) of its member. Without any load, all are
-/// alike.
+/// Compares members, given as weight (at least 1) and load. Without any load, all are balanced.
 pub fn balance(members: &[(u32, f64)]) -> Vec<Balance> {
     let weight = |(weight, _): &(u32, f64)| f64::from((*weight).max(1));
     let total: f64 = members.iter().map(|(_, load)| load).sum();

@@ -1,29 +1,28 @@
-//! Who has been out of balance for long enough that something should be done about it, and is not
-//! just being balanced.
+//! Finds the nodes that have been out of balance long enough to act on, ignoring the time during
+//! and just after a rebalancing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::dynamo::node_id::NodeId;
 
-/// Since when nodes have been outside the band. Times are in milliseconds of any clock that does
-/// not go back.
+/// Tracks since when nodes have been outside the band. Times are ms of any monotonic clock.
 #[derive(Clone, Debug)]
 pub struct Patience {
     patience_ms: u64,
     settling_ms: u64,
     outside_since: BTreeMap<NodeId, u64>,
-    /// Before this what is measured is still of before the last exchange.
+    /// Until this time, measurements still reflect the load before the last move.
     settled_at: u64,
 }
 
 impl Patience {
-    /// A node must be outside for `patience_ms` without a break; none counts until `settling_ms`
-    /// after partitions have moved.
+    /// A node is due after `patience_ms` outside the band without a break. No node counts until
+    /// `settling_ms` after partitions have moved.
     pub fn new(patience_ms: u64, settling_ms: u64) -> Self {
         Self { patience_ms, settling_ms, outside_since: BTreeMap::new(), settled_at: 0 }
     }
 
-    /// These are outside now. Returns those who have been so for too long.
+    /// Records which nodes are outside the band now. Returns those that have been for too long.
     pub fn look(&mut self, outside: BTreeSet<NodeId>, now_ms: u64) -> BTreeSet<NodeId> {
         if now_ms < self.settled_at {
             self.forget();
@@ -37,12 +36,12 @@ impl Patience {
         self.outside_since.iter().filter(|(_, since)| is_due(**since)).map(|(node, _)| node.clone()).collect()
     }
 
-    /// Knows nothing of any node yet.
+    /// Resets the timers of all nodes.
     pub fn forget(&mut self) {
         self.outside_since.clear();
     }
 
-    /// Partitions move, or just have.
+    /// Records that partitions are moving, which restarts the settling time.
     pub fn moves(&mut self, now_ms: u64) {
         self.forget();
         self.settled_at = self.settled_at.max(now_ms.saturating_add(self.settling_ms));
@@ -58,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_is_outside_without_a_break_is_due() {
+    fn only_a_node_that_stays_outside_the_band_is_due() {
         let mut patience = Patience::new(60, 40);
         assert_eq!(patience.look(nodes(&["a", "b"]), 100), nodes(&[]));
         assert_eq!(patience.look(nodes(&["a"]), 130), nodes(&[]));
@@ -70,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_measured_while_partitions_move_and_shortly_after_does_not_count() {
+    fn measurements_during_and_just_after_a_move_are_ignored() {
         let mut patience = Patience::new(60, 40);
         patience.look(nodes(&["a"]), 0);
         patience.moves(50);

@@ -1,22 +1,21 @@
-//! Other owners for a few partitions, so that nodes bear load by their weights and not only
-//! partitions.
+//! Reassigns a few partitions, so that each node's load, and not only its partition count, matches
+//! its weight.
 //!
 //! ```text
 //!  load of a partition / N  = load of each of its copies
 //!  partition p is owned by b ──▶ b keeps copies of p, p-1 … p-N+1: their load is the *burden* of p
-//!  owners of p and q change places ──▶ a and b change burdens:
-//!                                      load(a) -= burden(p) - burden(q), load(b) += the same
+//!  owners of p and q are swapped ──▶ a and b swap burdens:
+//!                                    load(a) -= burden(p) - burden(q), load(b) += the same
 //! ```
 //!
-//! Reads are taken to be spread evenly over the copies, which is what routing strives for. Greedy:
-//! of all exchanges with the node that is furthest from the mean, the one that takes most from the
-//! sum of squares of what nodes have too much or too little, until all nodes are well inside the
-//! band or nothing helps. A partition may also change hands alone, where shares of partitions leave
-//! room for one more or less.
+//! Reads are assumed to be spread evenly over the copies, as routing intends. The search is greedy.
+//! Among the exchanges involving the node furthest from the mean, it takes the one that most
+//! reduces the sum of squared deviations. It stops when all nodes are well inside the band or no
+//! exchange helps. A single partition may also change owner, if the partition shares allow.
 //!
-//! What `claim` demands is kept: no two of N neighbouring partitions come to the same owner, or to
-//! a zone that has its part of them, where they had not before. What a single partition asks of
-//! each of its holders cannot be divided: no ring balances one hot key.
+//! The spacing that `claim` demands is kept, so no exchange adds to the owner or zone conflicts
+//! among N neighbouring partitions. The load of a single partition cannot be split, so no ring
+//! balances one hot key.
 
 use std::collections::BTreeMap;
 
@@ -24,58 +23,55 @@ use crate::dynamo::load::BAND;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::{Member, PartitionId, Ring, zone_numbers};
 
-/// Exchanges are looked for until every node is this near the mean: well inside the band, so that
-/// noise does not carry it out again.
+/// The search aims to bring every node this near the mean. It is well inside the band, so that
+/// noise does not push a node out again.
 pub const TARGET: f64 = 0.10;
 
-/// An exchange that brings no node nearer to the mean by this part of it is not worth the copies
-/// that it moves.
+/// A placement must bring some node this much nearer to the mean to be worth moving copies.
 pub const WORTHWHILE: f64 = 0.05;
 
-/// At most this part of the partitions is exchanged at a time.
+/// One search makes at most one exchange per this many partitions.
 const EXCHANGES_MAX_PART: usize = 8;
 
-/// And this many in small rings.
+/// The limit on exchanges is never lower than this, which matters in small rings.
 const EXCHANGES_MAX_LEAST: usize = 8;
 
-/// Pairs of partitions that are compared for one exchange; of more only every second, third … is.
+/// The most pairs of partitions compared for one exchange. Beyond that, pairs are sampled.
 const PAIRS_MAX: usize = 1 << 21;
 
-/// What an exchange must take from the sum of squares, as a part of a node's mean load.
+/// The minimum reduction of the sum of squares, as a fraction of a node's due load.
 const GAIN_MIN: f64 = 1e-4;
 
-/// How much nearer to the target all nodes together must come for more exchanges to be worth it.
+/// Further exchanges are kept only if they reduce the total excess over the target by this much.
 const STEP_MIN: f64 = 0.01;
 
-/// Which partitions shall have other owners, and what that does.
+/// The proposed new owners, and their predicted effect.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Placement {
-    /// The new owners; empty where nothing helps.
+    /// The new owners. Empty if no exchange helps.
     pub owners: BTreeMap<PartitionId, NodeId>,
-    /// Every member, by name.
+    /// Every member, sorted by name.
     pub nodes: Vec<Borne>,
     /// How many copies of partitions have to be fetched.
     pub copies: usize,
-    /// Partitions that are more than a node should bear by themselves: the owner of one of them
-    /// stays outside the band.
+    /// Partitions that alone exceed a node's due load, so their owners stay outside the band.
     pub too_hot: Vec<PartitionId>,
 }
 
-/// What a node bears, over what its weight would have it bear: 1 is just that.
+/// A node's load divided by the load that its weight calls for. 1 is perfect balance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Borne {
-    /// The node.
     pub node: NodeId,
-    /// Now.
+    /// With the current owners.
     pub before: f64,
     /// With the new owners.
     pub after: f64,
 }
 
 impl Borne {
-    /// Whether the new owners bring it nearer to the mean by [`WORTHWHILE`] or more. `measured` is
-    /// what it really bears: where that is on the other side of the mean than what is reckoned, it
-    /// would be led away from it.
+    /// Whether the new owners bring the node nearer to the mean by [`WORTHWHILE`] or more. If the
+    /// `measured` load is on the other side of the mean than the estimate, the change would make it
+    /// worse.
     pub fn is_helped(&self, measured: f64) -> bool {
         let taken = if measured > 1.0 { self.before - self.after } else { self.after - self.before };
         taken >= WORTHWHILE && (self.before - 1.0).abs() - (self.after - 1.0).abs() >= WORTHWHILE
@@ -83,7 +79,7 @@ impl Borne {
 }
 
 impl Placement {
-    /// How far the node that is furthest from the mean is from it: before, and after.
+    /// Returns the greatest deviation of any node from the mean, before and after.
     pub fn spread(&self) -> [f64; 2] {
         let greatest = |of_mean: fn(&Borne) -> f64| {
             self.nodes.iter().map(|borne| (of_mean(borne) - 1.0).abs()).fold(0.0, f64::max)
@@ -91,7 +87,7 @@ impl Placement {
         [greatest(|borne| borne.before), greatest(|borne| borne.after)]
     }
 
-    /// Whether it helps one of these nodes, of which is known what they really bear.
+    /// Whether the placement helps one of these nodes, given their measured loads.
     pub fn helps(&self, measured: &BTreeMap<NodeId, f64>) -> bool {
         let is_helped = |borne: &Borne| measured.get(&borne.node).is_some_and(|of_mean| borne.is_helped(*of_mean));
         !self.owners.is_empty() && self.nodes.iter().any(is_helped)
@@ -106,11 +102,11 @@ pub fn place(ring: &Ring, loads: &BTreeMap<PartitionId, f64>) -> Placement {
     let per_copy: Vec<f64> = ring.partition_ids().map(|partition| load(&partition) / holders as f64).collect();
     let before = of_mean(ring, &per_copy);
     let unchanged = || (BTreeMap::new(), before.clone(), 0);
-    // Who keeps everything anyway cannot be relieved.
+    // If every node stores everything, no exchange changes any load.
     let owners = if ring.members().len() > ring.n() { Search::new(ring, &per_copy).run() } else { BTreeMap::new() };
     let (owners, after, copies) = match ring.with_owners(&owners) {
-        // The search takes the N partitions that end with one for those whose copies its owner
-        // keeps. Where neighbours clash that is not all.
+        // The search assumes that an owner stores its partition and the N - 1 before it. That is
+        // inexact where neighbours clash, so check the result on the real ring.
         Some(next) if !owners.is_empty() => {
             let after = of_mean(&next, &per_copy);
             if is_no_worse(&before, &after) { (owners, after, copies_moved(ring, &next)) } else { unchanged() }
@@ -123,8 +119,8 @@ pub fn place(ring: &Ring, loads: &BTreeMap<PartitionId, f64>) -> Placement {
     Placement { owners, nodes: nodes.collect(), copies, too_hot: too_hot(ring, &per_copy) }
 }
 
-/// Why a ring may not take the place of another one in which only owners were exchanged; `None`
-/// where it may.
+/// Returns why `after` may not replace `before`, from which it differs only in owners, or `None` if
+/// it may.
 pub fn objection(before: &Ring, after: &Ring) -> Option<&'static str> {
     let spacing = Spacing::new(before.members(), before.n(), before.partitions() as usize);
     if spacing.clashes(&places(after)) > spacing.clashes(&places(before)) {
@@ -136,7 +132,7 @@ pub fn objection(before: &Ring, after: &Ring) -> Option<&'static str> {
     before.members().iter().zip(&shares).any(is_off).then_some("a node would own too many partitions, or too few")
 }
 
-/// What each member bears, in the order of their names. Without any load, all bear the same.
+/// Returns each member's load relative to its due, in name order. Without any load, all are 1.
 fn of_mean(ring: &Ring, per_copy: &[f64]) -> Vec<f64> {
     let mut borne = vec![0.0; ring.members().len()];
     for (partition, load) in ring.partition_ids().zip(per_copy) {
@@ -150,7 +146,7 @@ fn of_mean(ring: &Ring, per_copy: &[f64]) -> Vec<f64> {
     borne.iter().zip(due).map(|(load, due)| if due > 0.0 { load / due } else { 1.0 }).collect()
 }
 
-/// What the members should bear by their weights.
+/// Splits `total` among the members by weight.
 fn due(members: &[Member], total: f64) -> Vec<f64> {
     let weights: f64 = members.iter().map(|member| f64::from(member.weight.max(1))).sum();
     members.iter().map(|member| total * f64::from(member.weight.max(1)) / weights).collect()
@@ -165,7 +161,7 @@ fn shares(members: &[Member], partitions: usize) -> Vec<f64> {
 /// before.
 fn is_fair(share: f64, before: usize, after: usize) -> bool {
     let off = |count: usize| (count as f64 - share).abs();
-    // Shares are fractions: a hair more than one is one.
+    // Allow for floating-point error in the shares.
     off(after) <= off(before).max(1.0) + 1e-9
 }
 
@@ -174,7 +170,7 @@ fn is_no_worse(before: &[f64], after: &[f64]) -> bool {
     spread(after) <= spread(before) + 1e-9 && excess(after) < excess(before)
 }
 
-/// What all nodes together are beyond the target.
+/// Returns the sum of all deviations beyond the target.
 fn excess(of_mean: &[f64]) -> f64 {
     of_mean.iter().map(|of_mean| ((of_mean - 1.0).abs() - TARGET).max(0.0)).sum()
 }
@@ -194,13 +190,13 @@ fn too_hot(ring: &Ring, per_copy: &[f64]) -> Vec<PartitionId> {
     ring.partition_ids().zip(per_copy).filter(|(_, load)| **load > most).map(|(partition, _)| partition).collect()
 }
 
-/// The owners, as places among the members.
+/// Returns each partition's owner as an index into the members.
 fn places(ring: &Ring) -> Vec<usize> {
     let place = |owner: &NodeId| ring.members().binary_search_by(|member| member.id.cmp(owner)).unwrap_or_default();
     ring.partition_ids().map(|partition| place(ring.owner(partition))).collect()
 }
 
-/// What neighbours must not have in common.
+/// The rules that keep neighbouring partitions on different nodes and zones.
 struct Spacing {
     /// So many neighbours have distinct owners.
     window: usize,
@@ -220,8 +216,7 @@ impl Spacing {
         Self { window, zone_of, places: (1..=seats).find(suffices).unwrap_or(seats) }
     }
 
-    /// What neighbours have against the owner of this partition, one of so many; `owner` says who
-    /// owns which.
+    /// Counts the spacing violations at `slot`. `owner` maps each of the `partitions` to its owner.
     fn clashes_at(&self, owner: impl Fn(usize) -> usize, partitions: usize, slot: usize) -> usize {
         let (reach, base) = (self.window - 1, slot + partitions);
         // The number of partitions is a power of two.
@@ -236,7 +231,7 @@ impl Spacing {
         (0..owners.len()).map(|slot| self.clashes_at(|at| owners[at], owners.len(), slot)).sum()
     }
 
-    /// Whether neighbours have no more against these owners than against those of now.
+    /// Whether `changes` cause no more spacing violations than the current owners do.
     fn admits(&self, owners: &[usize], changes: &[(usize, usize)]) -> bool {
         let next = |at: usize| changes.iter().find(|(slot, _)| *slot == at).map_or(owners[at], |(_, owner)| *owner);
         let slots = || changes.iter().map(|(slot, _)| *slot);
@@ -248,13 +243,13 @@ impl Spacing {
 /// Partitions that change hands.
 #[derive(Clone, Copy, Debug)]
 enum Exchange {
-    /// The owners of two change places.
+    /// Two partitions swap their owners.
     Swap(usize, usize),
-    /// One gets another owner.
+    /// A partition goes to another member.
     Give(usize, usize),
 }
 
-/// Owners in the making, and what nodes bear with them.
+/// The current candidate owners and the resulting loads.
 struct Search<'a> {
     ring: &'a Ring,
     spacing: Spacing,
@@ -262,7 +257,7 @@ struct Search<'a> {
     counts_before: Vec<usize>,
     counts: Vec<usize>,
     owners: Vec<usize>,
-    /// Of each partition: what comes to a node with it.
+    /// For each partition, the load that its owner gets with it.
     burdens: Vec<f64>,
     borne: Vec<f64>,
     due: Vec<f64>,
@@ -292,8 +287,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The partitions that get another owner: after the exchange from which on it hardly got
-    /// better.
+    /// Returns the partitions with a new owner, as of the last exchange that helped noticeably.
     fn run(mut self) -> BTreeMap<PartitionId, NodeId> {
         let before = self.owners.clone();
         let (spread_before, mut best) = (self.spread(), (excess(&self.of_mean()), before.clone()));
@@ -346,7 +340,7 @@ impl<'a> Search<'a> {
         best.1
     }
 
-    /// From whom to whom, and how much.
+    /// Returns the node that loses load, the node that gains it, and the amount.
     fn shifted(&self, exchange: Exchange) -> (usize, usize, f64) {
         match exchange {
             Exchange::Swap(one, other) => {
@@ -356,7 +350,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// What it takes from the sum of squares.
+    /// Returns how much the exchange reduces the sum of squares.
     fn gain(&self, exchange: Exchange) -> f64 {
         let (from, to, load) = self.shifted(exchange);
         let square = |node: usize, more: f64| (self.borne[node] - self.due[node] + more).powi(2) / self.due[node];
@@ -367,7 +361,8 @@ impl<'a> Search<'a> {
         let (from, to, _) = self.shifted(exchange);
         if let Exchange::Give(..) = exchange {
             let is_fair = |node: usize, count: usize| is_fair(self.shares[node], self.counts_before[node], count);
-            // Who owns nothing is passed over by walks, and is no member any more.
+            // A node without partitions appears in no walk, so it would in effect leave the
+            // cluster.
             if self.counts[from] < 2 || !is_fair(from, self.counts[from] - 1) || !is_fair(to, self.counts[to] + 1) {
                 return false;
             }
@@ -439,7 +434,7 @@ mod tests {
         (0..partitions.len()).map(|at| (partitions[at], load(at))).collect()
     }
 
-    /// Constraints, and that what is said of the new ring is so.
+    /// Checks the constraints, and that the predictions hold for the new ring.
     fn check(ring: &Ring, loads: &Loads, placed: &Placement) -> Ring {
         let next = ring.with_owners(&placed.owners).expect("known partitions and members");
         assert_eq!(objection(ring, &next), None);
@@ -575,7 +570,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_measured_on_the_other_side_of_the_mean_is_not_helped() {
+    fn a_node_measured_on_the_other_side_of_the_mean_is_not_helped() {
         let borne = super::Borne { node: NodeId::new("a").expect("a name"), before: 1.4, after: 1.05 };
         assert!(borne.is_helped(1.3) && !borne.is_helped(0.7));
         let hardly = super::Borne { after: 1.36, ..borne };

@@ -1,26 +1,25 @@
-//! What sketches know of the keys that are asked for most, and what several of them know together.
+//! A mergeable summary of the most requested keys.
 //!
-//! Of a key in the list it is known between which two rates it lies; of any other key, which rate
-//! it does not exceed. Merging keeps both true (Agarwal et al., "Mergeable Summaries", 2012): a key
-//! that only one side lists may have come to the other side as often as the other's unlisted keys.
+//! Each listed key has a lower and an upper bound on its rate, and all other keys share one upper
+//! bound. Merging preserves the bounds (Agarwal et al., "Mergeable Summaries", 2012). A key that
+//! only one side lists is given the other side's bound for unlisted keys.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A key and how often it is asked for.
+/// A key with bounds on its request rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ranked<K> {
-    /// The key.
     pub key: K,
-    /// It is asked for so often, or more often, per second.
+    /// The lower bound.
     pub at_least_per_s: f64,
-    /// And not more often than this.
+    /// The upper bound.
     pub at_most_per_s: f64,
 }
 
-/// Keys, by what is certain of them.
+/// Keys, sorted by the lower bound of their rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ranking<K> {
     keys: Vec<Ranked<K>>,
@@ -35,28 +34,28 @@ impl<K> Default for Ranking<K> {
 }
 
 impl<K: Ord> Ranking<K> {
-    /// Puts keys, each of which is there once, in order.
+    /// Sorts the keys, which must be distinct.
     pub fn new(mut keys: Vec<Ranked<K>>, unlisted_per_s: f64, total_per_s: f64) -> Self {
         keys.sort_by(by_certain_rate);
         Self { keys, unlisted_per_s, total_per_s }
     }
 
-    /// The keys, those first that are certainly asked for most.
+    /// Returns the keys, highest lower bound first.
     pub fn keys(&self) -> &[Ranked<K>] {
         &self.keys
     }
 
-    /// No other key is asked for more often than this, per second.
+    /// Returns the upper bound on the rate of any unlisted key.
     pub fn unlisted_per_s(&self) -> f64 {
         self.unlisted_per_s
     }
 
-    /// How often all keys together are asked for, per second. This is exact.
+    /// Returns the exact rate of all keys together.
     pub fn total_per_s(&self) -> f64 {
         self.total_per_s
     }
 
-    /// What both know of what was counted at two places.
+    /// Combines the rankings of two separate streams of requests.
     #[must_use]
     pub fn merge(self, other: Self) -> Self {
         let mut sides: BTreeMap<K, [Option<(f64, f64)>; 2]> = BTreeMap::new();
@@ -74,7 +73,7 @@ impl<K: Ord> Ranking<K> {
         Self::new(keys, unlisted[0] + unlisted[1], self.total_per_s + other.total_per_s)
     }
 
-    /// Only the first `count`.
+    /// Keeps the first `count` keys.
     #[must_use]
     pub fn first(mut self, count: usize) -> Self {
         let dropped = self.keys.drain(count.min(self.keys.len())..);
@@ -82,7 +81,7 @@ impl<K: Ord> Ranking<K> {
         self
     }
 
-    /// Only as many of the first as have no more than `max` in size together.
+    /// Keeps the leading keys whose sizes add up to at most `max`.
     #[must_use]
     pub fn within(self, max: usize, size: impl Fn(&K) -> usize) -> Self {
         let mut left = max;
@@ -95,7 +94,7 @@ impl<K: Ord> Ranking<K> {
         self.first(count)
     }
 
-    /// Only those that are certainly asked for so often.
+    /// Keeps the keys whose lower bound is at least `per_s`.
     #[must_use]
     pub fn from_rate(self, per_s: f64) -> Self {
         let count = self.keys.partition_point(|ranked| ranked.at_least_per_s >= per_s);
@@ -131,13 +130,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn merging_is_commutative_associative_and_knows_nothing(a in ranking(), b in ranking(), c in ranking()) {
+        fn merging_is_commutative_associative_and_has_an_identity(a in ranking(), b in ranking(), c in ranking()) {
             prop_assert_eq!(a.clone().merge(b.clone()), b.clone().merge(a.clone()));
             prop_assert_eq!(a.clone().merge(Ranking::default()), a.clone());
             prop_assert_eq!(a.clone().merge(b.clone()).merge(c.clone()), a.merge(b.merge(c)));
         }
 
-        /// Whatever rates fit both sides: their sum fits what both know together.
+        /// For any rates within the bounds of both sides, their sum is within the merged bounds.
         #[test]
         fn a_merge_holds_for_all_that_its_sides_allow(a in ranking(), b in ranking(), part in 0.0_f64..=1.0, kept in 0_usize..40) {
             let allowed = |ranking: &Ranking<u8>, key: u8| match ranking.keys().iter().find(|ranked| ranked.key == key) {

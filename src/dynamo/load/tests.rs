@@ -11,8 +11,7 @@ fn is_near(told: f64, rate: f64) -> bool {
     (told - rate).abs() <= 1e-6 * rate.max(1.0)
 }
 
-/// The pause before each look, in ms, and what has been counted of some partitions since the one
-/// before.
+/// For each sample, the pause before it in ms and the counts of some partitions.
 type Looks = Vec<(u64, Vec<(u32, u64, u64)>)>;
 
 fn looks() -> impl Strategy<Value = Looks> {
@@ -21,9 +20,9 @@ fn looks() -> impl Strategy<Value = Looks> {
 }
 
 proptest! {
-    /// However long the pauses between two looks are.
+    /// This holds for any pauses between samples.
     #[test]
-    fn a_steady_load_is_told_as_it_is(pauses in prop::collection::vec(1_u64..8_000, 1..60), reads in 1_u64..50, bytes in 0_u64..2_000) {
+    fn a_steady_load_is_reported_exactly(pauses in prop::collection::vec(1_u64..8_000, 1..60), reads in 1_u64..50, bytes in 0_u64..2_000) {
         let mut meter = LoadMeter::new(decay(), 77);
         let mut now_ms = 77;
         let at = PartitionId(3);
@@ -52,15 +51,14 @@ proptest! {
         let partitions = meter.partitions();
         let mut sum = LoadRates::default();
         partitions.iter().for_each(|(_, rates)| sum += *rates);
-        // Eight partitions may have been forgotten, each with less than a request in a thousand
-        // seconds.
+        // Up to eight partitions may have been dropped, each below 0.001 requests per second.
         prop_assert!((meter.total().requests_per_s() - sum.requests_per_s()).abs() < 0.01 + 1e-6 * sum.requests_per_s());
         let requests: Vec<f64> = partitions.iter().map(|(_, rates)| rates.requests_per_s()).collect();
         prop_assert!(requests.is_sorted_by(|a, b| a >= b), "{requests:?}");
     }
 
     #[test]
-    fn what_nobody_asks_for_fades_and_is_forgotten(reads in 1_u64..1_000_000, half_lives in 1_u64..60) {
+    fn an_idle_partition_decays_and_is_dropped(reads in 1_u64..1_000_000, half_lives in 1_u64..60) {
         let mut meter = LoadMeter::new(decay(), 0);
         meter.record([(PartitionId(1), LoadCount { reads, writes: 0, bytes: 0 })], 100_000);
         let before = meter.total().reads_per_s;
@@ -83,7 +81,7 @@ proptest! {
         }
     }
 
-    /// A node that bears what its weight says is at the mean, whatever all bear.
+    /// A node whose load matches its weight is at the mean, whatever the total load.
     #[test]
     fn a_load_by_weight_is_balanced(weights in prop::collection::vec(1_u32..9, 1..10), load in 0.0_f64..1e4) {
         let members: Vec<(u32, f64)> = weights.iter().map(|weight| (*weight, f64::from(*weight) * load)).collect();

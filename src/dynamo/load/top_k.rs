@@ -1,20 +1,20 @@
-//! The keys that are asked for most, in little room: the Space-Saving sketch of Metwally, Agrawal
-//! and El Abbadi ("Efficient Computation of Frequent and Top-k Elements in Data Streams", 2005),
-//! with a past that fades.
+//! Finds the most requested keys in bounded memory. It is the Space-Saving sketch of Metwally,
+//! Agrawal and El Abbadi ("Efficient Computation of Frequent and Top-k Elements in Data Streams",
+//! 2005), with exponential decay.
 //!
 //! ```text
-//!   a key that is there     its counter grows
+//!   a tracked key           its counter grows
 //!   a new key, room left    it gets a counter
-//!   a new key, no room      it takes over the least counter, and remembers how much of it is not
-//!                           its own
+//!   a new key, no room      it takes over the smallest counter, and records the inherited count
+//!                           as its error
 //! ```
 //!
-//! So a counter is never too low, and too high by no more than what it remembers; and whatever has
-//! more than 1/capacity of all that was counted is there. Fading is forward decay (Cormode et al.,
-//! 2009): instead of shrinking what is there, what comes weighs more and more, so that the order of
-//! the counters does not depend on when one looks.
+//! So a counter is never too low, and too high by at most its error. Every key with more than
+//! 1/capacity of all events is tracked. The sketch uses forward decay (Cormode et al., 2009).
+//! Instead of shrinking old counts, it gives new events ever more weight, so the order of the
+//! counters does not depend on when they are read.
 //!
-//! Room: `capacity` times a key and about 200 bytes, whatever is counted.
+//! Memory is bounded by `capacity` times the size of a key plus about 200 bytes.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -22,10 +22,10 @@ use super::decay::Decay;
 use super::key_index::KeyIndex;
 use super::ranking::{Ranked, Ranking};
 
-/// After this many half-lives the unit of all counters is chosen anew, long before a number ends.
+/// The counters are rescaled after this many half-lives, long before they could overflow.
 const HALF_LIVES_MAX: u64 = 64;
 
-/// Counts how often keys are asked for.
+/// Counts requests per key.
 #[derive(Clone, Debug)]
 pub struct TopK<K> {
     capacity: usize,
@@ -34,11 +34,10 @@ pub struct TopK<K> {
     /// Counters are in units of one event at this instant.
     unit_ms: u64,
     now_ms: u64,
-    /// What one event of now is in that unit: 2 to the half-lives since then.
+    /// The weight of an event now, which is 2 to the power of the half-lives since `unit_ms`.
     event: f64,
     counters: Vec<Counter<K>>,
-    /// The counts and the places of their counters, each before its two children, which are not
-    /// smaller.
+    /// A min-heap of counts, each with the index of its counter.
     heap: Vec<(f64, usize)>,
     index: KeyIndex,
     total: f64,
@@ -48,7 +47,7 @@ pub struct TopK<K> {
 struct Counter<K> {
     key: K,
     hash: u64,
-    /// At most so much of it was another key's.
+    /// The count inherited from other keys, which bounds the overestimate.
     over_by: f64,
     in_heap: usize,
 }
@@ -70,8 +69,7 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         }
     }
 
-    /// A key is asked for. Time does not run backwards: what is before the last time counts as
-    /// then.
+    /// Counts a request for `key`. A time earlier than the latest one counts as the latest.
     pub fn count(&mut self, key: &K, now_ms: u64) {
         self.advance(now_ms);
         self.total += self.event;
@@ -97,7 +95,7 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         }
     }
 
-    /// What is known now, in events per second.
+    /// Returns the current rates, in events per second.
     pub fn ranking(&mut self, now_ms: u64) -> Ranking<K> {
         self.advance(now_ms);
         let per_s = self.decay.per_s(self.now_ms - self.began_ms) / self.event;
@@ -118,7 +116,7 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         let half_lives = (now_ms - self.unit_ms) / self.decay.half_life_ms();
         if half_lives > HALF_LIVES_MAX {
             self.unit_ms += half_lives * self.decay.half_life_ms();
-            // A power of two: nothing is rounded, and the order stays.
+            // The factor is a power of two, so nothing is rounded and the order is kept.
             let smaller = self.decay.left_after(half_lives * self.decay.half_life_ms());
             self.total *= smaller;
             self.heap.iter_mut().for_each(|(count, _)| *count *= smaller);
@@ -132,7 +130,7 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         self.counters[place].in_heap = at;
     }
 
-    /// A count has grown: it goes below those that are smaller now.
+    /// Sifts down a count that has grown.
     fn sink(&mut self, mut at: usize) {
         let sinking = self.heap[at];
         while let Some(left) = self.heap.get(2 * at + 1) {
@@ -147,7 +145,7 @@ impl<K: AsRef<[u8]> + Ord + Clone> TopK<K> {
         self.put(at, sinking);
     }
 
-    /// A count is new: it goes above those that are greater.
+    /// Sifts up a new count.
     fn rise(&mut self, mut at: usize) {
         let rising = self.heap[at];
         while at > 0 && rising.0 < self.heap[(at - 1) / 2].0 {
@@ -179,7 +177,7 @@ mod tests {
         Decay::with_half_life_ms(HALF_LIFE_MS)
     }
 
-    /// Keys with the ms since the event before.
+    /// Keys, each with the ms since the previous event.
     fn events(keys: u16, most: usize) -> impl Strategy<Value = Vec<(Key, u64)>> {
         // A quarter of the keys take most of the events; now and then there are no events for long.
         let key = prop_oneof![3 => 0..keys.div_ceil(4), 1 => 0..keys].prop_map(key);
@@ -187,7 +185,7 @@ mod tests {
         prop::collection::vec((key, pause_ms), 1..most)
     }
 
-    /// A sketch of the events, the exact rates, and the end.
+    /// Returns a sketch of the events, the exact rates, and the time of the last event.
     fn count(events: &[(Key, u64)], capacity: usize) -> (TopK<Key>, BTreeMap<Key, f64>, u64) {
         let mut sketch = TopK::new(capacity, decay(), 0);
         let mut now_ms = 0;
@@ -241,7 +239,7 @@ mod tests {
             check_bounds(&ranking, &exact)?;
         }
 
-        /// The promise of the sketch: the error is no more than all events over the capacity.
+        /// The sketch's guarantee is an error of at most the total divided by the capacity.
         #[test]
         fn no_bound_is_wider_than_the_mean_counter(events in events(60, 400), capacity in 1_usize..30) {
             let (mut sketch, _, now_ms) = count(&events, capacity);
@@ -268,7 +266,7 @@ mod tests {
             prop_assert!(in_order.windows(2).all(|pair| pair[0] >= pair[1] - slack(pair[0])), "{:?}", in_order);
         }
 
-        /// What is certainly more frequent comes first, whatever else there is.
+        /// A key that is provably more frequent always comes first.
         #[test]
         fn the_order_is_right_where_it_can_be_known(events in events(40, 400), capacity in 2_usize..30) {
             let (mut sketch, exact, now_ms) = count(&events, capacity);
@@ -310,7 +308,7 @@ mod tests {
             check_bounds(&merged, &exact)?;
         }
 
-        /// When one looks, and how often, changes nothing.
+        /// Reading the ranking, at any time and however often, does not affect it.
         #[test]
         fn looking_changes_nothing(events in events(40, 200), capacity in 1_usize..20) {
             let (mut unseen, _, now_ms) = count(&events, capacity);
@@ -324,8 +322,7 @@ mod tests {
             prop_assert_eq!(seen.ranking(now_ms), unseen.ranking(now_ms));
         }
 
-        /// A key that was hot gives way to one that is, after as many half-lives as its rate has
-        /// doublings.
+        /// A formerly hot key is overtaken after one half-life per doubling of its count.
         #[test]
         fn yesterdays_hot_key_leaves(doublings in 1_u64..12, capacity in 1_usize..10) {
             let mut sketch = TopK::new(capacity, decay(), 0);
@@ -341,13 +338,12 @@ mod tests {
         }
 
         #[test]
-        fn a_steady_rate_is_told(per_s in 1_u64..500, seconds in 2_u64..100) {
+        fn a_steady_rate_is_reported(per_s in 1_u64..500, seconds in 2_u64..100) {
             let mut sketch = TopK::new(4, decay(), 0);
             let all = per_s * seconds;
             (0..all).for_each(|turn| sketch.count(&key(1), turn * 1_000 / per_s));
             let told = sketch.ranking(seconds * 1_000).keys()[0].at_least_per_s;
-            // An event of one ms counts as if it were at the end of the ms, and whole ones lie up
-            // to 1/per_s apart.
+            // The tolerance covers times rounded to whole ms, and events up to 1/per_s apart.
             prop_assert!((told / per_s as f64 - 1.0).abs() < 0.08, "{told} for {per_s}");
         }
     }

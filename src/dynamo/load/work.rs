@@ -1,17 +1,16 @@
-//! What nodes and partitions bear, as one number: requests, bytes and processor time, each weighed.
+//! Combines requests, bytes and CPU time into one weighted load per node or partition.
 //!
 //! ```text
-//!   requests ─ part of all ─┐
-//!   bytes ──── part of all ─┼─ the mean by weight ──▶ part of all load × all requests per second
-//!   CPU ────── part of all ─┘
+//!   requests ─ share of total ─┐
+//!   bytes ──── share of total ─┼─ weighted mean ──▶ share of all load × all requests per second
+//!   CPU ────── share of total ─┘
 //! ```
 //!
-//! Parts of sums have no unit, so that no exchange rate between a byte and a request has to be
-//! found. A measure that is missing on any of the nodes counts for nothing.
+//! Shares have no unit, so no exchange rate between bytes and requests is needed. A measure that is
+//! missing on any node is ignored.
 //!
-//! Only a process knows its processor time. It is put down to the copies that the node holds, in
-//! proportion to what is asked of them by the other measures; of a partition it is the sum over its
-//! holders.
+//! CPU time is known only per process. It is attributed to the node's copies in proportion to their
+//! load by the other measures. A partition's CPU time is the sum over its replicas.
 
 use std::collections::BTreeMap;
 
@@ -33,29 +32,28 @@ pub struct LoadWeights {
 }
 
 impl LoadWeights {
-    /// Nothing but requests counts.
+    /// Only requests count.
     pub const REQUESTS: Self = Self { requests: 1, bytes: 0, cpu: 0 };
 }
 
-/// What one node, or one partition, bears.
+/// The measured load of one node or partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Measures {
     /// Requests for copies, per second.
     pub requests: f64,
     /// Their bytes, per second.
     pub bytes: f64,
-    /// Processor time in any unit; `None`: not known.
+    /// CPU time in any unit, or `None` if unknown.
     pub cpu: Option<f64>,
 }
 
 impl Measures {
-    /// Of these rates, and this processor time.
     pub fn of(rates: &LoadRates, cpu: Option<f64>) -> Self {
         Self { requests: rates.requests_per_s(), bytes: rates.bytes_per_s, cpu }
     }
 }
 
-/// What each bears, in the same order. The sum is that of their requests.
+/// Returns the combined load of each entry, in order. The loads add up to the total requests.
 pub fn weighed(weights: LoadWeights, all: &[Measures]) -> Vec<f64> {
     let requests: f64 = all.iter().map(|one| one.requests).sum();
     let cpus: Option<Vec<f64>> = all.iter().map(|one| one.cpu).collect();
@@ -81,8 +79,8 @@ pub fn weighed(weights: LoadWeights, all: &[Measures]) -> Vec<f64> {
     borne
 }
 
-/// What all copies of each partition bear together. `cpu` is the processor time of nodes; where
-/// that of a holder is missing, none counts.
+/// Returns the combined load of each partition, over all its copies. `cpu` is the CPU time per
+/// node, and is ignored if it is missing for any replica.
 pub fn weighed_partitions(
     weights: LoadWeights,
     ring: &Ring,
@@ -101,7 +99,7 @@ pub fn weighed_partitions(
     partitions.into_iter().zip(weighed(weights, &all)).collect()
 }
 
-/// The processor time of each partition, if it can be told.
+/// Returns the CPU time of each partition, or `None` if that of a replica is missing.
 fn spent(ring: &Ring, costs: &[f64], cpu: &BTreeMap<NodeId, f64>) -> Option<Vec<f64>> {
     let copies = || {
         let holders = |(slot, partition)| ring.primaries(partition, ring.n()).map(move |node| (slot, node));
@@ -119,8 +117,8 @@ fn spent(ring: &Ring, costs: &[f64], cpu: &BTreeMap<NodeId, f64>) -> Option<Vec<
     Some(spent)
 }
 
-/// Laws of what is borne: it adds up, units do not matter, what is not known does not count, and
-/// nodes bear what their copies do.
+/// Loads add up, units do not matter, unknown measures are ignored, and a node's load is the sum of
+/// its copies' loads.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -175,7 +173,7 @@ mod tests {
         }
 
         #[test]
-        fn what_one_does_not_tell_counts_for_nobody(
+        fn a_measure_missing_on_one_node_is_ignored_on_all(
             weights in weights(),
             all in prop::collection::vec((1.0..1e4_f64, 1.0..1e7_f64, 1.0..400.0_f64), 2..12),
             silent in any::<prop::sample::Index>(),
@@ -191,7 +189,7 @@ mod tests {
         }
 
         #[test]
-        fn where_only_requests_count_they_are_what_is_borne(all in prop::collection::vec((0.0..1e4_f64, 0.0..1e7_f64), 1..12)) {
+        fn with_only_requests_weighted_the_load_is_the_requests(all in prop::collection::vec((0.0..1e4_f64, 0.0..1e7_f64), 1..12)) {
             let measures: Vec<Measures> =
                 all.iter().map(|(requests, bytes)| Measures { requests: *requests, bytes: *bytes, cpu: Some(1.0) }).collect();
             for (borne, (requests, _)) in weighed(LoadWeights::REQUESTS, &measures).into_iter().zip(&all) {
@@ -199,8 +197,8 @@ mod tests {
             }
         }
 
-        /// Where copies of a partition are asked alike and work costs the same everywhere, what is
-        /// reckoned from partitions is what is measured of nodes.
+        /// If replicas share requests evenly and work costs the same everywhere, the load estimated
+        /// from partitions equals the load measured on nodes.
         #[test]
         fn nodes_bear_what_their_copies_bear(
             weights in weights(),
@@ -236,7 +234,7 @@ mod tests {
         }
     }
 
-    /// All partitions are asked for alike, those of one node for great items.
+    /// All partitions get equal requests, but those of one node hold large items.
     #[test]
     fn bytes_move_partitions_where_requests_do_not() {
         let ring = ring(5, 2);
@@ -254,7 +252,7 @@ mod tests {
         assert!(moved > 0 && before > 0.15 && after < 0.15, "{moved} partitions: {before} became {after}");
     }
 
-    /// A node whose requests cost more bears more, and its partitions are those that cost.
+    /// A node whose requests take more CPU has more load, which is attributed to its partitions.
     #[test]
     fn processor_time_is_put_down_to_the_copies_of_the_node() {
         let ring = ring(4, 1);
@@ -265,7 +263,7 @@ mod tests {
         let of = weighed_partitions(weights, &ring, &partitions, &cpu.collect());
         let held = |node: &NodeId| ring.owned_by(node).map(|partition| of[&partition]).sum::<f64>();
         assert!(close(held(&slow), 4.0 * held(&quick)), "{} and {}", held(&slow), held(&quick));
-        // Of a node that does not tell nothing is guessed.
+        // CPU time is not guessed for nodes that do not report it.
         let silent = weighed_partitions(weights, &ring, &partitions, &[(slow, 80.0)].into());
         assert!(silent.values().all(|borne| close(*borne, 10.0)));
     }

@@ -26,22 +26,22 @@ impl Quorum {
         Ok(Self { n, r, w })
     }
 
-    /// The same quorum in a cluster with fewer members than N: every member holds a copy, and R and
-    /// W are at most that many.
+    /// Returns the quorum for a cluster of this size. With fewer than N members, every member holds
+    /// a copy, and R and W are capped at their number.
     ///
-    /// `members` counts members, not live ones: a failure never weakens a quorum.
+    /// `members` includes members that are down, so a failure never weakens a quorum.
     pub fn in_cluster_of(self, members: usize) -> Self {
         let n = self.n.min(u8::try_from(members).unwrap_or(u8::MAX)).max(1);
         Self { n, r: self.r.min(n), w: self.w.min(n) }
     }
 
-    /// With a request's own R and W, as far as N allows.
+    /// Overrides R and W for one request, clamped to 1..=N.
     pub fn wanting(self, r: Option<u8>, w: Option<u8>) -> Self {
         let within = |own: Option<u8>, default: u8| own.map_or(default, |own| own.clamp(1, self.n));
         Self { n: self.n, r: within(r, self.r), w: within(w, self.w) }
     }
 
-    /// The least R that meets every write of W.
+    /// Returns the smallest R that overlaps every write quorum.
     pub const fn meeting(self) -> u8 {
         self.n - self.w + 1
     }
@@ -68,7 +68,7 @@ pub enum QuorumError {
     /// A key needs at least one copy.
     #[error("n = 0: a key needs at least one copy")]
     NoCopies,
-    /// More answers are asked for than there are copies, or none at all.
+    /// R is zero or exceeds N.
     #[error("r = {r} is out of range: must be 1..={n} (n = {n})")]
     ReadOutOfRange {
         /// The refused R.
@@ -76,7 +76,7 @@ pub enum QuorumError {
         /// The N it must not exceed.
         n: u8,
     },
-    /// More acknowledgements are asked for than there are copies, or none at all.
+    /// W is zero or exceeds N.
     #[error("w = {w} is out of range: must be 1..={n} (n = {n})")]
     WriteOutOfRange {
         /// The refused W.
@@ -86,13 +86,12 @@ pub enum QuorumError {
     },
 }
 
-/// N, R and W by the older and by the newer of two rings: two different ones while a table's N
-/// changes.
+/// N, R and W under the old and the new ring. They differ only while a table's N changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorums {
-    /// By the older one.
+    /// Under the old ring.
     pub before: Quorum,
-    /// By the newer one, and where nothing moves.
+    /// Under the new ring, or the only ring.
     pub now: Quorum,
 }
 

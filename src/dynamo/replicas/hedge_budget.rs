@@ -1,15 +1,14 @@
-//! How many reads may ask one replica more than they need.
+//! Limits hedged reads, which ask one replica more than they need.
 //!
 //! ```text
 //!   each read ── earns a share ──▶ credit (bounded) ──▶ a hedge spends one per read, or is refused
 //! ```
 //!
-//! Hedges help against one slow replica. When all are slow because there is too much to do, hedges
-//! are what they need least: the budget bounds them to a share of the reads, whatever the latencies
-//! say. Reads that go together are hedged together; the last of them may be granted on credit,
-//! which later reads pay back.
+//! Hedges help against one slow replica. When all replicas are slow from overload, hedges make it
+//! worse. So the budget limits them to a share of the reads, whatever the latencies are. A batch of
+//! reads is hedged as a whole and may overdraw the budget, which later reads pay back.
 
-/// A bound of the hedges as a share of the reads, with some saved up for a bad moment.
+/// A token bucket that limits hedges to a share of the reads, and allows bursts.
 #[derive(Clone, Copy, Debug)]
 pub struct HedgeBudget {
     share: f64,
@@ -18,18 +17,17 @@ pub struct HedgeBudget {
 }
 
 impl HedgeBudget {
-    /// Grants `share` hedges for each read in the long run, and saves up to `most`, which it has to
-    /// begin with.
+    /// Grants `share` hedges per read in the long run. The credit starts at its maximum, `most`.
     pub fn new(share: f64, most: f64) -> Self {
         Self { share, most, credit: most }
     }
 
-    /// So many reads have begun.
+    /// Earns credit for reads that have begun.
     pub fn earn(&mut self, reads: usize) {
         self.credit = (self.credit + self.share * reads as f64).min(self.most);
     }
 
-    /// Whether so many reads may ask one replica more now. If so, it is spent.
+    /// Returns whether these reads may be hedged now, and if so spends the credit.
     pub fn spend(&mut self, reads: usize) -> bool {
         let granted = self.credit >= 1.0;
         if granted {
@@ -64,9 +62,9 @@ mod tests {
             }
         }
 
-        /// A little more is earned than is spent: the share may not be exact in binary.
+        /// Earns slightly more than it spends, because the share may not be exact in binary.
         #[test]
-        fn what_is_within_the_share_is_granted(share in 0.01_f64..0.5, group in 1_usize..20, rounds in 1_usize..100) {
+        fn hedges_within_the_share_are_granted(share in 0.01_f64..0.5, group in 1_usize..20, rounds in 1_usize..100) {
             let mut budget = HedgeBudget::new(share, 10.0);
             let between = (group as f64 / share).ceil() as usize + 1;
             for _ in 0..rounds {
@@ -77,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_spent_on_credit_is_paid_back_first() {
+    fn an_overdraft_is_paid_back_first() {
         let mut budget = HedgeBudget::new(0.5, 2.0);
         assert!(budget.spend(5), "2 - 5 = -3");
         budget.earn(7);

@@ -1,4 +1,4 @@
-//! Anything about the choice of replicas for a read.
+//! Quorum sizes, and the choice of replicas for a read.
 
 pub mod copies;
 pub mod hedge_budget;

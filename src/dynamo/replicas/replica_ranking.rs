@@ -1,23 +1,23 @@
-//! Which replicas a read asks: those that are expected to answer first.
+//! Ranks replicas so that a read asks those expected to answer first.
 //!
 //! ```text
 //!   expected wait = time to answer × (1 + outstanding / usual outstanding)
 //!
-//!   time to answer   mean of the replica's recent answers, halved with each second and 64 choices
-//!                    without one; at least as long as it has been silent while it owed an answer
+//!   time to answer   mean of the replica's recent answers, halved per second and 64 choices
+//!                    without one; at least as long as it has been silent with requests outstanding
 //!   outstanding      requests of this coordinator that the replica has not answered
 //!   choice           of two random candidates the one with the shorter wait;
-//!                    chance where the waits are about equal
+//!                    random if the waits are about equal
 //! ```
 //!
-//! Two choices, and not simply the best: coordinators do not know of each other, and if all of them
-//! sent what they have to the replica that looks best they would make it the worst (Mitzenmacher,
-//! "The power of two choices", 2001; C3, Suresh et al., NSDI 2015, ranks replicas by time and queue
-//! as well). The slowest of three is still never chosen where two others do.
+//! The choice is between two candidates because coordinators do not know of each other. If all of
+//! them picked the replica that looks best, they would make it the worst (Mitzenmacher, "The power
+//! of two choices", 2001; C3, Suresh et al., NSDI 2015, also ranks replicas by time and queue). The
+//! slowest of three is still never chosen when the other two suffice.
 //!
-//! What is known of a replica that is not asked gets old, and with it the replica looks faster,
-//! until it is tried again. It takes time *and* choices: with time alone a coordinator that reads
-//! little would spend a good part of its reads on trying.
+//! The estimate for an unused replica decays, so it looks faster until it is tried again. Decay
+//! needs both time *and* choices. With time alone, a coordinator with few reads would spend many of
+//! them on such trials.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,46 +27,45 @@ use rand::{Rng, RngExt as _};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::preference_list::Replica;
 
-/// What is known of a time to answer counts half after this time without an answer, if it was also
-/// passed over often enough.
+/// A latency estimate halves after this time without an answer, if the replica was also passed over
+/// often enough.
 const HALF_LIFE: Duration = Duration::from_secs(1);
 
-/// So many choices against a replica count as much as [`HALF_LIFE`]: one that is ten times slower
-/// is tried by one read group in about 150.
+/// How often a replica must be passed over per [`HALF_LIFE`] of decay. A replica that is ten times
+/// slower is tried by about one read group in 150.
 const PASSES_PER_HALVING: f64 = 64.0;
 
 /// The least weight of an answer in the mean.
 const LEAST_WEIGHT: f64 = 1.0 / 32.0;
 
-/// Shorter times are not told apart, in seconds: between quick replicas the queue decides.
+/// Shorter latencies count as equal, so that the queue length decides between fast replicas.
 const LEAST_S: f64 = 50e-6;
 
-/// A failure counts as an answer that took at least so long, in seconds: one that comes at once
-/// must not attract more reads.
+/// A failure counts as an answer that took at least this long, so that a replica that fails fast
+/// does not attract more reads.
 const FAILURE_S: f64 = 1.0;
 
 /// Waits that differ by less than this factor are about equal.
-const TELLING: f64 = 1.25;
+const SIGNIFICANT_RATIO: f64 = 1.25;
 
-/// How much a new number of outstanding requests weighs in the usual one.
+/// The weight of a new sample in the mean number of outstanding requests.
 const USUAL_WEIGHT: f64 = 1.0 / 32.0;
 
 /// How a request to a replica ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// With an answer.
+    /// The replica answered.
     Answered,
-    /// Without one: time-out, broken connection, too much under way, unreadable storage.
+    /// The request failed by timeout, broken connection, overload or unreadable storage.
     Failed,
-    /// The answer is not waited for any more. It would have taken at least as long as it was waited
-    /// for.
+    /// The coordinator stopped waiting. The time waited is a lower bound on the latency.
     Unheard,
 }
 
 /// What one coordinator knows of the replicas that it asks.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaRanking {
-    /// Those that have been asked.
+    /// The replicas that have been asked.
     peers: BTreeMap<NodeId, Peer>,
     /// The mean number of requests outstanding to a replica when it is asked.
     usual_outstanding: f64,
@@ -76,26 +75,26 @@ pub struct ReplicaRanking {
 struct Peer {
     /// The mean time to answer, in seconds.
     took_s: f64,
-    /// When that mean was last told something; never, for one that has only been asked.
+    /// When the mean was last updated. `None` before the first request has ended.
     told_at: Option<Duration>,
-    /// Choices since then in which another one was taken.
+    /// How often another replica was chosen since then.
     passed_over: u32,
     /// Requests that have begun and not ended.
     outstanding: usize,
-    /// Since when it has said nothing although something was outstanding; without meaning while
-    /// nothing is.
+    /// Since when the replica has been silent with requests outstanding. Meaningless while none
+    /// are.
     silent_since: Duration,
 }
 
 impl Peer {
-    /// How many times what is known of it has halved.
+    /// Returns how many times the estimate has halved.
     fn staleness(&self, now: Duration) -> f64 {
         let Some(told_at) = self.told_at else { return f64::INFINITY };
         let halvings = now.saturating_sub(told_at).as_secs_f64() / HALF_LIFE.as_secs_f64();
         halvings.min(f64::from(self.passed_over) / PASSES_PER_HALVING)
     }
 
-    /// The share of what was known that still counts.
+    /// Returns the share of the estimate that remains after decay.
     fn kept(&self, now: Duration) -> f64 {
         0.5_f64.powf(self.staleness(now))
     }
@@ -107,8 +106,8 @@ impl Peer {
 }
 
 impl ReplicaRanking {
-    /// Brings the replicas into the order in which they are asked: as many as are `needed` by
-    /// choice, then the others, the quickest first.
+    /// Orders the replicas for a read. The first `needed` are each the better of two random
+    /// candidates, and the rest follow, fastest first.
     pub fn rank(&mut self, replicas: &mut [Replica], needed: usize, now: Duration, rng: &mut impl Rng) {
         let needed = needed.min(replicas.len());
         for place in 0..needed {
@@ -141,10 +140,9 @@ impl ReplicaRanking {
         if takes_one { one } else { other }
     }
 
-    /// Whether the first one is expected to make a read wait longer than the second, by more than
-    /// chance.
+    /// Whether a read is expected to wait significantly longer for `node` than for `than`.
     pub fn is_slower(&self, node: &NodeId, than: &NodeId, now: Duration) -> bool {
-        self.wait_s(node, now) > TELLING * self.wait_s(than, now)
+        self.wait_s(node, now) > SIGNIFICANT_RATIO * self.wait_s(than, now)
     }
 
     /// How long one more request would wait, in seconds.
@@ -153,8 +151,8 @@ impl ReplicaRanking {
         peer.expected_s(now) * (1.0 + peer.outstanding as f64 / self.usual_outstanding.max(1.0))
     }
 
-    /// In which time the replica is expected to answer, whatever is outstanding, in seconds;
-    /// `None`: it has never been asked.
+    /// Returns the replica's expected latency without the queue factor, or `None` if it has never
+    /// been asked.
     pub fn expected_s(&self, node: &NodeId, now: Duration) -> Option<f64> {
         self.peers.get(node).map(|peer| peer.expected_s(now))
     }
@@ -164,7 +162,7 @@ impl ReplicaRanking {
         self.peers.get(node).map_or(0, |peer| peer.outstanding)
     }
 
-    /// The replica is asked for `count` answers at once.
+    /// Records that `count` requests are sent to the replica.
     pub fn begin(&mut self, node: &NodeId, count: usize, now: Duration) {
         let peer = self.peers.entry(node.clone()).or_default();
         if peer.outstanding == 0 {
@@ -174,7 +172,7 @@ impl ReplicaRanking {
         self.usual_outstanding += USUAL_WEIGHT * (peer.outstanding as f64 - self.usual_outstanding);
     }
 
-    /// What [`Self::begin`] began has ended, after a time of `took`.
+    /// Records that requests counted by [`Self::begin`] have ended after `took`.
     pub fn end(&mut self, node: &NodeId, count: usize, took: Duration, ending: Ending, now: Duration) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         peer.outstanding = peer.outstanding.saturating_sub(count);
@@ -187,21 +185,21 @@ impl ReplicaRanking {
         if ending != Ending::Unheard {
             peer.silent_since = now;
         }
-        // What has been forgotten is what the new answer stands for.
+        // The new sample gets the weight that the old estimate has lost by decay.
         let weight = (1.0 - peer.kept(now)).max(LEAST_WEIGHT);
         peer.took_s += weight * (took_s - peer.took_s);
         peer.told_at = Some(now);
         peer.passed_over = 0;
     }
 
-    /// Forgets those who are not members any more, once nothing is outstanding to them.
+    /// Forgets former members that have no requests outstanding.
     pub fn keep_members(&mut self, is_member: impl Fn(&NodeId) -> bool) {
         self.peers.retain(|node, peer| is_member(node) || peer.outstanding > 0);
     }
 }
 
-/// Laws of the ranking: who is quick is asked, who is slow is asked rarely and never forgotten,
-/// equal ones share, and what begins ends.
+/// Fast replicas are preferred, slow ones are asked rarely but never dropped, equal ones share the
+/// load, and outstanding requests are counted correctly.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -227,8 +225,7 @@ mod tests {
         replica.node.as_str()[1..].parse().expect("a number")
     }
 
-    /// Replicas that do one thing after another, and a coordinator that reads from `needed` of them
-    /// now and then.
+    /// Replicas that serve reads one at a time, and a coordinator that reads from them.
     struct Model {
         ranking: ReplicaRanking,
         rng: StdRng,
@@ -258,7 +255,7 @@ mod tests {
             }
         }
 
-        /// Everything up to this instant ends.
+        /// Advances time to `until`, and ends the reads that are due.
         fn pass(&mut self, until: Duration) {
             while let Some(entry) = self.ends.first_entry().filter(|entry| entry.key().0 <= until) {
                 let ((ended, _), (at, began)) = entry.remove_entry();
@@ -281,7 +278,7 @@ mod tests {
             }
         }
 
-        /// So many reads, one in every `gap_s` seconds on average.
+        /// Runs `count` reads, `gap_s` seconds apart on average.
         fn reads(&mut self, count: usize, needed: usize, gap_s: f64) -> Vec<usize> {
             self.asked.fill(0);
             for _ in 0..count {
@@ -293,9 +290,9 @@ mod tests {
         }
     }
 
-    /// How rarely a slow replica is asked is a matter of the mean of so many runs: where times
-    /// vary, a few quick answers in a row make it look quick for a while, and one run of 4,000
-    /// reads showed 2.2 % (seed 7900523807764797230, two replicas).
+    /// The share of a slow replica is averaged over this many runs. With varying times, a few quick
+    /// answers in a row make it look fast for a while, and a single run of 4,000 reads can reach
+    /// 2.2 % (seed 7900523807764797230, two replicas).
     const RUNS: u64 = 8;
 
     fn share(asked: &[usize], at: usize) -> f64 {
@@ -317,8 +314,8 @@ mod tests {
                 let mut model = Model::new(seed, &service_s, varies);
                 model.reads(200, 1, gap_ms / 1_000.0);
                 let asked = model.reads(4_000, 1, gap_ms / 1_000.0);
-                // Where there are many reads the time decides when it is tried again, else their
-                // number.
+                // With frequent reads, time decides when it is retried. Otherwise their number
+                // does.
                 let seconds = 4.0 * gap_ms;
                 prop_assert!(asked[slow] as f64 >= (seconds / 10.0).min(4_000.0 / 640.0).floor(), "seed {seed}: {asked:?} in {seconds} s");
                 of_all.iter_mut().zip(asked).for_each(|(sum, asked)| *sum += asked);
@@ -348,7 +345,7 @@ mod tests {
             }
         }
 
-        /// Where two others are enough, the slowest of three is out of question.
+        /// The slowest of three is never chosen when the other two suffice.
         #[test]
         fn the_slowest_of_three_is_never_one_of_two(seed: u64, slow in 0_usize..3, took_ms in 2_u64..500) {
             let (mut ranking, mut rng) = (ReplicaRanking::default(), StdRng::seed_from_u64(seed));
@@ -363,9 +360,9 @@ mod tests {
             prop_assert_eq!(place(&order[2]), slow);
         }
 
-        /// Begins and ends in any order, to any node, also to those that have left meanwhile.
+        /// Requests begin and end in any order, including to nodes that have left.
         #[test]
-        fn what_has_begun_and_not_ended_is_outstanding(
+        fn requests_are_outstanding_from_begin_to_end(
             steps in prop::collection::vec((0_usize..4, 1_usize..70, any::<prop::sample::Index>(), 0_u8..4, 0_u64..3_000), 1..200),
         ) {
             let (mut ranking, mut now) = (ReplicaRanking::default(), Duration::ZERO);
@@ -415,7 +412,7 @@ mod tests {
         }
     }
 
-    /// Both have answered in a millisecond, and then one of them has something to do.
+    /// Returns a ranking in which two replicas have each answered in a millisecond.
     fn two_quick_ones() -> (ReplicaRanking, Duration) {
         let (mut ranking, took) = (ReplicaRanking::default(), Duration::from_millis(1));
         for at in 0..2 {
@@ -454,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_not_been_asked_yet_is_tried() {
+    fn a_replica_that_was_never_asked_is_tried() {
         let (ranking, now) = two_quick_ones();
         assert!(ranking.is_slower(&node(0), &node(2), now));
         assert_eq!((ranking.expected_s(&node(2), now), ranking.outstanding(&node(2))), (None, 0));
@@ -462,7 +459,7 @@ mod tests {
 
     /// Neither time alone nor choices alone make a slow replica look quick.
     #[test]
-    fn what_is_known_gets_old_with_time_and_choices_together() {
+    fn an_estimate_decays_only_with_both_time_and_choices() {
         let (mut ranking, now) = two_quick_ones();
         ranking.begin(&node(0), 1, now);
         ranking.end(&node(0), 1, Duration::from_secs(1), Ending::Answered, now);

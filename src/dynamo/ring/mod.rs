@@ -1,4 +1,4 @@
-//! Who owns which slice of the hash space.
+//! The ring, which assigns each slice of the hash space to a member.
 //!
 //! ```text
 //!  hash of a key (64 bits)     0 ........................................ 2^64
@@ -7,9 +7,9 @@
 //!  walk of partition 1                 b  >  c  >  d  >  a
 //! ```
 //!
-//! The *walk* of a partition names every owner once, in the order in which going round the ring
-//! meets them: its first N are the primaries, the others are the fallbacks (Dynamo, sections 4.2,
-//! 4.3 and 6.2, strategy 3). A ring never changes; [`claim`](crate::dynamo::ring::claim::claim)
+//! The *walk* of a partition lists every owner once, in the order in which they follow around the
+//! ring. Its first N are the primaries, and the others are the fallbacks (Dynamo, sections 4.2, 4.3
+//! and 6.2, strategy 3). A ring is immutable, and [`claim`](crate::dynamo::ring::claim::claim)
 //! makes the next one.
 
 pub mod claim;
@@ -27,14 +27,14 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::node_id::NodeId;
 use crate::dynamo::ring::preference_list::PreferenceList;
 
-/// The greatest number of partitions of a ring: a claim of so many takes seconds.
+/// The maximum number of partitions. A claim of this many takes seconds.
 pub const MAX_PARTITIONS: u32 = 1 << 14;
-/// The greatest number of members of a ring: the walks take `2 * partitions * members` bytes.
+/// The maximum number of members. The walks take `2 * partitions * members` bytes.
 pub const MAX_MEMBERS: usize = 1024;
 
 /// One of the Q equal slices of the ring, counted from 0.
 ///
-/// A number of Q or more goes round the ring: partition Q is partition 0.
+/// Numbers of Q or more wrap around, so partition Q is partition 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PartitionId(pub u32);
@@ -55,9 +55,8 @@ impl fmt::Display for PartitionId {
 /// A member of the cluster as the ring sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Its name.
     pub id: NodeId,
-    /// What fails together with it (a rack, a data centre). A member without a zone is a zone of
+    /// Its failure domain, such as a rack or a data centre. A member without a zone is a zone of
     /// its own.
     pub zone: Option<String>,
     /// Its share of the partitions, relative to the weights of the others; at least 1.
@@ -77,17 +76,16 @@ pub struct Ring {
     /// The walks of all partitions, one after another, each of `walk_length` indexes into
     /// `members`.
     walks: Vec<u16>,
-    /// How many members own a partition at all.
+    /// The number of members that own at least one partition.
     walk_length: usize,
-    /// What each partition's preference list is while all its primaries are reachable, for the
-    /// claimed `n`.
+    /// Each partition's preference list for the claimed `n`, while all primaries are reachable.
     healthy: Vec<PreferenceList>,
 }
 
-/// Why parts do not make a ring. Nothing was changed.
+/// Why the given parts do not form a valid ring. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingError {
-    /// The number of partitions is no power of two, or too great.
+    /// The number of partitions is not a power of two, or is too large.
     #[error("a ring has a power of two of partitions, at most {max}, not {partitions}")]
     Partitions {
         /// The number given.
@@ -106,13 +104,12 @@ pub enum RingError {
     /// A name occurs twice, or the members are not in the order of their names.
     #[error("members must be sorted by name and each name unique, which {id} is not")]
     MemberOrder {
-        /// The member that does not follow the one before it.
+        /// The first member that is out of order.
         id: NodeId,
     },
-    /// A partition's owner is no member.
+    /// A partition's owner is not a member.
     #[error("the owner of partition {partition} is member number {owner} of {members}")]
     Owner {
-        /// The partition.
         partition: usize,
         /// The index given.
         owner: u16,
@@ -136,18 +133,18 @@ impl Ring {
         Ok(ring)
     }
 
-    /// The number of this ring: each claim counts one up from the ring before it.
+    /// Returns the ring's number. Each claim increments it.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// The same ring under another number.
+    /// Returns the same ring with another epoch.
     pub fn at_epoch(self, epoch: u64) -> Self {
         Self { epoch, ..self }
     }
 
-    /// The same ring with other owners of some partitions; `None` where there is no such partition,
-    /// or no such member.
+    /// Returns the ring with new owners for some partitions, or `None` if a partition or member is
+    /// unknown.
     pub fn with_owners(&self, others: &BTreeMap<PartitionId, NodeId>) -> Option<Self> {
         let mut owners = self.owners.clone();
         for (partition, owner) in others {
@@ -157,7 +154,7 @@ impl Ring {
         Self::new(self.epoch, self.n, self.members.clone(), owners).ok()
     }
 
-    /// How many members own a partition at all.
+    /// Returns the number of members that own at least one partition.
     pub fn owners(&self) -> usize {
         self.walk_length
     }
@@ -188,7 +185,6 @@ impl Ring {
         self.members.get(at)
     }
 
-    /// Who owns the partition.
     pub fn owner(&self, partition: PartitionId) -> &NodeId {
         &self.members[usize::from(self.owners[self.slot(partition)])].id
     }
@@ -206,12 +202,11 @@ impl Ring {
         self.partition_ids().filter(move |&p| member == Some(usize::from(self.owners[self.slot(p)])))
     }
 
-    /// Every owner once, in the order in which they stand in for a partition: its own owner first,
-    /// then round the ring.
+    /// Returns every owner once, in order of preference for a partition: its own owner first, then
+    /// around the ring.
     ///
-    /// Where zones share the ring unevenly a node waits until each zone that has one left has had
-    /// its turn: the first n of a walk lie in n zones if there are n, and are spread as evenly as
-    /// possible if there are fewer.
+    /// A zone's second node comes only after every other zone's first, and so on. So the first n
+    /// nodes lie in n zones if there are that many, and are spread as evenly as possible otherwise.
     pub fn walk(&self, partition: PartitionId) -> impl ExactSizeIterator<Item = &NodeId> + Clone + use<'_> {
         let start = self.slot(partition) * self.walk_length;
         self.walks[start..start + self.walk_length].iter().map(|&at| &self.members[usize::from(at)].id)
@@ -226,14 +221,13 @@ impl Ring {
         self.walk(partition).take(n)
     }
 
-    /// The list of a partition whose primaries are all reachable, for the claimed `n`; shares what
-    /// was made at construction.
+    /// Returns the precomputed list for the claimed `n`, for when all primaries are reachable.
     pub(super) fn healthy(&self, partition: PartitionId) -> &PreferenceList {
         &self.healthy[self.slot(partition)]
     }
 
-    /// The mean load over the greatest, where a node's load is its partitions per weight: 1 is
-    /// perfect.
+    /// Returns the mean load divided by the greatest, where a node's load is its partitions per
+    /// weight. 1 is perfect.
     pub fn balance(&self) -> f64 {
         let load = |member: &Member| self.owned_by(&member.id).count() as f64 / f64::from(member.weight.max(1));
         let loads: Vec<f64> = self.members.iter().map(load).collect();
@@ -298,7 +292,8 @@ fn all_walks(members: &[Member], owners: &[u16]) -> (Vec<u16>, usize) {
                 }
             }
         }
-        // Stable: first the first of each zone in ring order, then the second of each, and so on.
+        // The sort is stable, so each zone's first node comes first in ring order, then each zone's
+        // second, and so on.
         met.sort_by_key(|&(turn, _)| turn);
         walks.extend(met.into_iter().map(|(_, owner)| owner));
     }
@@ -323,7 +318,7 @@ pub(super) fn zone_numbers(members: &[Member]) -> Vec<usize> {
         .collect()
 }
 
-/// A ring as it is stored and sent: what cannot be computed from the rest.
+/// The serialized form of a ring, without the derived fields.
 #[derive(Serialize, Deserialize)]
 struct RingRecord {
     epoch: u64,

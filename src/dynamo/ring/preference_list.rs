@@ -1,4 +1,4 @@
-//! The replicas of a partition to talk to, in order.
+//! The replicas to contact for a partition, in order.
 //!
 //! ```text
 //!  walk of the partition    a    b    c  |  d    e    f        N = 3, b and d are unreachable
@@ -6,12 +6,12 @@
 //!  sloppy                   a    e    c                        e stands in for b; spare: f
 //! ```
 //!
-//! While the partition moves there are two such lists in one: that of the ring by which reads go,
-//! and behind it what the other ring adds ([`topology`](super::topology)). A write needs a quorum
-//! of both.
+//! While the partition moves, the list has two parts. The replicas in the ring for reads come
+//! first, followed by those that the other ring adds ([`topology`](super::topology)). A write needs
+//! a quorum in both rings.
 //!
-//! A stand-in takes the place of its primary, so a node that goes down changes its own place and no
-//! other (Dynamo, section 4.6). Where a stand-in has no room, a spare takes the place.
+//! A fallback takes its primary's position, so a node that goes down affects no other position
+//! (Dynamo, section 4.6). If a fallback is full, a spare takes the position.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::{PartitionId, Ring};
 
-/// In which role a node takes part.
+/// The role of a node in a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
     /// It is one of the N nodes that store the partition.
@@ -34,36 +34,35 @@ pub enum Role {
     },
 }
 
-/// A node that takes part, and as what.
+/// A node and its role in a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Replica {
-    /// The node to talk to; reachable when the list was made.
+    /// The node to contact. It was reachable when the list was made.
     pub node: NodeId,
-    /// As what it takes part.
     pub role: Role,
 }
 
-/// The replicas of a partition to talk to, in order. A clone shares the list.
+/// The replicas to contact for a partition, in order. Clones share the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PreferenceList(Arc<Places>);
+pub struct PreferenceList(Arc<ListParts>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Places {
+struct ListParts {
     primaries: Vec<NodeId>,
     replicas: Vec<Replica>,
     absent: Vec<NodeId>,
     spares: Vec<NodeId>,
-    /// How many of the replicas answer reads: all but those that only the other ring names.
+    /// The number of leading replicas that serve reads. The rest come only from the other ring.
     reading: usize,
     writing_too: Option<WritingToo>,
 }
 
-/// What a write needs beside its quorum while its partition moves.
+/// The second quorum that a write needs while its partition moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WritingToo {
-    /// The replicas by the other ring, as places in the list.
+    /// The replicas in the other ring, as indexes into the list.
     pub places: Vec<usize>,
-    /// So many of them must acknowledge.
+    /// How many of them must acknowledge.
     pub w: usize,
 }
 
@@ -72,38 +71,37 @@ impl PreferenceList {
     pub(crate) fn of_primaries<'a>(primaries: impl Iterator<Item = &'a NodeId>) -> Self {
         let primaries: Vec<NodeId> = primaries.cloned().collect();
         let replicas: Vec<Replica> = primaries.iter().map(Replica::primary).collect();
-        Self::of(Places::of_one_ring(primaries, replicas, Vec::new(), Vec::new()))
+        Self::of(ListParts::of_one_ring(primaries, replicas, Vec::new(), Vec::new()))
     }
 
-    /// The replicas that take part, each reachable, in the order of the primaries whose places they
-    /// hold.
+    /// Returns the reachable replicas, in the order of the primaries that they are or replace.
     pub fn replicas(&self) -> &[Replica] {
         &self.0.replicas
     }
 
-    /// Those of the replicas that answer reads, and mint: they hold all that there is.
+    /// Returns the replicas that serve reads and mint dots. It omits those still being filled.
     pub fn reading(&self) -> &[Replica] {
         self.0.replicas.get(..self.0.reading).unwrap_or(&self.0.replicas)
     }
 
-    /// What a write needs beside its quorum.
+    /// Returns the second quorum that a write needs while the partition moves.
     pub fn writing_too(&self) -> Option<&WritingToo> {
         self.0.writing_too.as_ref()
     }
 
-    /// The primaries that are unreachable and have no stand-in.
+    /// Returns the primaries that are unreachable and have no fallback.
     pub fn absent(&self) -> &[NodeId] {
         &self.0.absent
     }
 
-    /// Who may stand in where a stand-in refuses, in the order of the walk: as many as N,
-    /// reachable, none of them a replica of this list. Empty where there are no stand-ins.
+    /// Returns up to N reachable nodes outside this list, in walk order, that can replace a
+    /// fallback that refuses. Empty if the list has no fallbacks.
     pub fn spares(&self) -> &[NodeId] {
         &self.0.spares
     }
 
-    /// The same list with spares in the places of those stand-ins that are in `full`; `None` if
-    /// none of them is, or no spare is left.
+    /// Returns the list with spares replacing the fallbacks in `full`, or `None` if there are no
+    /// such fallbacks or no spares.
     pub fn without(&self, full: &[&NodeId]) -> Option<Self> {
         let mut spares = self.0.spares.iter();
         let mut replicas = self.0.replicas.clone();
@@ -116,7 +114,7 @@ impl PreferenceList {
             }
         }
         let spares = spares.cloned().collect();
-        (replicas != self.0.replicas).then(|| Self::of(Places { replicas, spares, ..self.0.as_ref().clone() }))
+        (replicas != self.0.replicas).then(|| Self::of(ListParts { replicas, spares, ..self.0.as_ref().clone() }))
     }
 
     /// The nodes that store the partition and answer reads, reachable or not, its owner first: N of
@@ -125,12 +123,12 @@ impl PreferenceList {
         &self.0.primaries
     }
 
-    fn of(places: Places) -> Self {
+    fn of(places: ListParts) -> Self {
         Self(Arc::new(places))
     }
 
-    /// This list by the ring for reads, and what the other ring adds to it, of which `w` must
-    /// acknowledge a write.
+    /// Appends the replicas of the other ring to this list for reads. `w` of the other ring's
+    /// replicas must acknowledge a write.
     fn joined_with(&self, other: &Self, w: usize) -> Self {
         let mut joined = self.0.as_ref().clone();
         let mut places = Vec::with_capacity(other.0.replicas.len());
@@ -150,15 +148,15 @@ impl PreferenceList {
     }
 }
 
-impl Places {
+impl ListParts {
     fn of_one_ring(primaries: Vec<NodeId>, replicas: Vec<Replica>, absent: Vec<NodeId>, spares: Vec<NodeId>) -> Self {
         let reading = replicas.len();
         Self { primaries, replicas, absent, spares, reading, writing_too: None }
     }
 }
 
-/// Whom a request about a partition speaks to, and how many of those who answer reads it waits for:
-/// the quorum as it is in a cluster of this size.
+/// Returns a partition's preference list, and the quorum of the ring for reads, capped to the size
+/// of the cluster.
 pub fn replicas_of(
     topology: &Topology,
     partition: PartitionId,
@@ -171,8 +169,8 @@ pub fn replicas_of(
         Phase::Copying => (before, now),
         Phase::Switched | Phase::Settled => (now, before),
     };
-    // A node that comes or goes stands in for no other: it may be sent away, and what it keeps for
-    // others would go with it.
+    // A joining or leaving node is never a fallback, because it may be removed together with its
+    // hints.
     let is_in_both = |ring: &Ring, node: &NodeId| ring.member(node).is_some() && topology.ring().member(node).is_some();
     let stays = |node: &NodeId| topology.transition().is_none_or(|moving| is_in_both(moving.from(), node));
     let list = |ring: &Ring, quorum: Quorum| {
@@ -192,15 +190,15 @@ impl Replica {
     }
 }
 
-/// The N primaries of a partition in the order of its [walk](Ring::walk), and when `sloppy` a
-/// stand-in for each that is unreachable.
+/// Returns the N primaries of a partition in the order of its [walk](Ring::walk). If `sloppy`, a
+/// fallback replaces each unreachable one.
 ///
-/// Stand-ins come from the walk after the first N: the next reachable node not yet used that may
-/// stand in takes the first place that is empty. Where none is left, or when not sloppy, the
-/// primary is [absent](PreferenceList::absent).
+/// Fallbacks come from the walk after the first N. The next reachable node that `may_stand_in`
+/// takes the first empty position. If none is left, or if not sloppy, the primary is
+/// [absent](PreferenceList::absent).
 ///
-/// The list for the `n` that the ring was claimed for, all primaries reachable, is shared and costs
-/// no allocation; any other is made afresh.
+/// If `n` is the ring's claimed N and all primaries are reachable, the list is shared and needs no
+/// allocation.
 pub fn preference_list(
     ring: &Ring,
     partition: PartitionId,
@@ -231,7 +229,7 @@ pub fn preference_list(
     }
     let is_stood_in = replicas.iter().any(|replica| replica.role != Role::Primary);
     let spares = if is_stood_in { stand_ins.take(n).cloned().collect() } else { Vec::new() };
-    PreferenceList::of(Places::of_one_ring(primaries, replicas, absent, spares))
+    PreferenceList::of(ListParts::of_one_ring(primaries, replicas, absent, spares))
 }
 
 #[cfg(test)]
@@ -265,8 +263,8 @@ mod tests {
         }
     }
 
-    /// A partition of a ring whose nodes are up or not; shrinks to up. The n may differ from the
-    /// claimed.
+    /// A partition of a ring whose nodes are up or down, shrinking toward up. `n` may differ from
+    /// the claimed N.
     fn scene() -> impl Strategy<Value = Scene> {
         (1..9_usize, 1..5_usize, 1..6_usize, 0..32_u32).prop_flat_map(|(count, claimed_n, n, at)| {
             prop::collection::vec(any::<bool>(), count).prop_map(move |down| {
@@ -325,7 +323,7 @@ mod tests {
         }
 
         #[test]
-        fn spares_are_the_next_n_who_can_be_reached_and_only_where_somebody_stands_in(scene in scene(), sloppy: bool) {
+        fn spares_are_the_next_n_reachable_nodes_and_exist_only_with_a_fallback(scene in scene(), sloppy: bool) {
             let list = scene.list(sloppy);
             let idle: Vec<NodeId> = scene.ring.walk(scene.partition).skip(scene.n)
                 .filter(|id| scene.up.contains(id) && list.replicas().iter().all(|replica| replica.node != **id))
@@ -335,8 +333,8 @@ mod tests {
             prop_assert!(list.spares().is_empty() || list.absent().is_empty());
         }
 
-        /// A full stand-in gives its place to a spare, as long as there is one; nothing else
-        /// changes, and it comes to an end.
+        /// Spares replace full fallbacks while any are left. Nothing else changes, and the
+        /// replacing terminates.
         #[test]
         fn without_the_full_stand_ins_spares_hold_their_places(scene in scene(), full in prop::collection::btree_set(0..9_usize, 0..9)) {
             let full: Vec<NodeId> = full.iter().filter_map(|at| scene.ring.members().get(*at)).map(|member| member.id.clone()).collect();
@@ -418,9 +416,9 @@ mod tests {
         assert_eq!(few.absent().iter().map(NodeId::as_str).collect::<String>(), "bc");
     }
 
-    /// Otherwise what it keeps for others would go with it when the move is cancelled, or done.
+    /// Otherwise its hints would be lost when the move is cancelled or completed.
     #[test]
-    fn who_comes_or_goes_stands_in_for_nobody() {
+    fn a_joining_or_leaving_node_is_never_a_fallback() {
         let member = |name: &str| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 };
         let (four, five) = (["a", "b", "c", "d"].map(member), ["a", "b", "c", "e", "f"].map(member));
         let before = claim(None, &four, 8, 3).unwrap();

@@ -1,20 +1,20 @@
-//! Who is to be sidelined, or no more: a node that cannot be reached puts no writes in order, and
-//! one that has come back does so again when it has stayed.
+//! Decides which nodes are sidelined. An unreachable node stops being a sequencer, and resumes
+//! after it has been reachable for a while.
 //!
 //! ```text
-//!   in order ── unreachable ──▶ sidelined ── reachable for a while ──▶ in order
+//!   active ── unreachable ──▶ sidelined ── reachable for a while ──▶ active
 //! ```
 //!
-//! It is proposed by one node, the leader of the metadata, as it sees the others; whether it is so
-//! the log of metadata says.
+//! The leader of the metadata log proposes each change from its own view of the other nodes. The
+//! change takes effect once the log commits it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::topology::Topology;
 use crate::dynamo::node_id::NodeId;
 
-/// A replica that has come back puts writes in order again after so long, in ms: each change of the
-/// sequencer interrupts its writes for a moment.
+/// A node must be reachable for this long before it is a sequencer again, because each change of
+/// sequencer briefly interrupts writes.
 pub const RETURN_AFTER_MS: u64 = 10_000;
 
 /// What one node has seen of the others.
@@ -25,8 +25,8 @@ pub struct Sidelining {
 }
 
 impl Sidelining {
-    /// The next change: the node, and whether it is sidelined from now on. `now_ms` only ever
-    /// grows.
+    /// Returns the next change: a node, and whether it becomes sidelined. `now_ms` must be
+    /// monotonic.
     pub fn next(&mut self, topology: &Topology, reachable: &BTreeSet<NodeId>, now_ms: u64) -> Option<(NodeId, bool)> {
         let sidelined = topology.sidelined();
         self.back_since.retain(|node, _| sidelined.contains(node) && reachable.contains(node));
@@ -41,7 +41,7 @@ impl Sidelining {
     }
 }
 
-/// Who is sidelined when, and what a topology makes of it.
+/// When nodes are sidelined, and the effect on the topology.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_be_reached_is_sidelined_at_once_and_comes_back_when_he_has_stayed() {
+    fn an_unreachable_node_is_sidelined_at_once_and_returns_after_a_delay() {
         let (mut topology, mut seen) = (topology(), Sidelining::default());
         assert_eq!(seen.next(&topology, &all_but(&[]), 0), None);
         assert_eq!(seen.next(&topology, &all_but(&[1]), 1), Some((node(1), true)));
@@ -88,8 +88,8 @@ mod tests {
     }
 
     proptest! {
-        /// Where the sequencer is another node than before, the tenure and the fence are those of
-        /// this epoch; elsewhere they stay.
+        /// The tenure and the fence rise to the current epoch if the sequencer changes. Otherwise
+        /// the tenure stays.
         #[test]
         fn a_tenure_begins_where_the_sequencer_changes_and_nowhere_else(
             changes in proptest::collection::vec((0..4_usize, any::<bool>()), 1..12),

@@ -52,7 +52,7 @@ proptest! {
             for n in 1..=walk.len() {
                 let count = |part: &[usize], zone: usize| part.iter().filter(|&&z| z == zone).count();
                 let most = zones.iter().map(|&zone| count(&walk[..n], zone)).max().unwrap();
-                // A zone that holds fewer than another by two has no member left.
+                // A zone may be two behind another only if it has no member left.
                 for &zone in &zones {
                     let held = count(&walk[..n], zone);
                     prop_assert!(held + 1 >= most || held == count(&walk, zone));
@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn each_partition_is_owned_by_whom_its_owner_says(ring in any_ring()) {
+    fn owner_and_owned_by_agree(ring in any_ring()) {
         let mut seen = 0;
         for member in ring.members() {
             for partition in ring.owned_by(&member.id) {

@@ -1,29 +1,28 @@
-//! Who owns what while the ring moves: two rings, and for each partition how far it has come from
-//! one to the other.
+//! Ownership while the ring changes: the old ring, the new ring, and each partition's phase.
 //!
 //! ```text
-//!              writes go to      reads go to     goes on when
+//!              writes go to      reads go to     advances when
 //!  Copying     old and new       old             every new replica holds what the old ones held
-//!                                                when they began to refuse requests that do not
-//!                                                know of it
-//!  Switched    old and new       new             so many old replicas refuse reads of before that
-//!                                                no read quorum of them is left
+//!                                                when they began to refuse requests from before
+//!                                                the move
+//!  Switched    old and new       new             so many old replicas refuse older reads that the
+//!                                                rest cannot form a read quorum
 //!  Settled     new               new
 //! ```
 //!
-//! Every step counts the *epoch* up and raises the *fence* of the partition to it: a replica
-//! refuses requests that assume an older epoch than the fence of the partition that they are about.
-//! So a write that only old replicas took was taken before the copying ended, and a read that only
-//! old ones answer cannot miss a write that only new ones took. A partition whose replicas stay the
-//! same is settled at once.
+//! Every step increments the *epoch* and raises the partition's *fence* to it. A replica refuses
+//! requests that assume an epoch older than their partition's fence. So a write that only old
+//! replicas accepted precedes the end of the copying, and a read that only old replicas serve
+//! cannot miss a write that only new ones accepted. A partition that keeps its replicas is settled
+//! at once.
 //!
-//! Writes that depend on what an item is are put in order at one node, the partition's *sequencer*:
-//! the first replica in the order of the walk that is not *sidelined*, as nodes are that cannot be
-//! reached. Whenever that becomes another node, a new *tenure* begins, and the fence rises with it:
-//! what the former one decides from then on, no quorum takes.
+//! Writes that depend on an item's value are serialized by the partition's *sequencer*. That is the
+//! first replica in the walk that is not *sidelined* for being unreachable. When the sequencer
+//! changes, a new *tenure* begins and the fence rises. From then on no quorum accepts the former
+//! sequencer's writes.
 //!
-//! A move that is [cancelled](Topology::cancel) goes back: the rings change places. Old replicas
-//! have W of all writes until a partition is settled, so that only what was settled has to be
+//! A [cancelled](Topology::cancel) move runs in reverse, with the two rings swapped. Until a
+//! partition is settled, every write reaches W old replicas. So only settled partitions have to be
 //! copied back.
 //!
 //! ```text
@@ -47,14 +46,14 @@ use crate::dynamo::ring::{PartitionId, Ring};
 pub enum Phase {
     /// New replicas fetch what they lack. The old ones answer reads.
     Copying,
-    /// New replicas hold everything and answer reads. Old ones still take writes, for the clients
-    /// that read there.
+    /// New replicas hold everything and serve reads. Old ones still accept writes, because some
+    /// clients still read from them.
     Switched,
-    /// The old ring means nothing any more.
+    /// Only the new ring is used.
     Settled,
 }
 
-/// Which ring says who replicates a partition.
+/// The rings that determine a partition's replicas.
 #[derive(Clone, Copy, Debug)]
 pub struct Rings<'a> {
     /// Its primaries answer reads, and a write needs W of them.
@@ -63,7 +62,7 @@ pub struct Rings<'a> {
     pub writing_too: Option<&'a Arc<Ring>>,
 }
 
-/// The ring, or two of them while one gives way to the other.
+/// The current ring, and also the previous one while partitions move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "TopologyRecord", from = "TopologyRecord")]
 pub struct Topology {
@@ -73,28 +72,28 @@ pub struct Topology {
     /// The epoch of each partition's latest step.
     fences: Vec<u64>,
     transition: Option<Transition>,
-    /// Who puts no writes in order.
+    /// The nodes that may not be sequencers.
     sidelined: BTreeSet<NodeId>,
-    /// The epoch in which the present sequencer of each partition became that.
+    /// The epoch in which each partition's current sequencer took over.
     tenures: Vec<u64>,
 }
 
-/// How many replicas a table has by the older ring, and by the newer one.
+/// A table's number of replicas under the old and the new ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Level {
-    /// By the older one.
+    /// Under the old ring.
     pub before: usize,
-    /// By the newer one.
+    /// Under the new ring.
     pub now: usize,
 }
 
 impl Level {
-    /// The number stays.
+    /// Returns the level of a table whose N does not change.
     pub fn same(n: usize) -> Self {
         Self { before: n, now: n }
     }
 
-    /// Whether it changes.
+    /// Whether N changes.
     pub fn changes(self) -> bool {
         self.before != self.now
     }
@@ -104,63 +103,60 @@ impl Level {
     }
 }
 
-/// From one ring to the next.
+/// A move from one ring to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
-    /// The epoch in which it began: its name, also once it goes back.
+    /// The epoch in which the move began. It identifies the move, also after a cancellation.
     began: u64,
-    /// It was cancelled, and goes back to where it came from.
+    /// Whether the move was cancelled and runs in reverse.
     returns: bool,
     from: Arc<Ring>,
-    /// Of each partition.
+    /// The phase of each partition.
     phases: Vec<Phase>,
-    /// Those that are not settled, in order.
+    /// The partitions that are not settled.
     moving: BTreeSet<PartitionId>,
     /// The numbers of replicas that tables have.
     levels: Vec<Level>,
-    /// Tables whose N changes, by number: N, R and W by the older ring.
+    /// The old N, R and W of the tables whose N changes, by table number.
     resized: BTreeMap<u32, [u8; 3]>,
-    /// Old replicas that are lost: what they held is not waited for.
+    /// Old replicas that are lost, so the move does not wait for their copies.
     lost: BTreeSet<NodeId>,
-    /// Which new replicas hold all of their partition, where not all of them do.
+    /// For partitions that are still copying, the new replicas that are already complete.
     arrived: BTreeMap<PartitionId, BTreeSet<NodeId>>,
 }
 
 /// The ring cannot move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MoveError {
-    /// One change at a time.
+    /// Only one move can run at a time.
     #[error("the ring is moving already")]
     Moving,
     /// The number of partitions is fixed.
     #[error("the ring has {present} partitions and keeps them, not {asked}")]
     Partitions {
-        /// What it has.
         present: u32,
-        /// What was asked for.
         asked: u32,
     },
 }
 
-/// A move cannot go back.
+/// Why a move cannot be cancelled.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CancelError {
-    /// It is over, or there never was one.
+    /// The move has finished, or never existed.
     #[error("nothing of that name moves")]
     Over,
-    /// Once is enough.
+    /// The move has already been cancelled.
     #[error("it is going back already")]
     Returns,
-    /// Who is lost cannot fetch anything.
+    /// A lost node would have to fetch partitions back.
     #[error("partitions of {node} have gone to others for good, and {node} is lost: let it come to its end")]
     Lost {
-        /// The node.
         node: NodeId,
     },
 }
 
 impl Topology {
-    /// Nothing moves.
+    /// Returns a topology in which nothing moves.
     pub fn settled(ring: Ring) -> Self {
         let epoch = ring.epoch();
         let slots = ring.partitions() as usize;
@@ -179,12 +175,12 @@ impl Topology {
         self.epoch
     }
 
-    /// The newest ring: who owns what once nothing moves any more.
+    /// Returns the newest ring, which describes ownership once all moves are done.
     pub fn ring(&self) -> &Arc<Ring> {
         &self.ring
     }
 
-    /// The ring before, while the ring moves.
+    /// Returns the move in progress, if any.
     pub fn transition(&self) -> Option<&Transition> {
         self.transition.as_ref()
     }
@@ -194,25 +190,24 @@ impl Topology {
         self.fences.get(self.slot(partition)).copied().unwrap_or(self.epoch)
     }
 
-    /// Where writes that depend on what an item is are put in order, of a table with `n` replicas;
-    /// `None`: all of them are sidelined.
+    /// Returns the partition's sequencer for a table with `n` replicas, or `None` if all of them
+    /// are sidelined.
     pub fn sequencer(&self, partition: PartitionId, n: usize) -> Option<&NodeId> {
         let mut primaries = self.rings(partition).reading.primaries(partition, n);
         primaries.find(|node| !self.sidelined.contains(*node))
     }
 
-    /// The epoch in which the partition's present sequencer became that.
+    /// Returns the epoch in which the partition's current sequencer took over.
     pub fn tenure(&self, partition: PartitionId) -> u64 {
         self.tenures.get(self.slot(partition)).copied().unwrap_or(self.epoch)
     }
 
-    /// Who puts no writes in order.
+    /// Returns the nodes that may not be sequencers.
     pub fn sidelined(&self) -> &BTreeSet<NodeId> {
         &self.sidelined
     }
 
-    /// From now on the node puts no writes in order, or does so again. Returns whether that is
-    /// news.
+    /// Sidelines or reinstates a node. Returns whether anything changed.
     pub fn sideline(&mut self, node: &NodeId, sidelined: bool) -> bool {
         if self.ring.member(node).is_none() || self.sidelined.contains(node) == sidelined {
             return false;
@@ -228,8 +223,8 @@ impl Topology {
         true
     }
 
-    /// Steps may have been taken that no member knows any more: a request that assumes one of them
-    /// is refused, and what was put in order by them loses.
+    /// Skips `steps` epochs, because steps may have been taken that no member remembers. Requests
+    /// that assume one of those epochs are refused, and writes sequenced in them lose to new ones.
     pub fn leap(&mut self, steps: u64) {
         self.epoch += steps;
         self.fences.fill(self.epoch);
@@ -241,7 +236,7 @@ impl Topology {
         self.ring.partition_ids().map(|partition| self.sequencer(partition, usize::MAX).cloned()).collect()
     }
 
-    /// Where the sequencer is another one than before, its tenure begins now.
+    /// Begins a new tenure for each partition whose sequencer differs from `before`.
     fn begin_tenures(&mut self, before: &[Option<NodeId>]) {
         let changed = self.ring.partition_ids().zip(before);
         let changed = changed.filter(|(partition, before)| self.sequencer(*partition, usize::MAX) != before.as_ref());
@@ -251,13 +246,12 @@ impl Topology {
         }
     }
 
-    /// How far a partition has come.
     pub fn phase(&self, partition: PartitionId) -> Phase {
         let slot = self.slot(partition);
         self.transition.as_ref().and_then(|moving| moving.phases.get(slot)).copied().unwrap_or(Phase::Settled)
     }
 
-    /// Which ring, or rings, a request about this partition goes by.
+    /// Returns the ring or rings that requests for this partition use.
     pub fn rings(&self, partition: PartitionId) -> Rings<'_> {
         let Some(Transition { from, .. }) = &self.transition else {
             return Rings { reading: &self.ring, writing_too: None };
@@ -296,14 +290,14 @@ impl Topology {
         self.ring.members().iter().chain(from).map(|member| &member.id).collect()
     }
 
-    /// The replicas of a partition in the newer ring that were none in the older one, for any
-    /// table; none where nothing moves.
+    /// Returns the nodes that become replicas of a partition, for any table. Empty if nothing
+    /// moves.
     pub fn newcomers(&self, partition: PartitionId) -> BTreeSet<&NodeId> {
         let moving = self.transition.as_ref();
         moving.map(|moving| newcomers(&moving.from, &self.ring, &moving.levels, partition)).unwrap_or_default()
     }
 
-    /// The new replicas of a partition that is being copied, which do not hold all of it yet.
+    /// Returns the new replicas that have not finished copying the partition.
     pub fn awaited(&self, partition: PartitionId) -> BTreeSet<&NodeId> {
         let Some(moving) = self.transition.as_ref().filter(|_| self.phase(partition) == Phase::Copying) else {
             return BTreeSet::new();
@@ -315,22 +309,14 @@ impl Topology {
             .collect()
     }
 
-    /// Moves toward another ring. `levels` are the numbers of replicas that tables have, `lost` the
-    /// nodes whose copies are not waited for.
-    ///
-    /// # Errors
-    ///
-    /// See [`MoveError`]; nothing has changed then.
+    /// Begins a move to another ring. `levels` are the tables' numbers of replicas, and `lost` the
+    /// nodes whose copies are not waited for. An error changes nothing.
     pub fn begin(&mut self, to: Ring, levels: Vec<usize>, lost: BTreeSet<NodeId>) -> Result<(), MoveError> {
         self.begin_resizing(to, levels.into_iter().map(Level::same).collect(), BTreeMap::new(), lost)
     }
 
-    /// The same, where a table gets another number of replicas. `resized` are N, R and W of before,
-    /// by the table's number.
-    ///
-    /// # Errors
-    ///
-    /// See [`MoveError`]; nothing has changed then.
+    /// Like [`begin`](Self::begin), but tables may also change their N. `resized` has their old N,
+    /// R and W, by table number.
     pub fn begin_resizing(
         &mut self,
         to: Ring,
@@ -357,12 +343,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Goes back to where the move that began in this epoch came from. `resized` are N, R and W, as
-    /// they are now, of the tables whose N it changes.
-    ///
-    /// # Errors
-    ///
-    /// See [`CancelError`]; nothing has changed then.
+    /// Reverses the move that began in epoch `began`. `resized` has the current N, R and W of the
+    /// tables whose N it changes. An error changes nothing.
     pub fn cancel(&mut self, began: u64, resized: BTreeMap<u32, [u8; 3]>) -> Result<(), CancelError> {
         let moving = self.transition.as_ref().filter(|moving| moving.began == began).ok_or(CancelError::Over)?;
         if moving.returns {
@@ -390,8 +372,8 @@ impl Topology {
         Ok(())
     }
 
-    /// The ring gives way to another one in the present epoch. `phase` says how far a partition is
-    /// that keeps its replicas or does not.
+    /// Starts the transition to `to` in the current epoch. `phase` returns a partition's first
+    /// phase, given whether it keeps its replicas and its slot.
     fn turn_to(
         &mut self,
         to: Ring,
@@ -403,7 +385,7 @@ impl Topology {
         let (from, to) = (Arc::clone(&self.ring), to.at_epoch(self.epoch));
         let mut phases = Vec::with_capacity(self.fences.len());
         for (slot, (partition, fence)) in to.partition_ids().zip(&mut self.fences).enumerate() {
-            // Where N changes so do quorums, also where all nodes hold everything.
+            // A change of N changes the quorums, even if all nodes hold everything.
             let changes = |level: &Level| {
                 level.changes() || !from.primaries(partition, level.now).eq(to.primaries(partition, level.now))
             };
@@ -415,7 +397,7 @@ impl Topology {
         }
         self.ring = Arc::new(to);
         self.transition = Some(transition(from, phases, levels));
-        self.pass_over_nobody();
+        self.switch_complete_partitions();
         self.end();
         self.begin_tenures(&before);
     }
@@ -425,7 +407,7 @@ impl Topology {
         self.transition.iter().flat_map(|moving| moving.moving.iter().copied())
     }
 
-    /// The node holds all of these partitions. Returns whether that is news.
+    /// Records that the node has fully copied these partitions. Returns whether anything changed.
     pub fn arrived(&mut self, node: &NodeId, partitions: &[PartitionId]) -> bool {
         let news: Vec<PartitionId> =
             partitions.iter().copied().filter(|partition| self.awaited(*partition).contains(node)).collect();
@@ -438,12 +420,13 @@ impl Topology {
             moving.arrived.entry(partition).or_default().insert(node.clone());
         }
         self.epoch += 1;
-        self.pass_over_nobody();
+        self.switch_complete_partitions();
         self.begin_tenures(&before);
         true
     }
 
-    /// Enough old replicas of these partitions refuse old reads. Returns whether that is news.
+    /// Settles these partitions, because enough old replicas refuse old reads. Returns whether
+    /// anything changed.
     pub fn release(&mut self, partitions: &[PartitionId]) -> bool {
         let switched = |partition: &PartitionId| self.phase(*partition) == Phase::Switched;
         let place = |partition: &PartitionId| (*partition, self.slot(*partition));
@@ -460,8 +443,8 @@ impl Topology {
         true
     }
 
-    /// Partitions that wait for no node are switched.
-    fn pass_over_nobody(&mut self) {
+    /// Switches the partitions that wait for no node.
+    fn switch_complete_partitions(&mut self) {
         let copying = self.moving().filter(|partition| self.phase(*partition) == Phase::Copying);
         let complete: Vec<PartitionId> = copying.filter(|partition| self.awaited(*partition).is_empty()).collect();
         for partition in complete {
@@ -488,7 +471,7 @@ impl Topology {
 }
 
 impl Transition {
-    /// The epoch in which the move began. It keeps it when it goes back.
+    /// Returns the epoch in which the move began. Cancelling does not change it.
     pub fn began(&self) -> u64 {
         self.began
     }
@@ -498,7 +481,7 @@ impl Transition {
         self.returns
     }
 
-    /// The ring that gives way.
+    /// Returns the ring that is being replaced.
     pub fn from(&self) -> &Arc<Ring> {
         &self.from
     }
@@ -508,12 +491,12 @@ impl Transition {
         &self.levels
     }
 
-    /// The greatest of them.
+    /// Returns the greatest N of any table, in either ring.
     pub fn widest(&self) -> usize {
         self.levels.iter().map(|level| level.before.max(level.now)).max().unwrap_or(1)
     }
 
-    /// The tables whose N changes, by number: N, R and W by the older ring.
+    /// Returns the old N, R and W of the tables whose N changes, by table number.
     pub fn resized(&self) -> &BTreeMap<u32, [u8; 3]> {
         &self.resized
     }
@@ -539,9 +522,9 @@ pub(crate) fn same_nodes(one: &Ring, other: &Ring, partition: PartitionId, n: us
     nodes(one) == nodes(other)
 }
 
-/// Who replicates the partition in the later ring and did not in the earlier one, for any table. Of
-/// a table whose N changes that is every replica: with another N the old replicas' quorums mean
-/// nothing, so that each of the new ones has to hold all that there is.
+/// Returns the nodes that replicate the partition in `to` but not in `from`, for any table. If a
+/// table's N changes, every replica counts as new, because the old quorums do not carry over and
+/// each replica must hold everything.
 fn newcomers<'a>(from: &Ring, to: &'a Ring, levels: &[Level], partition: PartitionId) -> BTreeSet<&'a NodeId> {
     let is_new = |node: &&NodeId, level: &Level| {
         level.changes() || !from.primaries(partition, level.before).any(|old| old == *node)
@@ -549,7 +532,7 @@ fn newcomers<'a>(from: &Ring, to: &'a Ring, levels: &[Level], partition: Partiti
     levels.iter().flat_map(|level| to.primaries(partition, level.now).filter(|node| is_new(node, level))).collect()
 }
 
-/// As it is stored and sent.
+/// The serialized form of a topology.
 #[derive(Clone, Serialize, Deserialize)]
 struct TopologyRecord {
     epoch: u64,
@@ -589,7 +572,8 @@ impl From<TopologyRecord> for Topology {
     fn from(record: TopologyRecord) -> Self {
         let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures } = record;
         let partitions = ring.partitions() as usize;
-        // What is damaged refuses too much rather than too little.
+        // Missing entries get the current epoch, so that damage refuses too many requests, not too
+        // few.
         fences.resize(partitions, epoch);
         tenures.resize(partitions, epoch);
         let fits = |record: &TransitionRecord| {
@@ -685,7 +669,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_only_leaves_is_let_go_of_and_the_ring_comes_to_rest() {
+    fn a_leaving_node_is_released_and_the_ring_settles() {
         let mut topology = moving("abcd", "abc");
         let ring_epoch = topology.ring().epoch();
         for name in ["a", "b", "c"] {

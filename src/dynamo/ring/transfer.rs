@@ -1,16 +1,16 @@
-//! When a partition may take its next step: what a node has to have heard of the other replicas for
-//! it.
+//! Decides when a moving partition may enter its next phase, from what a node has learned about the
+//! other replicas.
 //!
 //! ```text
-//!  Copying  ──▶ "I hold it"   every reachable old replica, and n - w + 1 of them at least, has
-//!                             been compared since it began to refuse requests that do not know
-//!                             of the move. So whatever w old replicas took is there
-//!  Switched ──▶ "let go"      n - r + 1 old replicas refuse clients that would still read there,
+//!  Copying  ──▶ complete      every reachable old replica, and at least n - w + 1 of them, has
+//!                             been compared since it began to refuse requests from before the
+//!                             move. So this node has every write that w old replicas accepted
+//!  Switched ──▶ releasable    n - r + 1 old replicas refuse clients that would still read there,
 //!                             so fewer than r are left to answer
 //! ```
 //!
-//! Both hold for every table's n, r and w. Replicas that are lost are not waited for: what only
-//! they had taken is lost.
+//! Both conditions must hold for every table's n, r and w. Lost replicas are not waited for, so
+//! writes that only they accepted are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +19,11 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::PartitionId;
 
-/// N, R and W of a table by the older ring, and its N by the newer one.
+/// A table's N, R and W under the old ring, and its N under the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MovingQuorum {
-    /// By the older ring.
+    /// N, R and W under the old ring.
     pub before: [usize; 3],
-    /// N by the newer one.
     pub n_now: usize,
 }
 
@@ -34,24 +33,23 @@ impl From<Quorum> for MovingQuorum {
     }
 }
 
-/// What one node has heard of the replicas of partitions that move.
+/// What one node has learned about the replicas of moving partitions.
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
-    /// The epoch that a replica went by when its copy was compared with this node's, and both were
-    /// brought to the same.
+    /// The epoch that a replica used when its copy was last synchronized with this node's.
     compared: BTreeMap<(PartitionId, NodeId), u64>,
-    /// The newest epoch that a replica is known to go by, in a partition.
+    /// The newest epoch that a replica is known to use for a partition.
     adopted: BTreeMap<(PartitionId, NodeId), u64>,
 }
 
 impl Transfers {
-    /// This node holds all that the peer held when the peer went by this epoch, and this node did.
+    /// Records that this node has everything that the peer had when both used this epoch.
     pub fn compared(&mut self, peer: &NodeId, partition: PartitionId, epoch: u64) {
         let known = self.compared.entry((partition, peer.clone())).or_default();
         *known = epoch.max(*known);
     }
 
-    /// The replica goes by this epoch.
+    /// Records that the replica uses this epoch.
     pub fn adopted(&mut self, replica: &NodeId, partition: PartitionId, epoch: u64) {
         let known = self.adopted.entry((partition, replica.clone())).or_default();
         *known = epoch.max(*known);
@@ -64,8 +62,8 @@ impl Transfers {
         self.adopted.retain(|(partition, _), _| moves(partition));
     }
 
-    /// The partitions of which this node has become a complete replica, and is not known to be one
-    /// yet. `quorums` are those of all tables.
+    /// Returns the partitions that this node has fully copied, but that the topology still waits
+    /// for. `quorums` are those of all tables.
     pub fn complete(
         &self,
         topology: &Topology,
@@ -76,7 +74,7 @@ impl Transfers {
         let Some(moving) = topology.transition() else { return Vec::new() };
         let is_complete = |partition: PartitionId| {
             let fence = topology.fence(partition);
-            // What this node holds is here.
+            // This node's own copy needs no comparison.
             let is_compared = |node: &NodeId| {
                 node == local || self.compared.get(&(partition, node.clone())).is_some_and(|epoch| *epoch >= fence)
             };
@@ -96,8 +94,8 @@ impl Transfers {
         awaited.filter(|partition| is_complete(*partition)).collect()
     }
 
-    /// The partitions that old replicas may let go of, as far as it is this node that has to say
-    /// so: the first replica of now that can be reached.
+    /// Returns the partitions that old replicas may drop. Only the first reachable new replica of a
+    /// partition decides this.
     pub fn releasable(
         &self,
         topology: &Topology,
@@ -127,8 +125,8 @@ impl Transfers {
     }
 }
 
-/// The promise of moving partitions, on a model of replicas: whatever order nodes learn of steps
-/// in, a read sees every write that was acknowledged before it began.
+/// Checks on a model of replicas that a read sees every write acknowledged before it began, in
+/// whatever order nodes learn of the steps.
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -147,7 +145,7 @@ mod tests {
 
     const PARTITIONS: u32 = 8;
 
-    /// The first of them are written and read.
+    /// How many of the partitions are written and read.
     const ASKED_FOR: u32 = 2;
 
     /// Coordinators may be so many steps behind.
@@ -161,7 +159,7 @@ mod tests {
         numbers.iter().map(|number| Member { id: node(*number), zone: None, weight: 1 }).collect()
     }
 
-    /// One step of the world. Numbers are taken modulo what there is.
+    /// One step of the model. Numbers are taken modulo the available choices.
     #[derive(Clone, Debug)]
     enum Step {
         /// A node learns of a newer ring.
@@ -170,13 +168,13 @@ mod tests {
         Write { knows: u8, partition: u8, deaf: u8 },
         /// A coordinator reads; some replicas do not answer.
         Read { knows: u8, partition: u8, deaf: u8 },
-        /// Two nodes are brought to the same in all partitions that both hold.
+        /// Two nodes synchronize all partitions that both hold.
         Compare { one: u8, other: u8 },
-        /// A node says what it knows.
+        /// A node reports its complete and releasable partitions.
         Say { node: u8 },
         /// Members change, if nothing moves.
         Change { members: u8 },
-        /// What moves shall go back.
+        /// The current move is cancelled.
         Cancel,
         /// The table gets another N, R and W, if nothing moves.
         Resize { to: u8 },
@@ -207,11 +205,11 @@ mod tests {
     const TABLE: u32 = 7;
 
     struct World {
-        /// What rings are claimed for.
+        /// The N for which rings are claimed.
         n: usize,
         /// All rings so far; the last is the newest.
         rings: Vec<Topology>,
-        /// N, R and W of the table, by each of them.
+        /// The table's N, R and W under each of the rings.
         quorums: Vec<Quorum>,
         nodes: BTreeMap<NodeId, Node>,
         acknowledged: BTreeMap<PartitionId, BTreeSet<u32>>,
@@ -236,7 +234,7 @@ mod tests {
             self.rings.last().expect("there is one")
         }
 
-        /// Whether the replica takes what is said under this epoch.
+        /// Whether the replica accepts a request under this epoch.
         fn takes(&self, replica: &NodeId, partition: PartitionId, epoch: u64) -> bool {
             epoch >= self.rings[self.nodes[replica].knows].fence(partition)
         }
@@ -248,7 +246,7 @@ mod tests {
             Quorums { before: before.unwrap_or(now), now }
         }
 
-        /// Among so many replicas of before and of now.
+        /// Returns the greater of the old and the new N.
         fn widest(&self, knows: usize) -> usize {
             let Quorums { before, now } = self.quorums(knows);
             before.n().max(now.n())
@@ -280,7 +278,7 @@ mod tests {
             }
         }
 
-        /// What an answered read misses.
+        /// Returns the acknowledged writes that a successful read misses.
         fn read(&self, knows: usize, partition: PartitionId, deaf: u8) -> BTreeSet<u32> {
             let ring = &self.rings[knows];
             let (list, quorum) = replicas_of(ring, partition, self.quorums(knows), false, |_| true);
@@ -385,10 +383,10 @@ mod tests {
 
         fn run(&mut self, step: &Step) -> Result<(), TestCaseError> {
             let chosen = |number: u8| node(number % 6);
-            // Few, so that much happens to each.
+            // Use few partitions, so that each sees many events.
             let partition = |number: u8| PartitionId(u32::from(number) % ASKED_FOR);
             let rings = self.rings.len();
-            // Rings that are long gone are known by no node.
+            // No coordinator uses a very old ring.
             let known = |number: u8| rings - 1 - usize::from(number) % rings.min(RINGS_KNOWN);
             match step {
                 Step::Learn { node, how_far } => {
@@ -413,7 +411,7 @@ mod tests {
             Ok(())
         }
 
-        /// All nodes learn of everything and compare: then nothing moves any more.
+        /// Lets all nodes catch up and synchronize until nothing moves.
         fn come_to_rest(&mut self) {
             for _ in 0..4 {
                 let newest = self.rings.len() - 1;
@@ -433,7 +431,7 @@ mod tests {
             .prop_map(quorum_of)
     }
 
-    /// What the table may become.
+    /// The quorums that the table may be resized to.
     const SIZES: [[u8; 3]; 9] =
         [[3, 2, 2], [3, 1, 3], [3, 3, 1], [2, 2, 1], [1, 1, 1], [2, 1, 2], [4, 2, 3], [4, 3, 2], [5, 3, 3]];
 
@@ -477,8 +475,7 @@ mod tests {
         assert_eq!(world.moved, 1);
     }
 
-    /// Members change from one set to the other, which needs copies; what has been read and written
-    /// meanwhile is there in the end.
+    /// Returns a world in the middle of a move, with the first partitions switched or settled.
     fn half_moved(settles: bool) -> World {
         let mut world = World::new(Quorum::new(3, 2, 2).expect("a quorum"), &(0..4).collect());
         for at in 0..PARTITIONS {
@@ -560,10 +557,9 @@ mod tests {
         assert!(resized > 100, "{resized}");
     }
 
-    /// What a look costs in a great ring of which little moves: partitions that do not move are not
-    /// looked at.
+    /// In a large ring, a check visits only the moving partitions.
     #[test]
-    fn a_look_goes_through_what_moves_and_not_through_the_ring() {
+    fn a_check_visits_only_the_moving_partitions() {
         const GREAT: u32 = 16_384;
         let all: Vec<Member> = members(&(0..8).collect());
         let mut owners: Vec<u16> = (0..GREAT).map(|at| (at % 8) as u16).collect();
@@ -607,12 +603,11 @@ mod tests {
         assert!(asked.get() <= 9 * 3, "{} questions", asked.get());
     }
 
-    /// A read of the new N, of replicas that had nothing, or of fewer than before, sees what was
-    /// there.
+    /// After N changes, reads see all earlier writes, whether they ask new replicas or fewer ones.
     #[test]
     fn another_n_takes_its_steps_like_a_move() {
         let cases = [
-            // Not all replicas hear of a write where W allows for that.
+            // Some replicas miss the write, as far as W allows.
             ([3, 2, 2], 0b100, [5, 1, 5]),
             ([3, 2, 2], 0b001, [5, 3, 3]),
             ([5, 1, 5], 0, [2, 1, 2]),

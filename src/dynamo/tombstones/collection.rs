@@ -1,21 +1,22 @@
-//! When a tombstone may go: when nothing of what it deletes is left anywhere.
+//! Decides when a tombstone may be deleted, which is when no version that it supersedes is left
+//! anywhere.
 //!
 //! ```text
 //!   candidate   a record without any value, for long enough
-//!   asked       every member of the cluster: what do you hold of this key?
+//!   asked       every member of the cluster reports its copy of the key,
 //!               twice, a settling time apart
-//!   collected   each time every primary holds this very record, no node anything else, and no node
-//!               a hint of the key; all members were up in between
+//!   collected   both times every primary holds exactly this record, and no node holds another
+//!               version or a hint of the key; all members were up in between
 //! ```
 //!
-//! An older version can come back only from a copy, from a hint, or from a message on its way. The
-//! answers rule out copies and hints; messages that were on their way at the first asking have
-//! ended before the second one, for all that carries them has a time limit, and a node that stops
-//! for longer than that is seen to be down. Age alone proves nothing: it is there for data
-//! directories that are set back to an earlier copy.
+//! An older version can come back only from a copy, a hint or a message in flight. The replies rule
+//! out copies and hints. Messages in flight during the first round have ended before the second,
+//! because everything that carries them has a timeout, and a node that stalls for longer is seen as
+//! down. Age alone proves nothing. The minimum age protects against data directories that are
+//! rolled back to an earlier copy.
 //!
-//! Members that hold the record delete it one by one. A replica that could not gives it back to the
-//! others, and all begin again: that is harmless, for what comes back is the tombstone.
+//! Members delete the record independently. If one fails to, repair spreads the record again and
+//! collection starts over. That is harmless, because only the tombstone comes back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,19 +28,19 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Topology;
 use crate::dynamo::versions::siblings::Siblings;
 
-/// For how long bytes may be under way on a connection before it is closed.
+/// How long bytes may be in flight on a connection before it is closed.
 pub const UNDER_WAY_MAX: Duration = Duration::from_secs(10);
 
-/// What one member holds of a key, beside the record that it was asked about.
+/// How one member's copy of a key compares with the record that it was asked about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyState {
-    /// This very record, on its disk, and by its own clock no client can read a value there.
+    /// The same record is on its disk, and holds no readable value by that member's clock.
     Same,
-    /// Nothing.
+    /// It has no copy.
     Absent,
-    /// Something else, or something that is on its way to the disk, or that cannot be read.
+    /// Its copy differs, is still being written, or is unreadable.
     Other,
-    /// A hint of the key, for whomever.
+    /// It has a hint of the key, for any node.
     Hinted,
 }
 
@@ -50,23 +51,22 @@ pub enum Kept {
     Young,
     /// This member, the partition's first primary, decides about it.
     LeftTo(NodeId),
-    /// This member is down, or did not answer: it is unknown what it holds.
+    /// This member is down or did not reply, so its copy is unknown.
     Unknown(NodeId),
     /// This member keeps a hint of the key, which may be older.
     Hinted(NodeId),
-    /// This member holds something else: repair comes first.
+    /// This member has a different copy, which must be repaired first.
     Differs(NodeId),
-    /// The members have agreed once; they are asked again after a while, or one of them was down
-    /// meanwhile.
+    /// The members have agreed once and will be asked again, or one of them was down in between.
     Settling,
-    /// More were found than are looked at in one walk: its turn comes with the next one.
+    /// The walk found more tombstones than it handles, so this one waits for the next walk.
     Waiting,
-    /// Partitions are moving: who has to agree is about to change.
+    /// Partitions are moving, so the set of members that must agree is about to change.
     RingMoves,
 }
 
-/// Why the node `local` does not ask the others yet about a record that has held no value for this
-/// time; `None`: it does.
+/// Returns why `local` does not yet ask the others about a record that has held no value for `age`,
+/// or `None` if it should ask.
 pub fn why_kept(
     topology: &Topology,
     local: &NodeId,
@@ -84,8 +84,8 @@ pub fn why_kept(
     (decides != local).then(|| Kept::LeftTo(decides.clone()))
 }
 
-/// Whether a record that holds no value may go, as far as the answers of all members say. `None`:
-/// that member has not answered.
+/// Decides from the replies of all members whether a record without a value may be deleted.
+/// `answer` returns `None` for a member that has not replied.
 pub fn verdict<'a>(
     members: impl Iterator<Item = &'a NodeId>,
     is_primary: impl Fn(&NodeId) -> bool,
@@ -103,16 +103,15 @@ pub fn verdict<'a>(
     Ok(())
 }
 
-/// How far apart the two questions are: longer than a request and the repair that follows it, with
-/// what may be under way on a connection in between.
+/// Returns the time between the two rounds. It outlasts a request and the repair that follows it,
+/// including the time that each may be in flight.
 pub fn settling_time(request_timeout: Duration) -> Duration {
     2 * UNDER_WAY_MAX + 4 * request_timeout
 }
 
-/// Since when a record holds nothing that a client can read; `None`: it does hold something, or
-/// may.
+/// Returns since when a record has held no readable value, or `None` if it may hold one.
 ///
-/// In ms since the Unix epoch. The payload of an expired value must have been dropped.
+/// The time is in ms since the Unix epoch. An expired value counts only once its payload is reaped.
 pub fn dead_since_ms(siblings: &Siblings) -> Option<u64> {
     if siblings.is_empty() || siblings.versions().iter().any(|version| version.value.is_some()) {
         return None;
@@ -125,24 +124,23 @@ pub fn dead_since_ms(siblings: &Siblings) -> Option<u64> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeptCounts(BTreeMap<(Kept, bool), Count>);
 
-/// Some tombstones.
+/// A number of tombstones and the age of the oldest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// How many.
     pub records: u64,
     /// Since when the oldest of them holds no value, in ms since the Unix epoch.
     pub oldest_ms: Option<u64>,
 }
 
 impl KeptCounts {
-    /// One more. `is_expired`: a value whose time has passed, and not a delete.
+    /// Counts one tombstone. `is_expired` means an expired value instead of a delete.
     pub fn add(&mut self, why: Kept, is_expired: bool, since_ms: u64) {
         let count = self.0.entry((why, is_expired)).or_default();
         count.records += 1;
         count.oldest_ms = Some(count.oldest_ms.map_or(since_ms, |oldest_ms| oldest_ms.min(since_ms)));
     }
 
-    /// Adds those of another shard.
+    /// Adds the counts of another shard.
     pub fn merge(&mut self, other: &Self) {
         for (reason, count) in &other.0 {
             let ours = self.0.entry(reason.clone()).or_default();
@@ -151,12 +149,11 @@ impl KeptCounts {
         }
     }
 
-    /// All of them: the reason, whether they are expired values, and how many.
+    /// Returns each reason, whether it concerns expired values, and its count.
     pub fn iter(&self) -> impl Iterator<Item = (&Kept, bool, Count)> {
         self.0.iter().map(|((why, is_expired), count)| (why, *is_expired, *count))
     }
 
-    /// How many there are.
     pub fn total(&self) -> u64 {
         self.0.values().map(|count| count.records).sum()
     }
@@ -190,10 +187,10 @@ mod tests {
     }
 
     proptest! {
-        /// It may go if and only if all members answered, all primaries hold it, and no node holds
-        /// anything else.
+        /// A tombstone is deleted if and only if all members replied, all primaries hold it, and no
+        /// node holds anything else.
         #[test]
-        fn whatever_could_bring_it_back_keeps_it(answers in answers(), primaries in 1..4_usize) {
+        fn a_tombstone_is_kept_while_an_older_version_could_return(answers in answers(), primaries in 1..4_usize) {
             let members: Vec<NodeId> = (0..answers.len()).map(node).collect();
             let place = |member: &NodeId| members.iter().position(|other| other == member).unwrap();
             let found = verdict(members.iter(), |member| place(member) < primaries, |member| answers[place(member)]);

@@ -1,5 +1,4 @@
-//! The garbage list: which records hold a value that expires, and which hold none any more, in the
-//! order of time.
+//! The garbage list, a time-ordered index of the records that hold an expiring value or no value.
 //!
 //! ```text
 //!  garbage/ 1 <time> <record's key>    the first of its values expires at this time
@@ -7,28 +6,28 @@
 //!  garbage/ 3 <time> <record's key>    its last value has expired, and is gone
 //! ```
 //!
-//! A record and its entry are written in one batch, so that what can go is found without reading
-//! all records. Where a write is refused, an older entry may stay. So each entry is compared with
-//! its record before anything is done.
+//! A record and its entry are written in one batch, so garbage is found without reading all
+//! records. A refused write may leave an older entry behind. So each entry is checked against its
+//! record before it is acted on.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
 
-/// Every entry begins with it.
+/// The prefix of every entry's key.
 pub const GARBAGE_PREFIX: &[u8] = b"garbage/";
 
 const TIME_BYTES: usize = 8;
 
-/// What will become, or has become, of a record.
+/// What will happen, or has happened, to a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
     /// A value expires.
     Expires,
     /// It was deleted.
     Deleted,
-    /// What it held has expired, and is gone.
+    /// Its last value has expired and was reaped.
     Expired,
 }
 
@@ -43,14 +42,13 @@ impl Fate {
         }
     }
 
-    /// Lies behind all entries of this fate, and before those of the next.
+    /// Returns a key after all entries of this fate and before those of the next.
     #[must_use]
     pub fn end(self) -> Bytes {
         [GARBAGE_PREFIX, &[self.tag() + 1]].concat().into()
     }
 }
 
-/// One entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GarbageEntry {
     /// Which part of the list it is in.
@@ -62,7 +60,7 @@ pub struct GarbageEntry {
 }
 
 impl GarbageEntry {
-    /// The entry of a record that holds this; `None`: it has none.
+    /// Returns the entry for a record with these siblings, or `None` if it needs none.
     #[must_use]
     pub fn of(record: &Bytes, siblings: &Siblings) -> Option<Self> {
         let values = siblings.versions().iter().filter(|version| version.value.is_some());
@@ -77,7 +75,7 @@ impl GarbageEntry {
         Some(Self { fate, at_ms, record: record.clone() })
     }
 
-    /// Where it is stored: it has no value.
+    /// Returns the storage key. An entry has no value.
     #[must_use]
     pub fn to_key(&self) -> Bytes {
         let mut key = BytesMut::with_capacity(GARBAGE_PREFIX.len() + 1 + TIME_BYTES + self.record.len());
@@ -88,7 +86,7 @@ impl GarbageEntry {
         key.freeze()
     }
 
-    /// The entry that is stored under this key; `None`: it is none.
+    /// Parses a storage key. Returns `None` if it is not an entry.
     #[must_use]
     pub fn from_key(key: &Bytes) -> Option<Self> {
         let (tag, rest) = key.strip_prefix(GARBAGE_PREFIX)?.split_first()?;

@@ -1,4 +1,4 @@
-//! Anything about what is left of deleted and expired items, and when it may go.
+//! Garbage collection of deleted and expired items.
 
 pub mod collection;
 pub mod garbage_list;

@@ -1,9 +1,8 @@
-//! What a shard remembers of its last sweep: for what it has read all of its records, so that it
-//! need not do so again.
+//! Records the conditions of a shard's last sweep (a scan of all its records), so that the sweep is
+//! repeated only when needed.
 //!
-//! Records are left over where a table was dropped, or a partition handed over; nothing else makes
-//! any. Once a week a sweep happens anyway, because a program that knew no garbage list may have
-//! written in the meantime.
+//! Only dropping a table or handing over a partition leaves records behind. A sweep still runs once
+//! a week, because a build without the garbage list may have written in the meantime.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -12,10 +11,10 @@ const REPEATED_AFTER_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 const NUMBERS: usize = 4;
 
-/// What was the case when a sweep began.
+/// The conditions when a sweep began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SweepMark {
-    /// How many shards the node had: another number divides the records anew.
+    /// The node's number of shards. A different number redistributes the records.
     pub shards: u64,
     /// Counts the tables that were dropped.
     pub dropped_tables: u64,
@@ -26,14 +25,12 @@ pub struct SweepMark {
 }
 
 impl SweepMark {
-    /// Whether a sweep that began with `self` has done all that one could do that begins with
-    /// `now`.
+    /// Whether the sweep marked by `self` makes a sweep under the conditions `now` unnecessary.
     #[must_use]
     pub fn covers(&self, now: &Self) -> bool {
         Self { at_ms: now.at_ms, ..*self } == *now && self.at_ms.abs_diff(now.at_ms) < REPEATED_AFTER_MS
     }
 
-    /// As it is stored.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(NUMBERS * size_of::<u64>());
@@ -43,7 +40,7 @@ impl SweepMark {
         bytes.freeze()
     }
 
-    /// `None`: these bytes are no mark.
+    /// Returns `None` if the bytes are not a mark.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (numbers, rest) = bytes.as_chunks::<{ size_of::<u64>() }>();

@@ -1,9 +1,9 @@
-//! What a client hands back with its next write: the version vector it has read, bound to the key
-//! it read it from.
+//! The token that a client passes to its next write. It holds the version vector that the client
+//! has read, bound to the key.
 //!
-//! The binding matters. A span says "all dots of r between these instants *for this key*"; applied
-//! to another key it would claim writes that the client has not seen, and they would vanish. So a
-//! context of another key is refused, not trusted.
+//! The binding matters, because a span covers all dots of a replica between two instants *for one
+//! key*. Applied to another key it would claim writes that the client has not seen, and they would
+//! be lost. So a context of another key is refused.
 
 use std::fmt;
 use std::str::FromStr;
@@ -29,7 +29,7 @@ pub struct Context {
 /// Why a context was refused. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ContextError {
-    /// The text is not a context token, or was cut or altered on the way.
+    /// The text is not a context token, or was truncated or altered.
     #[error("the context is not a token that `get` printed: copy it whole")]
     Malformed,
     /// The token was made by a newer version of Slipring.
@@ -54,16 +54,16 @@ impl Context {
         if self.key_hash == xxh3_64(key) { Ok(&self.vector) } else { Err(ContextError::AnotherKey) }
     }
 
-    /// Whether nothing has been seen: the key was never written.
+    /// Whether the context has seen no write.
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty()
     }
 
-    /// Whether a client with this context has seen all that a later read of the same key has found:
-    /// the context `found`, and versions with these dots.
+    /// Whether this context has seen everything that a later read of the key returned, which is the
+    /// context `found` and the versions with these `dots`.
     ///
-    /// What counts is the last write of each span, and the versions themselves. That a span begins
-    /// earlier is no news: another replica may remember the key for longer.
+    /// Only the last write of each span and the versions count. A span that begins earlier is no
+    /// change, because another replica may remember the key for longer.
     pub fn covers<'a>(&self, found: &Self, dots: impl IntoIterator<Item = &'a Dot>) -> Result<bool, ContextError> {
         if self.key_hash != found.key_hash {
             return Err(ContextError::AnotherKey);
@@ -137,8 +137,7 @@ mod tests {
             let at = at.index(token.len());
             token[at] = if token[at] == b'A' { b'B' } else { b'A' };
             let text = String::from_utf8(token).unwrap();
-            // The last character may carry unused bits only: then the token still means the same or
-            // is malformed, never another.
+            // Even a change in the last character's unused bits must never yield another context.
             prop_assert_eq!(text.parse::<Context>(), Err(ContextError::Malformed));
         }
 
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_write_is_news_and_an_earlier_beginning_is_none() {
+    fn a_later_write_is_a_change_but_an_earlier_span_start_is_not() {
         let mut siblings = Siblings::default();
         let nothing = Context::new(b"k", Vec::new().into());
         assert!(nothing.is_empty());
@@ -185,8 +184,8 @@ mod tests {
         write(&mut siblings, &nothing, 20);
         let (both, dots) = read(&siblings);
         assert_eq!((first.covers(&both, &dots), both.covers(&first, &[])), (Ok(false), Ok(true)));
-        // The writer of the second has not read the first: its context has a hole there, where the
-        // sibling is.
+        // The second writer has not read the first write, so its context has a hole at that
+        // sibling.
         let second = Context::new(b"k", siblings.context_of_last_write());
         assert_eq!((second.covers(&both, &[]), second.covers(&both, &dots)), (Ok(true), Ok(false)));
         let [since, until] = [0, 20].map(HlcTime::from_u64);

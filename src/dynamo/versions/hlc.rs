@@ -8,9 +8,9 @@
 //! ```
 //!
 //! After Kulkarni et al., "Logical Physical Clocks" (2014). The wall clock is an argument, so a
-//! clock that jumps, freezes or runs backwards is an ordinary test case. What a restart must not
-//! forget is the [`ceiling`](Hlc::ceiling): the owner stores it durably and starts the next clock
-//! above it. What a clock does whose wall clock was ahead and is set back, `minter` decides.
+//! clock that jumps, freezes or runs backwards is an ordinary test case. The
+//! [`ceiling`](Hlc::ceiling) must survive a restart, so the owner stores it durably and starts the
+//! next clock above it. `minter` handles a wall clock that was ahead and is set back.
 
 use std::fmt;
 
@@ -19,16 +19,16 @@ use thiserror::Error;
 
 const COUNTER_BITS: u32 = 16;
 
-/// How far beyond the last time stamp a ceiling is laid, in ms. A restarted clock runs ahead of the
-/// wall by as much, so it must be far below any `limits.max_clock_skew_ms` or the other replicas
-/// would refuse what a restarted one mints.
+/// How far a new ceiling lies beyond the last time stamp. A restarted clock may run ahead by this
+/// much. So it must be far below any `limits.max_clock_skew_ms`, or other replicas would refuse a
+/// restarted replica's dots.
 const CEILING_STEP_MS: u64 = 4;
 
-/// A ceiling is laid anew once the clock is closer to it than this, in ms.
+/// The ceiling is raised once the clock is closer to it than this.
 const CEILING_MARGIN_MS: u64 = 2;
 
-/// A wall clock that shows more than this, in ms since 1970, is taken to show this: the year 6429.
-/// Half of all time stamps lie beyond, so no wall clock can use them up.
+/// Wall clock readings are capped at this many ms since 1970, the year 6429. Half of all time
+/// stamps lie beyond it, so no wall clock can exhaust them.
 const LATEST_WALL_MS: u64 = 1 << 47;
 
 /// One reading of a [`Hlc`]: milliseconds since the Unix epoch and a counter, compared as one
@@ -58,7 +58,7 @@ impl HlcTime {
         Self(bits)
     }
 
-    /// This one, or that of the wall clock if it is greater.
+    /// Returns the later of this time stamp and the wall clock.
     #[must_use]
     pub fn at_least(self, now_ms: u64) -> Self {
         self.max(Self::from_unix_ms(now_ms.min(LATEST_WALL_MS)))
@@ -99,14 +99,13 @@ pub struct Hlc {
 }
 
 impl Hlc {
-    /// A clock whose first time stamp is greater than `floor`, the ceiling that an earlier clock of
-    /// this replica left.
+    /// Returns a clock that starts above `floor`, the stored ceiling of this replica's last clock.
     pub fn starting_above(floor: HlcTime) -> Self {
         Self { last: floor, ceiling: floor }
     }
 
-    /// The next time stamp: the wall clock, or one more than the last where the wall clock is not
-    /// beyond it.
+    /// Returns the next time stamp, which is the wall clock or, if that is not later, the last time
+    /// stamp plus one.
     pub fn tick(&mut self, now_ms: u64) -> HlcTime {
         self.last = self.last.next().at_least(now_ms);
         self.last
@@ -114,8 +113,8 @@ impl Hlc {
 
     /// Moves the clock past a time stamp that this replica already holds.
     ///
-    /// Unlike [`observe`](Self::observe) it cannot refuse: what is stored here must be exceeded by
-    /// the next write.
+    /// Unlike [`observe`](Self::observe) it never refuses, because the next write must exceed every
+    /// time stamp stored here.
     pub fn advance_past(&mut self, stored: HlcTime) {
         self.last = self.last.max(stored);
     }
@@ -130,8 +129,8 @@ impl Hlc {
         Ok(())
     }
 
-    /// A new ceiling, where the clock has come close to the old one. Store it durably with the
-    /// write at hand; a later clock starts above it and so above everything that this one gave.
+    /// Returns a new ceiling if the clock is close to the old one. Store it durably with the
+    /// current write, so that a later clock starts above every time stamp of this one.
     pub fn raise_ceiling(&mut self) -> Option<HlcTime> {
         if self.last.unix_ms() + CEILING_MARGIN_MS < self.ceiling.unix_ms() {
             return None;
@@ -145,7 +144,7 @@ impl Hlc {
         self.last
     }
 
-    /// What [`raise_ceiling`](Self::raise_ceiling) gave last.
+    /// Returns the ceiling that [`raise_ceiling`](Self::raise_ceiling) last set.
     pub fn ceiling(&self) -> HlcTime {
         self.ceiling
     }

@@ -1,28 +1,27 @@
-//! Gives each write its dot, whatever the wall clock has done and whatever time stamps the item
-//! holds.
+//! Gives each write its dot, even if the wall clock has jumped or the item holds time stamps from
+//! the future.
 //!
 //! ```text
 //!   neither the item nor the    ──▶ id of the data directory; the next time of the hybrid clock
 //!   hybrid clock is ahead
-//!   one of them is              ──▶ id of this record alone;
-//!                                   the time, or one more than the item holds
-//!   put in order by a sequencer ──▶ as in the first case
+//!   one of them is              ──▶ an id for this record alone;
+//!                                   the wall clock, or one more than the item holds
+//!   a sequenced write           ──▶ as in the first case
 //! ```
 //!
-//! A clock that was wrong leaves time stamps from the future, in items and in the hybrid clock
-//! itself, which never goes back. A write has to exceed what its item holds, and nothing else. So
-//! only items that hold such time stamps run ahead, and all others keep to the time.
+//! A wrong clock leaves time stamps from the future in items, and in the hybrid clock, which never
+//! goes back. A write only has to exceed the time stamps of its own item. So only the affected
+//! items run ahead, and all others follow the wall clock.
 //!
-//! Version vectors rest on one promise: a span of a replica covers only dots of which the record
-//! has kept the effect. Dots that do not grow with the hybrid clock would break it under the id of
-//! the data directory, because a later span would reach over dots that the record may have
-//! forgotten. An id that is made of the record's birth has no such dots: a record that forgets is
-//! born anew.
+//! Version vectors rely on one invariant: a replica's span covers only dots whose effect the record
+//! has kept. Under the id of the data directory, dots that do not follow the hybrid clock would
+//! break it, because a later span could cover dots that the record has forgotten. An id derived
+//! from the record's birth time is safe, because a record that forgets gets a new birth time.
 //!
-//! The writes that a sequencer puts in order need one clock that never goes back, also over
-//! restarts. By a lesser time an attempt that failed could win over what is written afterwards.
-//! The ceiling here covers only attempts that the node has stored. So a sequencer has a second
-//! ceiling, which is on its disk before an attempt leaves the node: see `sequencer_ceiling`.
+//! A sequencer's writes need one clock that never goes back, even across restarts. Otherwise a
+//! failed attempt could win over a later write. The ceiling here covers only attempts that the node
+//! has stored. So a sequencer has a second ceiling, which is on disk before an attempt leaves the
+//! node. See `sequencer_ceiling`.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -31,70 +30,68 @@ use super::siblings::Mint;
 use super::version::{Dot, ReplicaId};
 use crate::dynamo::node_id::NodeId;
 
-/// What a write is applied to, as far as its dot depends on it.
+/// The facts about a write's record that its dot depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Ground<'a> {
-    /// When the record began here, as [`Minter::born`] said.
+    /// When the record was created on this node, from [`Minter::born`].
     pub born: HlcTime,
     /// The greatest time stamp that the write has to exceed.
     pub above: Option<HlcTime>,
-    /// The node in whose place the copy is kept, if it is a hint.
+    /// The node that the copy is kept for, if it is a hint.
     pub stands_in_for: Option<&'a NodeId>,
-    /// Whether this node puts the writes of the item in order.
+    /// Whether this node sequences the write.
     pub is_sequenced: bool,
 }
 
 /// Mints the dots of one shard of a node.
 #[derive(Clone, Debug)]
 pub struct Minter {
-    /// The data directory in this life.
+    /// The id of the data directory in this generation.
     replica: ReplicaId,
     clock: Hlc,
     /// Dots that were minted before this instant may be forgotten, so no span begins earlier.
     remembers_since: HlcTime,
-    /// How far apart honest clocks may be, in ms.
+    /// The maximum skew between correct clocks.
     reach_ms: u64,
 }
 
 impl Minter {
-    /// One for a process that starts. `floor` is the ceiling that earlier lives of the data
-    /// directory have left.
+    /// Creates the minter at startup. `floor` is the ceiling that earlier generations have stored.
     pub fn new(replica: ReplicaId, floor: HlcTime, now_ms: u64, reach_ms: u64) -> Self {
         let mut clock = Hlc::starting_above(floor);
         let remembers_since = clock.tick(now_ms);
         Self { replica, clock, remembers_since, reach_ms }
     }
 
-    /// When a record begins that this shard did not hold, or has forgotten.
+    /// Returns the birth time for a record that this shard did not hold, or has forgotten.
     pub fn born(&mut self, now_ms: u64) -> HlcTime {
         self.clock.tick(now_ms)
     }
 
-    /// Dots that were minted until now may be forgotten here and live elsewhere.
+    /// Records that dots minted so far may be lost here but survive on other replicas.
     pub fn forget(&mut self, now_ms: u64) {
         self.remembers_since = self.clock.tick(now_ms);
     }
 
-    /// Another replica holds this time stamp. The hybrid clock follows it, unless it lies in the
-    /// future.
+    /// Advances the hybrid clock past another replica's time stamp, unless that is too far ahead.
     pub fn hear(&mut self, time: HlcTime, now_ms: u64) {
         if !self.is_ahead(time, now_ms) {
             self.clock.advance_past(time);
         }
     }
 
-    /// Whether a time stamp lies further ahead than honest clocks are apart.
+    /// Whether a time stamp is further ahead than the skew of correct clocks allows.
     pub fn is_ahead(&self, time: HlcTime, now_ms: u64) -> bool {
         time.unix_ms() > now_ms.saturating_add(self.reach_ms)
     }
 
-    /// The dot of a write.
+    /// Mints the dot of a write.
     pub fn mint(&mut self, ground: Ground<'_>, now_ms: u64) -> Mint {
         let Ground { born, above, stands_in_for, is_sequenced } = ground;
         let above = above.unwrap_or_default();
         let replica = stands_in_for.map_or(self.replica, |node| self.replica.standing_in_for(node));
-        // A clock that has followed another one as far as it may has to bear a small step back,
-        // too.
+        // Allow twice the skew, because the clock may have followed a peer's to the limit, and the
+        // wall clock may then step back a little.
         let runs_ahead = self.clock.last().unix_ms() > now_ms.saturating_add(2 * self.reach_ms);
         if !is_sequenced && (runs_ahead || self.is_ahead(above, now_ms)) {
             let replica = replica.of_record(born, self.remembers_since);
@@ -109,24 +106,23 @@ impl Minter {
         self.clock.raise_ceiling()
     }
 
-    /// What [`raise_ceiling`](Self::raise_ceiling) gave last.
+    /// Returns the ceiling that [`raise_ceiling`](Self::raise_ceiling) last set.
     pub fn ceiling(&self) -> HlcTime {
         self.clock.ceiling()
     }
 }
 
 impl ReplicaId {
-    /// The id of one record for as long as it forgets nothing: whenever it may have, one of the two
-    /// instants is another one.
+    /// Returns an id for one record. It changes whenever the record may have forgotten a dot,
+    /// because one of the two instants then changes.
     fn of_record(self, born: HlcTime, remembers_since: HlcTime) -> Self {
         let instants = [born, remembers_since].map(|instant| instant.as_u64().to_be_bytes()).concat();
         Self { directory: self.directory ^ xxh3_64(&instants), ..self }
     }
 }
 
-/// Replicas of one item whose wall clocks jump at will, that forget, are refused by their disks,
-/// restart and are set back: what their version vectors claim is compared with what each of them
-/// has truly seen.
+/// Compares what version vectors claim with what each replica has really seen, while wall clocks
+/// jump, records are forgotten, disks refuse writes, and nodes restart or are rolled back.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -144,7 +140,7 @@ mod tests {
     const HOUR_MS: u64 = 3_600_000;
     const NOW_MS: u64 = 1_700_000_000_000;
 
-    /// What a disk holds of the item, and every write that is truly in it.
+    /// A disk's copy of the item, and every write that it really includes.
     #[derive(Clone, Debug, Default)]
     struct Record {
         born: HlcTime,
@@ -158,7 +154,7 @@ mod tests {
         now_ms: u64,
         /// The ceiling on the disk.
         ceiling: HlcTime,
-        /// The time of the last write that was put in order here.
+        /// The time of the last write that was sequenced here.
         sequenced: HlcTime,
         record: Option<Record>,
         before: Option<Record>,

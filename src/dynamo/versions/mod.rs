@@ -1,5 +1,4 @@
-//! Anything about versions of an item: which one follows which, what a client has seen, and by
-//! which clock.
+//! Versions of an item: their causal order, client contexts, and the clocks behind them.
 
 pub mod context;
 pub mod hlc;

@@ -1,7 +1,7 @@
-//! Which version stays where only one does, and what a new write finds in its way.
+//! Last-write-wins: which version wins, and when a replica objects to a new write.
 //!
 //! ```text
-//!   rank = (tenure, time, replica)        the greatest stays
+//!   rank = (tenure, time, replica)        the greatest wins
 //!
 //!   put a ──▶ acknowledged
 //!   put b ──▶ by another node, whose clock is behind: b has the smaller time
@@ -9,15 +9,14 @@
 //!         ──▶ b gets a new dot, beyond that time
 //! ```
 //!
-//! Ranks alone would let a write be acknowledged that no client ever sees: an earlier one stays,
-//! because it was made by a clock that is ahead, or in a newer ring. W replicas that hold an
-//! acknowledged write and W that are asked for the next one have one in common, and that one
-//! objects.
+//! With ranks alone, an acknowledged write could stay invisible, because an earlier write from a
+//! faster clock or a newer ring outranks it. But the W replicas that hold the earlier write overlap
+//! the W that accept the next one, and the common replica objects.
 //!
-//! The write then gets a dot above all times that stood in its way, and insists on its tenure
-//! alone: whatever has a greater time still is concurrent. So wrong clocks cost one round more at
-//! most. This needs 2W > N, and a clock that moves past every rank that its replica holds. A copy
-//! that is known already (a hint, a repair, a partition that moves) insists on nothing.
+//! The write then gets a dot above all objected times and insists only on its tenure, because any
+//! version with a still greater time is concurrent. So wrong clocks cost at most one more round.
+//! This needs 2W > N, and a clock that moves past every rank that its replica holds. A copy of an
+//! existing write (a hint, a repair, a moving partition) insists on nothing.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,11 +24,10 @@ use super::hlc::HlcTime;
 use super::siblings::{Change, Mint, Siblings, Version};
 use super::version::{Dot, ReplicaId, VersionVector};
 
-/// What a write does not put up with: a replica that holds it objects, and does not take the write.
+/// Which stored versions make a replica object to a write instead of accepting it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Insistence {
-    /// Whatever has the greatest rank stays. So it is with copies of what is known already, and
-    /// with siblings.
+    /// None, and the greatest rank wins. Used for copies of existing writes, and for siblings.
     #[default]
     Nothing,
     /// A version of a later tenure.
@@ -38,16 +36,17 @@ pub enum Insistence {
     Rank,
 }
 
-/// What is in the way of a write.
+/// Why a replica objects to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objection {
-    /// A version of this tenure: the writer must learn of the ring in which it began.
+    /// The replica holds a version of this later tenure. The writer must fetch the ring in which it
+    /// began.
     Tenure(u64),
-    /// A version with this time: the writer must take a greater one.
+    /// The replica holds a version with this time. The writer must use a later one.
     Time(HlcTime),
 }
 
-/// What a replica that holds `held` objects to a write that leaves `written`.
+/// Returns the objection, if any, of a replica that holds `held` to a write of `written`.
 pub fn objection(held: &Siblings, written: &Siblings, insists: Insistence) -> Option<Objection> {
     let (held, written) = (winner(held)?, winner(written)?);
     match insists {
@@ -58,7 +57,7 @@ pub fn objection(held: &Siblings, written: &Siblings, insists: Insistence) -> Op
     }
 }
 
-/// The tenure of what is held, where it is later than this one.
+/// Returns the tenure of the winning version in `held`, if it is later than `tenure`.
 pub fn later_tenure(held: &Siblings, tenure: u64) -> Option<u64> {
     winner(held).map(|version| version.tenure).filter(|held| *held > tenure)
 }
@@ -79,7 +78,7 @@ pub fn tombstone_of(version: &Version, seen: &VersionVector) -> Siblings {
     tombstone
 }
 
-/// The version that stays.
+/// Returns the version with the greatest rank.
 fn winner(siblings: &Siblings) -> Option<&Version> {
     siblings.versions().iter().max_by_key(|version| version.rank())
 }
@@ -141,7 +140,8 @@ mod tests {
         Some(usize::from_le_bytes(value.as_ref().try_into().ok()?))
     }
 
-    /// A put as a coordinator makes it: minted by the first of these, taken by all of them.
+    /// Performs a put like a coordinator. The first of `among` mints it, and all of them accept it.
+    /// Returns the number of rounds.
     fn put(replicas: &mut [Replica], among: &[usize], value: usize, now_ms: u64) -> u32 {
         let (minter, mut above, mut rounds) = (among[0], None, 0);
         loop {
@@ -165,7 +165,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whoever_asks_as_many_as_must_know_sees_the_last_write(
+        fn a_read_that_overlaps_the_write_quorum_sees_the_last_write(
             ahead_ms in prop::collection::vec(0_u64..300, N),
             puts in prop::collection::vec((subsequence((0..N).collect::<Vec<_>>(), W).prop_shuffle(), 0_u64..40, any::<bool>()), 1..40),
             asked in subsequence((0..N).collect::<Vec<_>>(), N - W + 1),
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_news_is_never_objected_to() {
+    fn copies_and_repeated_writes_are_never_objected_to() {
         let (mut ahead, mut behind) = (Replica::numbered(1, 100), Replica::numbered(2, 0));
         let first = ahead.mint(1, 0, None);
         let second = behind.mint(2, 0, None);

@@ -1,25 +1,25 @@
-//! Keeps a sequencer's clock from going back over a restart, also behind writes that it never
-//! stored.
+//! Keeps a sequencer's clock from going back across a restart, even behind writes that it sent but
+//! never stored.
 //!
 //! ```text
 //!   time stamp ──▶ below the ceiling on the disk? ── yes ──▶ the write goes to the replicas
 //!                        └─ no ──▶ it waits until a higher ceiling is on the disk
 //! ```
 //!
-//! A write that fails may stay on another replica. The sequencer's next life starts above the
-//! ceiling, so all that it writes outranks that write, whatever the wall clock says. The ceiling is
-//! raised ahead of need, so only the first write after a pause waits for it.
+//! A failed write may remain on another replica. After a restart the sequencer starts above the
+//! ceiling, so its writes outrank that one, whatever the wall clock shows. The ceiling is raised
+//! ahead of need, so only the first write after a pause waits for it.
 
 use super::hlc::HlcTime;
 
-/// How far a ceiling lies beyond the time stamp that asks for it, in ms. A node that restarts at
-/// once runs ahead by as much, so this is well below the default of `limits.max_clock_skew_ms`.
+/// How far a new ceiling lies beyond the time stamp that triggers it. A node that restarts at once
+/// runs ahead by this much, so it is well below the default of `limits.max_clock_skew_ms`.
 const STEP_MS: u64 = 200;
 
 /// The ceiling is raised once time stamps are closer to it than this, in ms.
 const MARGIN_MS: u64 = 100;
 
-/// The ceiling of one shard in this life.
+/// The ceiling of one shard since the process started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SequencerCeiling {
     on_disk: HlcTime,
@@ -39,7 +39,7 @@ impl SequencerCeiling {
         (!self.covers(later(MARGIN_MS))).then(|| later(STEP_MS))
     }
 
-    /// The disk has taken this ceiling.
+    /// Records that this ceiling is durable.
     pub fn stored(&mut self, ceiling: HlcTime) {
         self.on_disk = self.on_disk.max(ceiling);
     }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// The disk takes each ceiling before the next write, as it does under a steady load.
+        /// Each ceiling is durable before the next write, as it is under a steady load.
         #[test]
         fn only_a_write_after_a_pause_waits(pauses_ms in prop::collection::vec(0_u64..400, 1..50)) {
             let (mut ceiling, mut now_ms) = (SequencerCeiling::default(), 1_000_000);

@@ -4,13 +4,13 @@
 //! ```text
 //!  Siblings
 //!    clock     VersionVector     every write of this key whose effect is included here
-//!    versions  [Version]         those of them that no later write has seen, by dot
+//!    versions  [Version]         the writes that no later write has seen, sorted by dot
 //! ```
 //!
-//! A dotted version vector set (Preguiça et al., "Dotted Version Vectors", 2010). A version is
-//! dropped in a merge only when the other side's clock contains its dot and its versions do not: a
-//! client saw it and wrote over it. So there are never more siblings than writers that did not see
-//! each other, and none is lost. A delete is a version without a value.
+//! This is a dotted version vector set (Preguiça et al., "Dotted Version Vectors", 2010). A merge
+//! drops a version only if the other side has its dot in the clock but not among the versions,
+//! which means that a client saw it and overwrote it. So there are never more siblings than
+//! concurrent writers, and no write is lost. A delete is a version without a value.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -21,27 +21,27 @@ use super::hlc::HlcTime;
 use super::version::{Dot, Span, VersionVector};
 use crate::dynamo::words::Words as _;
 
-/// The bytes by which states are compared. Those of one version and its key fit on the stack.
+/// The bytes by which states are compared. One version and its key fit on the stack.
 type Compared = SmallVec<[u8; 256]>;
 
-/// One write: its dot and what it left behind.
+/// One write: its dot and its value.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// The write's name.
+    /// Identifies the write.
     pub dot: Dot,
     /// The encoded item; `None` is a tombstone, or an expired value that was reaped.
     pub value: Option<Bytes>,
     /// From this instant on (ms since the Unix epoch) the value is hidden. Part of the version, so
     /// replicas need not agree on it.
     pub expires_at_ms: Option<u64>,
-    /// The [tenure](crate::dynamo::ring::topology::Topology::tenure) in which it was written: where
-    /// one version stays, that of the later tenure does.
+    /// The [tenure](crate::dynamo::ring::topology::Topology::tenure) in which it was written. Under
+    /// last-write-wins the later tenure wins.
     #[serde(default)]
     pub tenure: u64,
 }
 
-/// Copies of one version mostly share their bytes: those need not be fetched into the processor to
-/// be compared.
+/// Copies of a version usually share their buffer, so comparing pointers first avoids reading the
+/// bytes.
 impl PartialEq for Version {
     fn eq(&self, other: &Self) -> bool {
         let same_bytes = |ours: &Bytes, theirs: &Bytes| std::ptr::eq::<[u8]>(&**ours, &**theirs) || ours == theirs;
@@ -59,13 +59,13 @@ impl Version {
         self.value.is_some() && self.expires_at_ms.is_none_or(|expiry| now_ms < expiry)
     }
 
-    /// Where one version stays, it is the one with the greatest of these: the latest, but no write
-    /// of a former tenure wins over one of a later.
+    /// Returns the order for last-write-wins. A later tenure always wins, and within a tenure the
+    /// later time does.
     pub fn rank(&self) -> impl Ord + Copy + use<> {
         (self.tenure, self.dot.time, self.dot.replica)
     }
 
-    /// Of two copies of one version the reaped one is kept, or reaping would never spread.
+    /// Merges two copies of one version. The reaped one wins, or reaping would never spread.
     fn join(mut self, other: &Self) -> Self {
         if other.value.is_none() {
             self.value = None;
@@ -74,7 +74,7 @@ impl Version {
     }
 }
 
-/// What a write leaves: a value or a tombstone, and when it expires.
+/// The content of a write: a value or a tombstone, and its expiry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The encoded item; `None` deletes.
@@ -89,34 +89,34 @@ pub struct Change {
 /// A new dot, and since when the replica that minted it has held this key without a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mint {
-    /// The new write's name.
+    /// Identifies the new write.
     pub dot: Dot,
     /// Every dot that the same replica minted for this key from here on is in the siblings that the
     /// write is applied to.
     pub since: HlcTime,
 }
 
-/// The unsuperseded versions of one key. See the module.
+/// The current versions of one key, with their clock. See the [module](self).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Siblings {
     clock: VersionVector,
     versions: Versions,
 }
 
-/// Nearly every key has one version: it takes no memory of its own.
+/// Nearly every key has one version, which is stored inline.
 pub type Versions = SmallVec<[Version; 1]>;
 
-/// Stands for the state of one copy of a key: equal copies have equal fingerprints, and others have
-/// not (but for one chance in 2^64).
+/// A hash of one copy of a key. Equal copies have equal fingerprints, and different ones collide
+/// with a probability of 2^-64.
 ///
-/// It covers the clock, the dots, and what has been reaped; a dot stands for its value, which never
-/// changes.
+/// It covers the clock, the dots, and which values are reaped. Values are left out, because the
+/// value of a dot never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint(u64);
 
 impl Siblings {
-    /// Applies a write by a client that has seen `context`: what the context contains is
-    /// superseded, the rest stays beside it.
+    /// Applies a write by a client that has seen `context`. Versions in the context are superseded,
+    /// and the others remain as siblings.
     pub fn write(&mut self, context: &VersionVector, mint: Mint, change: Change) {
         self.versions.retain(|version| !context.contains(&version.dot));
         self.clock.merge(context);
@@ -145,8 +145,8 @@ impl Siblings {
         self.clock.merge(&other.clock);
     }
 
-    /// Keeps the version with the greatest rank: the rule of an `lww` table. The rank says what is
-    /// superseded, so that the clock need not remember the former lives of nodes.
+    /// Keeps only the version with the greatest rank, as an `lww` table does. The rank decides what
+    /// is superseded, so the clock can drop the spans of earlier generations.
     pub fn keep_latest(&mut self) {
         let latest = self.versions.iter().map(Version::rank).max();
         self.versions.retain(|version| Some(version.rank()) == latest);
@@ -167,15 +167,14 @@ impl Siblings {
         reaped
     }
 
-    /// What a client has seen once it has read this: hand it back with the next write.
+    /// Returns the context that a reader passes to its next write.
     pub fn context(&self) -> &VersionVector {
         &self.clock
     }
 
-    /// What the client has seen whose write has just been applied here: all that is superseded, and
-    /// that write itself, which is the newest version. The other versions are those that its
-    /// context did not contain: it has not read them, and its next write must not supersede them
-    /// unread.
+    /// Returns the context for the client whose write has just been applied. It contains that write
+    /// (the newest version) and everything superseded. It omits the other versions, because the
+    /// client has not read them and its next write must not supersede them.
     pub fn context_of_last_write(&self) -> VersionVector {
         let mut seen = self.clock.clone();
         let last = self.versions.iter().map(|version| version.dot).max_by_key(|dot| dot.time);
@@ -185,7 +184,7 @@ impl Siblings {
         seen
     }
 
-    /// The versions, tombstones and expired values included, by dot.
+    /// Returns the versions sorted by dot, including tombstones and expired values.
     pub fn versions(&self) -> &[Version] {
         &self.versions
     }
@@ -206,18 +205,18 @@ impl Siblings {
         self.clock.latest()
     }
 
-    /// What this state is compared by where it need not travel.
+    /// Returns a hash with which replicas compare copies without sending them.
     pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint(xxh3_64(&self.words(|version| version.value.is_some())))
     }
 
-    /// What replicas agree on once they have merged: everything but the payload, and whether a
-    /// value that expires is still there, for each replica reaps it when it comes round to it.
+    /// Returns the bytes that replicas agree on after merging. They omit the payload, and whether
+    /// an expiring value has been reaped, because replicas reap at different times.
     pub fn converging_bytes(&self) -> Vec<u8> {
         self.converging_words().into_vec()
     }
 
-    /// The same without an allocation, unless there are many versions.
+    /// Like [`converging_bytes`](Self::converging_bytes), but allocates only for many versions.
     pub(crate) fn converging_words(&self) -> Compared {
         self.words(|version| version.value.is_some() || version.expires_at_ms.is_some())
     }
@@ -234,7 +233,7 @@ impl Siblings {
         add(&[self.versions.len() as u64]);
         for version in &self.versions {
             add(&version.dot.to_words());
-            // No flag for the expiry: none is as good as never.
+            // No flag is needed for a missing expiry, because it is equivalent to `u64::MAX`.
             add(&[u64::from(has_value(version)), version.expires_at_ms.unwrap_or(u64::MAX)]);
         }
         bytes
@@ -250,9 +249,8 @@ impl Siblings {
     }
 }
 
-/// The laws of siblings, checked against a cluster of replicas in miniature: lineages grow by real
-/// writes and merges, replicas forget, and a set of all writes ever acknowledged says what must
-/// still be there.
+/// Checks siblings against a miniature cluster. Histories grow by real writes and merges, replicas
+/// forget, and the set of all acknowledged writes determines which versions must survive.
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -298,14 +296,13 @@ mod tests {
             self.siblings = Siblings::default();
         }
 
-        /// The data directory is set back to an older copy and the process restarts: clock and disk
-        /// run backwards, the epoch does not.
+        /// Rolls the data directory back to an older copy and restarts. The clock and the disk go
+        /// back, but the generation does not.
         fn restore(&mut self, older: (Option<HlcTime>, Siblings)) {
             self.clock = Hlc::starting_above(HlcTime::default());
             self.id.epoch += 1 << 32;
             (self.born, self.siblings) = older;
-            // What this life minted, and whatever was minted since the copy was taken, is not
-            // remembered: begin a new span.
+            // The dots minted since the copy was taken are forgotten, so begin a new span.
             if self.born.is_some() {
                 self.born = Some(self.clock.tick(0));
             }
@@ -369,7 +366,7 @@ mod tests {
         assert_eq!(merged, a.siblings);
     }
 
-    /// Or each start of a node would make all items longer that are written afterwards.
+    /// Otherwise every restart of a node would enlarge all items written afterwards.
     #[test]
     fn latest_wins_does_not_remember_every_start_of_a_node() {
         let mut siblings = Siblings::default();
@@ -531,7 +528,7 @@ mod tests {
         ]
     }
 
-    /// Three replicas, four clients and an archive that hears of every write and forgets none.
+    /// Three replicas, four clients, and an archive that receives every write and forgets none.
     struct World {
         replicas: Vec<Replica>,
         saved: Vec<(Option<HlcTime>, Siblings)>,
@@ -646,7 +643,8 @@ mod tests {
         }
     }
 
-    /// Digests of these bytes are on disks, and nodes of other versions compare theirs with them.
+    /// Digests of these bytes are stored on disk and compared with those of other builds, so the
+    /// bytes must never change.
     #[test]
     fn the_converging_bytes_have_every_span_and_every_version() {
         let mut merged = Siblings::default();

@@ -7,12 +7,12 @@
 //!                 s: [since..until]
 //! ```
 //!
-//! A textbook version vector says "I know everything r did up to n". That sentence becomes a lie
-//! when r forgets (its disk is lost, the key is handed off and deleted, a tombstone is reaped) and
-//! then counts on: the write after the gap would claim to follow one that its writer never saw, and
-//! an acknowledged write would vanish. Here a span begins where the minting replica's own unbroken
+//! A textbook version vector claims all writes of replica r up to n. That claim becomes false when
+//! r forgets (its disk is lost, the key is handed off and deleted, a tombstone is reaped) and then
+//! keeps counting. The write after the gap would claim to follow one that its writer never saw, and
+//! an acknowledged write would be lost. Here a span begins where the minting replica's unbroken
 //! memory of the key begins, so a vector never claims more than was seen. While nothing is
-//! forgotten there is one span per replica and it is the textbook vector.
+//! forgotten there is one span per replica, as in the textbook vector.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -25,7 +25,7 @@ use super::hlc::HlcTime;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::words::{self, Words};
 
-/// Who mints dots: one copy of a key, in a data directory in one of its lives.
+/// Identifies a minter of dots: one copy of a key, in one generation of a data directory.
 ///
 /// `directory` is drawn at random when the data directory is created; `epoch` is drawn and made
 /// durable at each start. A directory that is lost, or set back to an older copy, therefore never
@@ -43,8 +43,8 @@ pub struct ReplicaId {
 impl ReplicaId {
     /// The id of the copy that this replica keeps for another node.
     ///
-    /// A node may keep several copies of a key, for several absent nodes, and each knows its own
-    /// writes only. Under one id a span of the one would reach over dots of the other, and claim
+    /// A node may keep several copies of a key, for several absent nodes, and each copy knows only
+    /// its own writes. Under a shared id, one copy's span would cover the other's dots, and claim
     /// writes that its writer never saw.
     pub fn standing_in_for(self, node: &NodeId) -> Self {
         Self { directory: self.directory ^ xxh3_64(node.as_str().as_bytes()), ..self }
@@ -63,10 +63,10 @@ impl fmt::Debug for ReplicaId {
     }
 }
 
-/// The name of one write of one key. No two writes of a key share a dot.
+/// Identifies one write of one key. No two writes of a key share a dot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Dot {
-    /// Who minted it.
+    /// The replica that minted it.
     pub replica: ReplicaId,
     /// When, by the minting replica's hybrid logical clock.
     pub time: HlcTime,
@@ -109,7 +109,6 @@ impl fmt::Debug for Dot {
 /// Every dot of `replica` in `since..=until`, for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
-    /// Whose dots.
     pub replica: ReplicaId,
     /// The first instant covered.
     pub since: HlcTime,
@@ -141,7 +140,6 @@ impl<'de> Deserialize<'de> for Span {
 }
 
 impl Span {
-    /// Whether this dot is among them.
     pub fn contains(&self, dot: &Dot) -> bool {
         self.replica == dot.replica && (self.since..=self.until).contains(&dot.time)
     }
@@ -158,7 +156,7 @@ pub struct VersionVector {
     spans: Spans,
 }
 
-/// Nearly every key has one span: it takes no memory of its own.
+/// Nearly every key has one span, which is stored inline.
 type Spans = SmallVec<[Span; 1]>;
 
 impl VersionVector {
@@ -207,15 +205,15 @@ impl VersionVector {
         self.spans.insert_many(at, rest);
     }
 
-    /// Of each data directory only the spans of its latest life stay, and those that hold one of
-    /// these dots. Otherwise a vector would grow with every start of a node.
+    /// Keeps only the spans of each data directory's latest generation, and those that `but`
+    /// accepts. Otherwise a vector would grow with every restart of a node.
     pub fn forget_former_lives(&mut self, but: impl Fn(&Span) -> bool) {
         if self.spans.len() < 2 {
             return;
         }
         let lives = |epoch: u64| epoch >> 32;
         let mut latest: Option<(u64, u64)> = None;
-        // From the greatest: the latest life of a directory comes first.
+        // Iterate in reverse, so that a directory's latest generation comes first.
         let mut kept: Spans = std::mem::take(&mut self.spans)
             .into_iter()
             .rev()
@@ -275,8 +273,8 @@ impl From<Spans> for VersionVector {
     }
 }
 
-/// The causal order: `Less` when the other has seen all that this has and more; `None` when each
-/// has seen something of its own.
+/// The causal order. `Less` means that the other has seen strictly more, and `None` that the two
+/// are concurrent.
 impl PartialOrd for VersionVector {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         match (self.descends(other), other.descends(self)) {
@@ -288,8 +286,8 @@ impl PartialOrd for VersionVector {
     }
 }
 
-/// Sorts spans and joins those that overlap. Spans that merely follow each other stay apart: what
-/// lies between is not known.
+/// Sorts spans and joins those that overlap. Consecutive spans stay apart, because the dots between
+/// them are not known.
 fn joined(mut spans: Spans) -> Spans {
     spans.retain(|span| span.since <= span.until);
     spans.sort_unstable();
@@ -392,7 +390,7 @@ mod tests {
         }
 
         #[test]
-        fn what_descends_contains(a in vector(), b in vector()) {
+        fn a_descendant_contains_every_dot_of_its_ancestor(a in vector(), b in vector()) {
             if a.descends(&b) {
                 prop_assert!(all_dots().all(|dot| !b.contains(&dot) || a.contains(&dot)));
             }

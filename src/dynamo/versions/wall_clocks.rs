@@ -1,28 +1,28 @@
-//! The wall clocks of all nodes, as one of them sees them, and the time that it goes by.
+//! One node's view of all wall clocks, and the corrected time that it uses.
 //!
 //! ```text
 //!   A ping is answered with the peer's wall clock. Half of the round trip is added to it.
 //!
-//!   own clock      ────────●─────────────────────▶   near the middle: it is used as it is
+//!   own clock      ────────●─────────────────────▶   near the median: it is used as it is
 //!   peers' clocks  ──────●───●────────────────●──▶
-//!                        middle               wrong: its node goes by the middle, too
+//!                        median               wrong: its node uses the median instead
 //! ```
 //!
-//! Clocks are kept as their distance from this node's monotonic clock, which no operator sets. So a
-//! node notices that its own wall clock jumps when it reads it, and not with the next ping.
+//! Clocks are stored as offsets from this node's monotonic clock, which no operator can set. So a
+//! node notices a jump of its own wall clock as soon as it reads it, without waiting for a ping.
 //!
-//! Of an even number of clocks the later one of the two in the middle counts, so that nodes which
-//! see the same clocks go by the same time. The later one, because what expires is hidden too early
-//! by it at worst, and is there again afterwards. By a clock that is behind it would be given a
-//! time that has passed.
+//! With an even number of clocks the median is the later of the middle two, so nodes that see the
+//! same clocks use the same time. The later one is safer. At worst it hides an expiring value
+//! early, and the value reappears once the clock is corrected. A clock that is behind would give
+//! new values an expiry time that has already passed.
 
 use std::collections::BTreeMap;
 
 use crate::dynamo::node_id::NodeId;
 
-/// What a peer's clock showed counts for so long, in ms. A node that has been alone for longer goes
-/// by its own clock.
-const READING_LIFE_MS: u64 = 60_000;
+/// How long a reading of a peer's clock stays valid. A node that has been alone for longer uses its
+/// own clock.
+const READING_VALID_MS: u64 = 60_000;
 
 /// A peer's wall clock.
 #[derive(Clone, Copy, Debug)]
@@ -33,14 +33,13 @@ struct Reading {
     at_ms: u64,
 }
 
-/// How far a node's wall clock is from the time that the nodes go by.
+/// How far a node's wall clock is from the median.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClockError {
-    /// The node.
     pub node: NodeId,
-    /// How far its clock is ahead, in ms; negative: behind.
+    /// How far its clock is ahead. Negative if it is behind.
     pub ahead_ms: i64,
-    /// Whether that is more than honest clocks are apart.
+    /// Whether that exceeds the tolerance.
     pub is_wrong: bool,
 }
 
@@ -48,29 +47,28 @@ pub struct ClockError {
 #[derive(Clone, Debug)]
 pub struct WallClocks {
     local: NodeId,
-    /// How far apart honest clocks may be, in ms.
+    /// The maximum skew between correct clocks.
     tolerance_ms: u64,
     peers: BTreeMap<NodeId, Reading>,
 }
 
 impl WallClocks {
-    /// Knows no peer yet.
     pub fn new(local: NodeId, tolerance_ms: u64) -> Self {
         Self { local, tolerance_ms, peers: BTreeMap::new() }
     }
 
-    /// A peer's clock showed `shown_ms` on the way of a ping that took `round_trip_ms` and has
-    /// ended now, at `now_ms` of the monotonic clock.
+    /// Records that a peer's clock showed `shown_ms` during a ping that took `round_trip_ms` and
+    /// ended at `now_ms` of the monotonic clock.
     pub fn heard(&mut self, peer: &NodeId, shown_ms: u64, round_trip_ms: u64, now_ms: u64) {
-        // Half of the round trip is how wrong the reading may be.
+        // The reading may be off by half the round trip, so ignore slow pings.
         if round_trip_ms / 2 <= self.tolerance_ms / 2 {
             let offset_ms = offset(shown_ms, now_ms).saturating_add(signed(round_trip_ms / 2));
             self.peers.insert(peer.clone(), Reading { offset_ms, at_ms: now_ms });
         }
     }
 
-    /// How far the time that the nodes go by is ahead of the monotonic clock, in ms; `None`: this
-    /// node sees no other clock than its own, which shows `own_ms`.
+    /// Returns the median clock's offset from the monotonic clock, in ms, or `None` if this node
+    /// sees only its own clock, which shows `own_ms`.
     pub fn middle(&self, own_ms: u64, now_ms: u64) -> Option<i64> {
         let peers = self.fresh(now_ms).map(|(_, reading)| reading.offset_ms);
         let mut offsets: Vec<i64> = peers.chain([offset(own_ms, now_ms)]).collect();
@@ -78,7 +76,7 @@ impl WallClocks {
         (offsets.len() > 1).then(|| offsets[offsets.len() / 2])
     }
 
-    /// The clock of each node, this one's first, against the middle of all.
+    /// Compares each node's clock with the median, this node's first.
     pub fn errors(&self, own_ms: u64, now_ms: u64) -> Vec<ClockError> {
         let own = offset(own_ms, now_ms);
         let middle = self.middle(own_ms, now_ms).unwrap_or(own);
@@ -91,12 +89,12 @@ impl WallClocks {
     }
 
     fn fresh(&self, now_ms: u64) -> impl Iterator<Item = (&NodeId, &Reading)> {
-        self.peers.iter().filter(move |(_, reading)| now_ms.saturating_sub(reading.at_ms) <= READING_LIFE_MS)
+        self.peers.iter().filter(move |(_, reading)| now_ms.saturating_sub(reading.at_ms) <= READING_VALID_MS)
     }
 }
 
-/// The time that a node goes by whose own clock shows `own_ms`, where the middle of all clocks is
-/// `middle` ahead of the monotonic one.
+/// Returns `own_ms` if it is within the tolerance of the median, and otherwise the median. `middle`
+/// is the median's offset from the monotonic clock.
 pub fn corrected(own_ms: u64, middle: i64, now_ms: u64, tolerance_ms: u64) -> u64 {
     let middle_ms = u64::try_from(signed(now_ms).saturating_add(middle)).unwrap_or(0);
     if own_ms.abs_diff(middle_ms) <= tolerance_ms { own_ms } else { middle_ms }
@@ -115,7 +113,7 @@ fn signed(ms: u64) -> i64 {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{READING_LIFE_MS, WallClocks, corrected, offset};
+    use super::{READING_VALID_MS, WallClocks, corrected, offset};
     use crate::dynamo::node_id::NodeId;
 
     const TOLERANCE_MS: u64 = 500;
@@ -125,8 +123,8 @@ mod tests {
         NodeId::new(&format!("n{number}")).unwrap()
     }
 
-    /// What the first of these nodes knows. Clocks are given as they show `TRUE_MS`; the monotonic
-    /// clock of each shows something else.
+    /// Returns the view of node `at`. `shown` has each wall clock's reading at `TRUE_MS`, and
+    /// `now_ms` is the node's monotonic clock.
     fn seen_by(at: usize, shown: &[u64], now_ms: u64) -> WallClocks {
         let mut clocks = WallClocks::new(node(at), TOLERANCE_MS);
         for (peer, shown_ms) in shown.iter().enumerate().filter(|(peer, _)| *peer != at) {
@@ -192,12 +190,12 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_answer_says_nothing_and_an_old_one_no_more() {
+    fn slow_and_old_readings_are_ignored() {
         let mut clocks = WallClocks::new(node(0), TOLERANCE_MS);
         clocks.heard(&node(1), TRUE_MS, 2 * TOLERANCE_MS, 0);
         assert_eq!(clocks.middle(TRUE_MS, 0), None);
         clocks.heard(&node(1), TRUE_MS, 40, 0);
         assert_eq!(clocks.middle(TRUE_MS, 0), Some(offset(TRUE_MS, 0) + 20));
-        assert_eq!(clocks.middle(TRUE_MS, READING_LIFE_MS + 1), None);
+        assert_eq!(clocks.middle(TRUE_MS, READING_VALID_MS + 1), None);
     }
 }

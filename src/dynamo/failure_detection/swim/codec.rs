@@ -1,8 +1,8 @@
-//! Who takes part, and how what they say is written: MessagePack, and only about members of this
+//! The identities of SWIM members, and a MessagePack codec that accepts only members of this
 //! cluster.
 //!
-//! Nodes do not learn at the same instant that a member has come or gone. The sender must be a
-//! member; what a member says of a stranger is passed over, and the rest of its message counts.
+//! Nodes learn of joins and leaves at different times. So the sender must be a member, but an
+//! update about an unknown node is skipped and the rest of the message is processed.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -15,14 +15,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::dynamo::node_id::NodeId;
 
-/// A member in one of its lives. SWIM's verdict "down" is final for a life; a process that hears it
-/// of itself begins another.
+/// One life of a member. SWIM's verdict "down" is final for a life, so a process that is declared
+/// down begins a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life {
-    /// The member.
     pub node: NodeId,
-    /// Rises with each life: the data directory's generation, plus one for each time that the
-    /// cluster gave up on this process too early.
+    /// Rises with each life. It is the data directory's generation, plus one for each time that the
+    /// cluster wrongly declared this process down.
     pub generation: u64,
 }
 
@@ -42,19 +41,18 @@ impl Identity for Life {
     }
 }
 
-/// Why a rumour was not taken.
+/// Why a rumour was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum RumourError {
-    /// It cannot be written.
+    /// It cannot be encoded.
     #[error("not written: {0}")]
     Encode(#[from] rmp_serde::encode::Error),
-    /// It is not what this version says.
+    /// This version cannot decode it.
     #[error("not understood: {0}")]
     Decode(#[from] rmp_serde::decode::Error),
     /// It is about a node that does not belong to this cluster.
     #[error("{node} is no member of this cluster")]
     Stranger {
-        /// Who.
         node: NodeId,
     },
 }
@@ -62,12 +60,12 @@ pub enum RumourError {
 /// Reads and writes rumours.
 pub struct MemberCodec {
     members: Rc<RefCell<BTreeSet<NodeId>>>,
-    /// Whose message is being read.
+    /// The sender of the message that is being decoded.
     speaker: Option<NodeId>,
 }
 
 impl MemberCodec {
-    /// `members` belong to the cluster at the time when a message is read.
+    /// `members` is shared with the owner, so each message is checked against the current set.
     pub fn new(members: Rc<RefCell<BTreeSet<NodeId>>>) -> Self {
         Self { members, speaker: None }
     }
@@ -81,7 +79,7 @@ impl MemberCodec {
     }
 }
 
-/// Takes the value at the start of a datagram.
+/// Decodes the value at the start of a datagram.
 fn take<T: DeserializeOwned>(datagram: impl Buf) -> Result<T, rmp_serde::decode::Error> {
     rmp_serde::from_read(datagram.reader())
 }
@@ -115,9 +113,8 @@ impl Codec<Life> for MemberCodec {
         let member: Member<Life> = take(buf)?;
         match self.speaker.clone() {
             _ if self.is_known(member.id()) => Ok(member),
-            // Something has to stand in its place, and refusing it would lose the whole message,
-            // with the answer to a probe in it. It is known by then that the sender is alive, in
-            // this life or an earlier one: it changes nothing.
+            // An error would lose the whole message, including a reply to a probe. So substitute a
+            // harmless update: that the sender is alive in generation 0, which changes nothing.
             Some(node) => Ok(Member::alive(Life { node, generation: 0 })),
             None => Err(RumourError::Stranger { node: member.id().node.clone() }),
         }

@@ -1,20 +1,23 @@
-//! SWIM (Das et al., 2002) with suspicion and refutation, as a value: who is up, as the cluster
-//! agrees on it.
+//! SWIM (Das et al., 2002) with suspicion and refutation, as a pure state machine. It yields the
+//! cluster's verdict on which members are up.
 //!
 //! ```text
 //!   ping ──▶ no answer in probe_timeout ──▶ three others ping for this node
-//!        ──▶ none hears the member until probe_interval is over ──▶ SUSPECT
+//!        ──▶ no reply to any of them within probe_interval ──▶ SUSPECT
 //!
 //!   SUSPECT ─┬─ it hears the rumour, which every message carries, and raises its incarnation ─▶ UP
-//!            └─ the suspicion is over and it has not spoken ─▶ DOWN, for this life
+//!            └─ the suspicion times out unrefuted ─▶ DOWN, for this life
 //! ```
 //!
-//! The protocol itself is the crate `foca`. This value adds what a cluster with agreed members
-//! needs: it follows who belongs to it, strangers are refused, members that are not up are
-//! announced to again and again (a process that lost all others at once would otherwise never probe
-//! again), a process whose generation is behind what others remember of it catches up, a suspect is
-//! told so by each sender until it has refuted it, and every change of a member's state is told
-//! once.
+//! The `foca` crate implements the protocol. This module adds what a cluster with agreed membership
+//! needs:
+//!
+//! - It follows the membership and refuses other nodes.
+//! - It keeps announcing itself to members that are down. Otherwise a process that lost all peers
+//!   at once would never probe again.
+//! - A process whose generation is lower than its peers remember catches up.
+//! - Every sender tells a suspect of the suspicion until the suspect refutes it.
+//! - Each change of a member's state is reported once.
 
 mod codec;
 
@@ -34,45 +37,44 @@ pub use codec::{Life, RumourError};
 use crate::dynamo::node_id::NodeId;
 use codec::MemberCodec;
 
-/// Members that are not up hear of us this often, until they are. Without it, all members of a
-/// cluster that was cut in two and healed at the same instant may wait for each other for ever.
+/// How often this node announces itself to members that are down. Without it, both halves of a
+/// healed network partition could wait for each other forever.
 pub const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A suspect is spoken to this often, so that it hears of the suspicion and its answer refutes it.
-/// The protocol itself passes a suspicion on a few times within a second; a suspect whose links
-/// came back later than that would never hear of it, and be given up.
+/// How often a suspect is contacted, so that it learns of the suspicion and refutes it. SWIM itself
+/// gossips a suspicion only a few times within a second. A suspect whose links came back later
+/// would never learn of it, and would be declared down.
 const APPEAL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often rumours are sent by themselves while there are any.
+/// How often pending rumours are sent in messages of their own.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How many members are asked to ping one that does not answer, and how many hear a rumour at a
-/// time.
+/// The number of indirect probes, and of receivers per gossip round.
 const FAN_OUT: usize = 3;
 
 /// How often each rumour is passed on. With 3, one in thirty did not reach all members; with 10,
 /// each did.
 const TRANSMISSIONS: u8 = 10;
 
-/// No process ever lives in a generation beyond this one: what says so is wrong, and following it
-/// would leave no later life.
+/// No real generation exceeds this. A higher one is refused, because adopting it could leave no
+/// room for a later life.
 const GENERATION_MAX: u64 = u64::MAX / 2;
 
-/// Bound of one datagram, in bytes: all members of a large cluster, with the longest names.
+/// The maximum datagram size. It fits all members of a large cluster with the longest names.
 const DATAGRAM_MAX_BYTES: usize = 64 * 1024;
 
-/// How fast failures are found.
+/// The timing of failure detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DetectionSpeed {
     /// One member is probed this often.
     pub probe_interval: Duration,
-    /// A probe without an answer is given to others after this time.
+    /// After this time without a reply, other members are asked to probe.
     pub probe_timeout: Duration,
-    /// A suspect has this long to speak up.
+    /// How long a suspect has to refute the suspicion.
     pub suspicion: Duration,
 }
 
-/// What the cluster says of a member.
+/// The cluster's verdict on a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerState {
     /// It answers.
@@ -84,10 +86,9 @@ pub enum PeerState {
 }
 
 impl PeerState {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Up, Self::Suspect, Self::Down];
 
-    /// As a word.
+    /// Returns the lowercase name.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -105,8 +106,8 @@ impl PeerState {
     }
 }
 
-/// What one member knows of another, told with every message, so that a node hears early what is
-/// said of itself.
+/// The sender's view of the receiver. Every message carries it, so that a node learns early that it
+/// is suspected or that its generation is behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownLife {
     /// The latest generation that is known; 0 for none.
@@ -118,18 +119,15 @@ pub struct KnownLife {
 /// A member's state has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
-    /// The member.
     pub node: NodeId,
-    /// What it was.
     pub from: PeerState,
-    /// What it is.
     pub to: PeerState,
 }
 
-/// What has to be done, and what has happened.
+/// The datagrams to send and the events that occurred.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// To be sent; what cannot be is lost, which is foreseen.
+    /// Datagrams to send. The protocol tolerates their loss.
     pub datagrams: Vec<(NodeId, Bytes)>,
     /// In the order in which they happened.
     pub transitions: Vec<Transition>,
@@ -137,7 +135,7 @@ pub struct Effects {
     pub failed_probes: Vec<NodeId>,
     /// This process is suspected, and refutes it.
     pub refuted: bool,
-    /// This process was given up too early, and began another life.
+    /// This process was wrongly declared down, and began a new life.
     pub renewed: bool,
     /// Rumours that were refused, and why.
     pub refused: Vec<String>,
@@ -146,11 +144,10 @@ pub struct Effects {
 /// The detector.
 pub struct Swim {
     foca: Foca<Life, MemberCodec, StdRng, NoCustomBroadcast>,
-    /// Who belongs to the cluster; what reads rumours looks at it too.
+    /// The cluster's members, shared with the codec.
     members: Rc<RefCell<BTreeSet<NodeId>>>,
     now: Duration,
-    /// What the protocol wants to be reminded of; the number keeps the order of what is due at the
-    /// same time.
+    /// Pending timers by due time. The number orders timers that are due at the same time.
     timers: BTreeMap<(Duration, u64), Timer<Life>>,
     next_timer: u64,
     announce_at: Duration,
@@ -159,8 +156,7 @@ pub struct Swim {
 }
 
 impl Swim {
-    /// Knows of `members`, and that they are down until it hears otherwise. Its time begins at
-    /// zero.
+    /// Returns a detector whose clock starts at zero. All other `members` start as down.
     pub fn new(own: Life, members: BTreeSet<NodeId>, speed: DetectionSpeed, rng: StdRng) -> Self {
         let peers = members.iter().filter(|node| **node != own.node);
         let states = peers.map(|node| (node.clone(), PeerState::Down)).collect();
@@ -177,8 +173,8 @@ impl Swim {
         }
     }
 
-    /// Only these belong to the cluster from now on. New members are down until they are heard of;
-    /// those that are gone are forgotten, and that is no transition.
+    /// Replaces the set of members. New members are down until they are heard from. Removed members
+    /// are forgotten without a transition.
     pub fn follow(&mut self, members: BTreeSet<NodeId>) -> Effects {
         let mut turn = Turn::default();
         let own = self.own().node.clone();
@@ -190,8 +186,8 @@ impl Swim {
         let gone: Vec<_> = known.filter(|known| !members.contains(&known.id().node)).cloned().collect();
         self.members.replace(members);
         for member in gone {
-            // It is told to no other node: they hear of the change from the log of metadata.
-            // Otherwise a member that returns would be called down.
+            // The removal is not gossiped, or a member that returns would be declared down. Other
+            // nodes learn of it from the metadata log.
             let down = Member::new(member.id().clone(), member.incarnation(), State::Down);
             let outcome = self.foca.apply_many(std::iter::once(down), false, &mut turn);
             turn.note(outcome);
@@ -206,12 +202,12 @@ impl Swim {
         self.foca.identity()
     }
 
-    /// What the cluster says of this member; a stranger is down.
+    /// Returns the cluster's verdict on a member. An unknown node is down.
     pub fn state(&self, node: &NodeId) -> PeerState {
         self.states.get(node).copied().unwrap_or(PeerState::Down)
     }
 
-    /// What is known here of a member.
+    /// Returns this node's view of a member.
     pub fn known(&self, node: &NodeId) -> KnownLife {
         let known = self.foca.iter_membership_state().find(|member| member.id().node == *node);
         known.map_or_else(KnownLife::default, |member| KnownLife {
@@ -220,7 +216,7 @@ impl Swim {
         })
     }
 
-    /// Own time goes on.
+    /// Advances own time to `now` and fires the timers that are due.
     pub fn tick(&mut self, now: Duration) -> Effects {
         self.now = self.now.max(now);
         let next_timer = self.timers.first_key_value().map_or(self.announce_at, |((due, _), _)| *due);
@@ -248,7 +244,7 @@ impl Swim {
         self.finish(turn)
     }
 
-    /// A peer can be spoken to, for the first time or again: it shall know of this process at once.
+    /// Announces this process to a peer that has just become reachable.
     pub fn introduce_to(&mut self, node: &NodeId) -> Effects {
         let mut turn = Turn::default();
         if self.states.contains_key(node) {
@@ -257,7 +253,7 @@ impl Swim {
         self.finish(turn)
     }
 
-    /// Takes what a peer has sent, and what it knows of this process. A stranger is not heard.
+    /// Processes a peer's datagrams and its view of this process. Unknown senders are refused.
     pub fn receive(&mut self, from: &NodeId, datagrams: &[Bytes], known: KnownLife) -> Effects {
         let mut turn = Turn::default();
         if !self.states.contains_key(from) {
@@ -277,8 +273,8 @@ impl Swim {
         if known.generation > GENERATION_MAX {
             turn.effects.refused.push(format!("generation {} of {}", known.generation, own.node));
         } else if known.generation > own.generation {
-            // A later life is remembered than this process knows of, as after the loss of a disk:
-            // the others would not believe it.
+            // The peer remembers a later life of this node, as after the loss of a disk. Peers
+            // would ignore this process unless it moves past that generation.
             let later = Life { node: own.node, generation: known.generation.saturating_add(1) };
             let outcome = self.foca.change_identity(later, &mut *turn);
             turn.note(outcome);
@@ -296,7 +292,7 @@ impl Swim {
     }
 
     fn announce_to(&mut self, node: &NodeId, turn: &mut Turn) {
-        // An announcement is taken whatever life it is addressed to.
+        // An announcement is accepted whatever life it is addressed to.
         let anybody = Life { node: node.clone(), generation: 0 };
         let outcome = self.foca.announce(anybody, &mut *turn);
         turn.note(outcome);
@@ -322,7 +318,7 @@ impl Swim {
     }
 }
 
-/// What the protocol asks for while it handles one thing.
+/// Collects the output of `foca` during one call.
 #[derive(Default)]
 struct Turn {
     effects: Effects,
@@ -349,7 +345,7 @@ impl Runtime<Life> for Turn {
     }
 
     fn submit_after(&mut self, timer: Timer<Life>, after: Duration) {
-        // The protocol says so at the end of each probe without an answer, and at no other time.
+        // `foca` sets this timer at the end of each failed probe, and at no other time.
         if let Timer::ChangeSuspectToDown { member_id, .. } = &timer {
             self.effects.failed_probes.push(member_id.node.clone());
         }
@@ -366,7 +362,8 @@ fn config(speed: DetectionSpeed) -> Config {
         num_indirect_probes: fan_out,
         max_transmissions: NonZeroU8::MIN.saturating_add(TRANSMISSIONS - 1),
         suspect_to_down_after: speed.suspicion,
-        // Memory is bounded by the number of members, and a life that is over must stay so.
+        // Keep down members, because an ended life must stay ended. Memory is bounded by the number
+        // of members.
         remove_down_after: None,
         max_packet_size: NonZeroUsize::MIN.saturating_add(DATAGRAM_MAX_BYTES - 1),
         notify_down_members: true,

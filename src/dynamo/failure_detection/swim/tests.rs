@@ -1,5 +1,4 @@
-//! Detectors that speak to each other over a network that loses, delays and cuts, in a time that is
-//! only a number.
+//! Runs detectors in simulated time over a network that loses, delays and partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +23,7 @@ struct World {
     swims: Vec<Option<Swim>>,
     now: Duration,
     rng: StdRng,
-    /// Due, and a number that keeps the order.
+    /// Messages in flight, by due time and sequence number.
     flying: BTreeMap<(Duration, u64), (usize, usize, Bytes, KnownLife)>,
     sent: u64,
     loss: f64,
@@ -33,7 +32,7 @@ struct World {
     stalled: BTreeSet<usize>,
     downs: Vec<(Duration, usize, usize)>,
     failed_probes: usize,
-    /// Strangers may speak, and are refused.
+    /// Whether non-members may send messages, so that refusals are expected.
     has_strangers: bool,
 }
 
@@ -123,7 +122,7 @@ impl World {
 }
 
 impl World {
-    /// A node hears who belongs to the cluster; one that does not run begins to.
+    /// Gives a node the new membership, and starts the node if it is not running.
     fn follow(&mut self, at: usize, members: &BTreeSet<usize>, generation: u64) {
         let names: BTreeSet<NodeId> = members.iter().map(|at| node(*at)).collect();
         let effects = if let Some(swim) = &mut self.swims[at] {
@@ -138,10 +137,10 @@ impl World {
     }
 }
 
-/// Members hear of each change at different times, up to four seconds late; nodes that were removed
-/// go on for a while as if nothing had happened.
+/// Members learn of each change at different times, up to four seconds late. Removed nodes keep
+/// running for a while.
 #[test]
-fn members_come_and_go_and_nobody_who_stays_is_called_down() {
+fn joins_and_leaves_never_mark_a_staying_member_down() {
     const COUNT: usize = 6;
     const STAYING: usize = 3;
     for seed in 0..40 {
@@ -180,11 +179,11 @@ fn members_come_and_go_and_nobody_who_stays_is_called_down() {
 }
 
 #[test]
-fn whoever_is_gone_is_neither_probed_nor_suspected_nor_told_of() {
+fn a_removed_member_is_neither_probed_nor_suspected_nor_reported() {
     let mut world = World::new(3, 5);
     world.run(Duration::from_secs(3));
     world.swims[2] = None;
-    // In the middle of suspecting it.
+    // Stop while the node is suspected.
     world.run(Duration::from_millis(1_600));
     world.has_strangers = true;
     let staying: BTreeSet<usize> = [0, 1].into();
@@ -206,7 +205,7 @@ fn swim(at: usize, count: usize, generation: u64, seed: u64) -> Swim {
 }
 
 #[test]
-fn members_know_each_other_at_once_and_keep_quiet_peace() {
+fn healthy_members_find_each_other_at_once_and_stay_up() {
     let mut world = World::new(5, 1);
     world.run(Duration::from_millis(100));
     assert!(world.all_up());
@@ -248,7 +247,7 @@ fn two_seconds_of_silence_are_refuted() {
 }
 
 #[test]
-fn who_is_reached_by_others_is_not_ejected_by_one_who_does_not_reach_him() {
+fn one_broken_link_does_not_eject_a_member() {
     for seed in 0..50 {
         let mut world = World::new(3, seed);
         world.run(Duration::from_secs(3));
@@ -282,12 +281,12 @@ fn a_member_whose_links_all_flap_stays() {
 }
 
 #[test]
-fn after_a_full_split_all_are_one_again() {
+fn the_cluster_reunites_after_a_full_split() {
     for seed in 0..400 {
         let count = 2 + usize::try_from(seed % 6).unwrap();
         let mut world = World::new(count, seed);
         world.run(Duration::from_secs(3));
-        // Each on its own, or two sides.
+        // Isolate every node, or split the cluster in two.
         let side = |at: usize| if seed % 2 == 0 { at } else { at % 2 };
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
         world.cut = pairs.filter(|(from, to)| side(*from) != side(*to)).collect();
@@ -340,7 +339,7 @@ fn strangers_and_nonsense_are_refused() {
     );
     let mut stranger = swim(5, 9, 1, 8);
     let hello = stranger.introduce_to(&node(0)).datagrams.remove(0).1;
-    // Whether it comes in its own name or in that of a member.
+    // The message is refused whether it arrives under the stranger's name or a member's.
     assert_eq!(members.receive(&node(5), std::slice::from_ref(&hello), KnownLife::default()).refused.len(), 1);
     let effects = members.receive(&node(1), &[hello], KnownLife::default());
     assert_eq!(effects.refused, ["n5 is no member of this cluster"]);

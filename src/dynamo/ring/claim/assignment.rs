@@ -1,9 +1,9 @@
-//! An assignment in the making, and what is wrong with it.
+//! An assignment of slots (partitions) to members during the search, and its cost.
 //!
-//! Each slot has a *price* for each member: what its neighbours have against it, and one for moving
-//! it. A change is good when the prices fall. All choices are made in a fixed order, ties by a hash
-//! of slot and member, which scatters a member's neighbours over all others, so that many stand in
-//! for it.
+//! Each slot has a *price* for each member, made of its clashes with neighbouring slots and the
+//! cost of moving it. A change is good if it lowers the total. All choices are deterministic. Ties
+//! are broken by a hash of slot and member, which varies a member's neighbours, so that many
+//! different nodes act as its fallbacks.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -11,15 +11,15 @@ use super::demands::Demands;
 
 /// The price of a slot that changes its owner.
 pub(super) const MOVE: i64 = 1;
-/// The price of a zone that holds one slot too many of a window: more than moving every slot.
+/// The price of a zone that holds one slot too many in a window. It exceeds moving every slot.
 const ZONE_CLASH: i64 = 1 << 20;
-/// The price of a slot whose owner is not of its lane.
+/// The price of a slot whose owner does not belong to its lane.
 const OFF_LANE: i64 = 1 << 28;
-/// The price of two neighbours that are the same: more than any number of the above.
+/// The price of two neighbours with the same owner. It dominates all other prices.
 const NODE_CLASH: i64 = 1 << 40;
 
-/// Slots and their owners, by number. The [`Demands`] say what may be owned; counts are kept up
-/// with every change.
+/// The owner of each slot, by member number, with running counts per member and zone. The
+/// [`Demands`] define the limits.
 pub(super) struct Assignment<'a> {
     pub(super) demands: &'a Demands,
     before: &'a [Option<usize>],
@@ -32,7 +32,7 @@ pub(super) struct Assignment<'a> {
 }
 
 impl<'a> Assignment<'a> {
-    /// What is left of the owners before: a slot off its lane is vacant.
+    /// Starts from the previous owners. A slot whose owner is off its lane becomes vacant.
     pub(super) fn new(demands: &'a Demands, before: &'a [Option<usize>]) -> Self {
         let mut assignment = Self::vacant(demands, before, 0);
         assignment.keeps = true;
@@ -42,9 +42,9 @@ impl<'a> Assignment<'a> {
         assignment
     }
 
-    /// Nothing is owned, and who did own it does not count until all is.
+    /// Starts with all slots vacant. Previous owners are ignored until all slots are filled.
     ///
-    /// Each attempt chooses otherwise among what is equally good.
+    /// Each `attempt` breaks ties differently.
     pub(super) fn vacant(demands: &'a Demands, before: &'a [Option<usize>], attempt: usize) -> Self {
         Self {
             demands,
@@ -57,8 +57,8 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Each slot goes to a member of its zone: to who had it, if that one may keep it, or to who
-    /// suits it best.
+    /// Gives each slot to a member of its zone in `zones`: the previous owner if it may keep the
+    /// slot, and otherwise the best fit.
     pub(super) fn of_zones(demands: &'a Demands, before: &'a [Option<usize>], zones: &[usize]) -> Self {
         let mut assignment = Self::vacant(demands, before, 0);
         assignment.keeps = true;
@@ -80,22 +80,19 @@ impl<'a> Assignment<'a> {
         assignment
     }
 
-    /// How many slots there are.
     pub(super) fn slots(&self) -> usize {
         self.owners.len()
     }
 
-    /// Who owns the slot now.
     pub(super) fn owner(&self, slot: usize) -> Option<usize> {
         self.owners[slot]
     }
 
-    /// Whether the slot had an owner who is still a member, and has another now.
+    /// Whether the slot was taken from an owner that is still a member.
     pub(super) fn is_taken_from_member(&self, slot: usize) -> bool {
         self.before[slot].is_some() && self.before[slot] != self.owners[slot]
     }
 
-    /// Gives the slot an owner, or none.
     pub(super) fn set(&mut self, slot: usize, owner: Option<usize>) {
         if let Some(old) = std::mem::replace(&mut self.owners[slot], owner) {
             self.counts[old] -= 1;
@@ -107,7 +104,7 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Whether the member, and its zone, may own one slot more; `instead_of` is who would lose it.
+    /// Whether the member and its zone may own one more slot, taken from `instead_of`.
     pub(super) fn has_room(&self, member: usize, instead_of: Option<usize>) -> bool {
         let zone = self.demands.zone_of[member];
         let same_zone = instead_of.is_some_and(|other| self.demands.zone_of[other] == zone);
@@ -120,7 +117,7 @@ impl<'a> Assignment<'a> {
         self.counts[member] > self.demands.share[member].least
     }
 
-    /// Whether the member may own one slot more, whatever its zone may.
+    /// Whether the member may own one more slot, ignoring its zone's limit.
     pub(super) fn can_take(&self, member: usize) -> bool {
         self.counts[member] < self.demands.share[member].most
     }
@@ -140,26 +137,25 @@ impl<'a> Assignment<'a> {
         self.owners.iter().zip(self.before).filter(|(owner, before)| owner != before).count()
     }
 
-    /// How many slots must have another owner than before for the shares alone.
+    /// Returns how many slots must change owner just to meet the shares.
     pub(super) fn moved_least(&self) -> usize {
         self.demands.moved_least(self.before)
     }
 
-    /// What speaks against the member as owner of the slot.
+    /// Returns the cost of giving the slot to the member.
     pub(super) fn price(&self, slot: usize, member: usize) -> i64 {
         let stays = !self.keeps || self.before[slot].is_none_or(|owner| owner == member);
         let in_lane = self.demands.is_in_lane(slot, member);
         self.clash(slot, member) + if stays { 0 } else { MOVE } + if in_lane { 0 } else { OFF_LANE }
     }
 
-    /// What the neighbours of the slot have against the member: its other slots nearby, and its
-    /// zone's.
+    /// Returns the cost of the clashes with nearby slots of the same member or zone.
     pub(super) fn clash(&self, slot: usize, member: usize) -> i64 {
         let reach = self.demands.window - 1;
         let zone = self.demands.zone_of[member];
         let places = self.demands.places[zone];
         let last = self.slots() - 1;
-        // The number of slots is a power of two. A neighbour of another zone is no concern.
+        // The number of slots is a power of two. Neighbours in other zones cannot clash.
         let kin = |slot: usize| self.owners[slot & last].filter(|&owner| self.demands.zone_of[owner] == zone);
         let base = slot + self.slots();
         let mut same = 0;
@@ -184,12 +180,12 @@ impl<'a> Assignment<'a> {
         for (filled, &slot) in vacant.iter().enumerate() {
             let left = (self.slots() - slot).min(vacant.len() - filled);
             let best = (0..self.counts.len()).filter(|&member| self.has_room(member, None)).min_by_key(|&member| {
-                let patience = self.patience(member, left);
+                let wait_allowance = self.wait_allowance(member, left);
                 (
                     self.price(slot, member),
-                    patience.min(0),
+                    wait_allowance.min(0),
                     if self.starts_pattern(slot) { 0 } else { self.breaks_pattern(slot, member) },
-                    patience,
+                    wait_allowance,
                     self.scatter(slot, member),
                 )
             });
@@ -197,20 +193,20 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Whether a new pattern may begin here: with each, others neighbour each other, so that not
-    /// always the same member stands in. The lengths were found by trial: longer ones make standing
-    /// in uneven, shorter ones make a leave move more.
+    /// Whether a new pattern may begin here. Each pattern pairs different neighbours, so that a
+    /// member's fallback varies. The lengths were found by experiment. Longer ones spread the
+    /// fallbacks unevenly, and shorter ones make a leave move more.
     fn starts_pattern(&self, slot: usize) -> bool {
         let window = self.demands.window;
         let rows = if 2 * self.counts.len() > 3 * window { 4 } else { 8 };
         (slot / window).is_multiple_of(rows)
     }
 
-    /// With few members, in how many of the two slots a window away the member does not stand.
+    /// Counts how many of the two slots one window away the member does not own. This applies only
+    /// with few members.
     ///
-    /// A pattern that repeats leaves a vacant slot only N - 1 different neighbours, so that others
-    /// fit in when a member leaves. From 2N members on there is always one that fits, and mixing
-    /// all with all serves better.
+    /// In a repeating pattern a vacant slot has only N - 1 different neighbours, so another member
+    /// fits when one leaves. From 2N members on, one always fits, and mixing is better.
     pub(super) fn breaks_pattern(&self, slot: usize, member: usize) -> usize {
         let window = self.demands.window;
         if self.counts.len() >= 2 * window {
@@ -221,10 +217,10 @@ impl<'a> Assignment<'a> {
         around.into_iter().filter(|at| self.owners[at & last] != Some(member)).count()
     }
 
-    /// How long the member can wait for its next slot with so many left: below zero if it, or its
-    /// zone, needs nearly every place that it can have from here on, and the less it can wait the
-    /// lower.
-    fn patience(&self, member: usize, left: usize) -> i64 {
+    /// Returns how long the member can wait for its next slot, with `left` slots to fill. Lower is
+    /// more urgent. It is negative if the member or its zone needs nearly every remaining slot that
+    /// it can have.
+    fn wait_allowance(&self, member: usize, left: usize) -> i64 {
         let demands = self.demands;
         let (share, zone) = (demands.share[member], demands.zone_of[member]);
         let window = demands.window as i64;
@@ -237,11 +233,11 @@ impl<'a> Assignment<'a> {
         if least_slack <= window {
             return least_slack - (1 << 32);
         }
-        // In rounds: who has the smaller part of its share comes first.
+        // Otherwise the member with the smallest part of its share comes first.
         (self.counts[member] * 1024 / share.most.max(1)) as i64
     }
 
-    /// Moves slots from who has too many to who has too few, until every member has its share.
+    /// Moves slots from members with too many to members with too few, until all have their share.
     pub(super) fn settle(&mut self) {
         for slot in 0..self.slots() {
             if self.owners[slot].is_none() {
@@ -254,7 +250,7 @@ impl<'a> Assignment<'a> {
         self.keeps = true;
     }
 
-    /// A slot that no member had room for while its zone was full.
+    /// Assigns a slot for which no member had room within its zone's limit.
     fn give_to_neediest(&mut self, slot: usize) {
         let neediest = (0..self.counts.len()).min_by_key(|&member| {
             let share = self.demands.share[member];
@@ -263,7 +259,8 @@ impl<'a> Assignment<'a> {
         self.set(slot, neediest);
     }
 
-    /// The best slot to take from a member with too many, for one with too few where there is one.
+    /// Returns the best slot to take from a member with too many, and its taker. Members with too
+    /// few are preferred.
     fn best_settlement(&self) -> Option<(usize, usize)> {
         let members: Vec<usize> = (0..self.counts.len()).collect();
         let is_needy = |&member: &usize| self.counts[member] < self.demands.share[member].least;
@@ -271,7 +268,7 @@ impl<'a> Assignment<'a> {
         self.cheapest_settlement(&needy).or_else(|| self.cheapest_settlement(&members))
     }
 
-    /// Each settlement leaves less too much and less too little, so they come to an end.
+    /// Each settlement reduces an excess or a deficit, so settling terminates.
     fn cheapest_settlement(&self, takers: &[usize]) -> Option<(usize, usize)> {
         (0..self.slots())
             .filter_map(|slot| Some((slot, self.owners[slot]?)))
@@ -291,7 +288,7 @@ impl<'a> Assignment<'a> {
         self.has_too_many(owner, taker) || is_needy && self.can_spare(owner)
     }
 
-    /// Whether the member, or its zone if the taker's is another, has more than it may own.
+    /// Whether the owner has too many slots, or its zone has and the taker is in another zone.
     fn has_too_many(&self, owner: usize, taker: usize) -> bool {
         let demands = self.demands;
         let (zone, other) = (demands.zone_of[owner], demands.zone_of[taker]);
@@ -299,15 +296,14 @@ impl<'a> Assignment<'a> {
         self.counts[owner] > demands.share[owner].most || zone_has && zone != other && self.can_spare(owner)
     }
 
-    /// What all slots have against their neighbours.
+    /// Returns the total cost of all clashes.
     pub(super) fn clashes(&self) -> i64 {
         let owners = self.owners.iter().enumerate();
         owners.filter_map(|(slot, &owner)| Some(self.clash(slot, owner?))).sum()
     }
 
-    /// The owners found.
     pub(super) fn into_owners(self) -> Vec<u16> {
-        // Members are counted by 16 bits (`MAX_MEMBERS`), and after `settle` no slot is vacant.
+        // Member numbers fit in 16 bits (`MAX_MEMBERS`), and after `settle` no slot is vacant.
         self.owners.into_iter().map(|owner| owner.map_or(u16::MAX, |at| at as u16)).collect()
     }
 

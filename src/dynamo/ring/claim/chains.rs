@@ -1,16 +1,15 @@
-//! Chains of hand-overs: slots that change owners together, so that more of them stay where they
-//! were.
+//! Finds chains of hand-overs in which several slots change owners together, so that more slots end
+//! up with their previous owner.
 //!
 //! ```text
-//!   a slot goes home        b has one too many now       c has room for one more, or is x
+//!   a slot returns to b     b has one too many now       c has room for one more, or is x
 //!        x ──► b                   b ──► c                     c ──► (x)
 //! ```
 //!
-//! Members are the nodes of a graph, the cheapest hand-over from one to another is its edge, and a
-//! cycle whose prices sum to less than nothing is a chain worth making (cycle cancelling, as for
-//! flows of least cost). A chain may end where it did not begin if the shares allow it: then it is
-//! a cycle through the zones of both ends and, where they are not the same, through the node that
-//! stands for the whole ring.
+//! Members are the nodes of a graph, and the cheapest hand-over between two members is an edge. A
+//! cycle of negative total price is a chain worth applying (cycle cancelling, as in minimum-cost
+//! flow). A chain may end at another member than it began if the shares allow. The cycle then
+//! closes through the zones of both ends and, if those differ, through a node for the whole ring.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +17,7 @@ use super::assignment::{Assignment, MOVE};
 
 /// How many times the edges are relaxed: about the length of the longest chain that is found.
 const ROUNDS_MAX: usize = 24;
-/// How many prices are asked for over all chains (a quarter of a second at most).
+/// The budget of price evaluations over all chains (a quarter of a second at most).
 const PRICES_MAX: usize = 1 << 23;
 /// How many chains are looked for at least, however large the ring is.
 const CHAINS_MIN: usize = 4;
@@ -28,13 +27,13 @@ const CHAINS_MIN: usize = 4;
 struct Edge {
     from: usize,
     to: usize,
-    /// By how much prices rise.
+    /// The change of the total price.
     rise: i64,
-    /// The slot that is handed over; none on the way to a zone, or to the ring, and from there.
+    /// The slot that is handed over. `None` for edges to or from a zone or the ring.
     slot: Option<usize>,
 }
 
-/// Makes chains until nothing moves that need not, or no chain is found any more.
+/// Applies chains until movement is minimal or no chain is found.
 pub(super) fn shorten(assignment: &mut Assignment<'_>) {
     let prices = assignment.slots() * assignment.demands.zone_of.len();
     let chains_max = (PRICES_MAX / prices).max(CHAINS_MIN);
@@ -44,7 +43,7 @@ pub(super) fn shorten(assignment: &mut Assignment<'_>) {
             return;
         }
         let edges = edges(assignment, &disappointing);
-        let Some(chain) = falling_cycle(&edges, nodes(assignment)) else { return };
+        let Some(chain) = negative_cycle(&edges, nodes(assignment)) else { return };
         match make(assignment, &chain) {
             Ok(()) => disappointing.clear(),
             Err(dearer) => disappointing.extend(dearer),
@@ -52,7 +51,7 @@ pub(super) fn shorten(assignment: &mut Assignment<'_>) {
     }
 }
 
-/// The members, their zones, and the ring.
+/// Returns the number of graph nodes: the members, the zones and the ring.
 fn nodes(assignment: &Assignment<'_>) -> usize {
     assignment.demands.zone_of.len() + assignment.demands.zone_share.len() + 1
 }
@@ -106,8 +105,8 @@ fn handovers(assignment: &Assignment<'_>, disappointing: &BTreeSet<(usize, usize
     cheapest.into_iter().enumerate().filter_map(edge).collect()
 }
 
-/// A cycle whose rises sum to less than nothing (Bellman and Ford, from everywhere at once).
-fn falling_cycle(edges: &[Edge], nodes: usize) -> Option<Vec<Edge>> {
+/// Finds a negative cycle (Bellman-Ford, starting from all nodes at once).
+fn negative_cycle(edges: &[Edge], nodes: usize) -> Option<Vec<Edge>> {
     let mut height = vec![0; nodes];
     let mut came_by: Vec<Option<Edge>> = vec![None; nodes];
     for _ in 0..ROUNDS_MAX {
@@ -129,7 +128,7 @@ fn falling_cycle(edges: &[Edge], nodes: usize) -> Option<Vec<Edge>> {
     None
 }
 
-/// A cycle of the edges by which the nodes were reached, in the order of its hand-overs.
+/// Finds a cycle among the predecessor edges, in the order of its hand-overs.
 fn cycle(came_by: &[Option<Edge>]) -> Option<Vec<Edge>> {
     let mut met_from = vec![usize::MAX; came_by.len()];
     for start in 0..came_by.len() {
@@ -158,8 +157,8 @@ fn cycle(came_by: &[Option<Edge>]) -> Option<Vec<Edge>> {
     None
 }
 
-/// Makes the hand-overs of a chain, or says which of them cost more than was thought, because
-/// others of the chain are near, and makes none.
+/// Applies a chain. If nearby hand-overs interfere so that it gains nothing, it is undone, and the
+/// hand-overs that cost more than estimated are returned.
 fn make(assignment: &mut Assignment<'_>, chain: &[Edge]) -> Result<(), Vec<(usize, usize)>> {
     let mut made = Vec::new();
     let mut dearer = Vec::new();

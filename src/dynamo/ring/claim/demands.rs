@@ -1,4 +1,4 @@
-//! What a ring must look like for these members: shares, spacing and, where the spacing leaves no
+//! The constraints on a ring for these members: shares, spacing and, where the spacing leaves no
 //! choice, lanes.
 //!
 //! ```text
@@ -9,7 +9,7 @@
 use super::shares::{ONE, Share, ZoneLimit, shares};
 use crate::dynamo::ring::{Member, zone_numbers};
 
-/// Whom a slot is for.
+/// Which members may own a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lane {
     /// Any member.
@@ -22,25 +22,24 @@ pub(super) enum Lane {
 
 /// What is demanded of an assignment of slots (partitions) to members (by number).
 pub(super) struct Demands {
-    /// How many neighbouring slots are to have distinct owners; 1 if nothing needs to be kept
-    /// apart.
+    /// How many neighbouring slots must have distinct owners. It is 1 if no spacing applies.
     pub(super) window: usize,
     /// The zone of each member.
     pub(super) zone_of: Vec<usize>,
     /// How many of a window's slots each zone may hold.
     pub(super) places: Vec<usize>,
-    /// What each member may own.
+    /// How many slots each member may own.
     pub(super) share: Vec<Share>,
-    /// What each zone may own.
+    /// How many slots each zone may own.
     pub(super) zone_share: Vec<Share>,
-    /// Whom slot p is for, at p modulo the length; empty if all slots are open.
+    /// The lane of slot p is at p modulo the length. Empty if all slots are open.
     lanes: Vec<Lane>,
-    /// The slots from here to the end of the ring are open: too few for another round of the lanes.
+    /// The slots from here on are open, because they are too few for another round of the lanes.
     lanes_end: usize,
 }
 
 impl Demands {
-    /// The demands of `members` for `n` replicas; `before` is who owned each slot.
+    /// Returns the demands of `members` for `n` replicas. `before` has each slot's previous owner.
     pub(super) fn new(members: &[Member], before: &[Option<usize>], n: usize) -> Self {
         let partitions = before.len();
         let zone_of = zone_numbers(members);
@@ -64,10 +63,10 @@ impl Demands {
         demands
     }
 
-    /// How many of the slots must change their owner for the shares alone, wherever they lie.
+    /// Returns how many slots must change owner just to meet the shares, ignoring spacing.
     ///
-    /// A zone, and each member of it, must grow to its least share and shrink to its greatest. What
-    /// a zone's members must shed comes to what it must gain beside it, and the other way round.
+    /// Each zone and member must grow to its least share and shrink to its greatest. Slots that a
+    /// zone's members must shed add to what the zone must gain, and vice versa.
     pub(super) fn moved_least(&self, before: &[Option<usize>]) -> usize {
         let mut has = vec![0; self.zone_of.len()];
         before.iter().flatten().for_each(|&owner| has[owner] += 1);
@@ -92,7 +91,7 @@ impl Demands {
         !self.lanes.is_empty()
     }
 
-    /// Whether the slot is for the member.
+    /// Whether the slot's lane admits the member.
     pub(super) fn is_in_lane(&self, slot: usize, member: usize) -> bool {
         if self.lanes.is_empty() || slot >= self.lanes_end {
             return true;
@@ -108,7 +107,7 @@ impl Demands {
         }
     }
 
-    /// Gives each lane the column in which most slots are of its members already, the clearest case
+    /// Gives each lane the column in which its members already own the most slots, best match
     /// first.
     fn nearest_order(&self, lanes: Vec<Lane>, before: &[Option<usize>]) -> Vec<Lane> {
         let mut order: Vec<Option<Lane>> = vec![None; lanes.len()];
@@ -150,15 +149,16 @@ fn zone_sizes(zone_of: &[usize]) -> Vec<usize> {
     sizes
 }
 
-/// How many of n neighbours each zone may hold: as few as suffice to seat n (or all members, if
-/// fewer).
+/// Returns how many of n neighbours each zone may hold. It is the lowest limit that still fits n
+/// members, or all members if there are fewer.
 fn places(sizes: &[usize], n: usize) -> Vec<usize> {
     let seats: usize = sizes.iter().sum::<usize>().min(n);
     let seated = |limit: usize| sizes.iter().map(|&size| size.min(limit)).collect::<Vec<_>>();
     (1..=seats).map(seated).find(|places| places.iter().sum::<usize>() >= seats).unwrap_or_else(|| sizes.to_vec())
 }
 
-/// What each zone and its members can bear: all there is, unless `spaced` for so many neighbours.
+/// Returns the capacity of each zone and its members. It is the whole ring, unless `spaced` gives a
+/// number of neighbours to keep apart.
 fn limits(
     members: &[Member],
     zone_of: &[usize],
@@ -194,8 +194,7 @@ fn member_shares(zone_of: &[usize], shares: &[(Share, Vec<Share>)]) -> (Vec<Shar
     (by_member, shares.iter().map(|(zone, _)| *zone).collect())
 }
 
-/// The lanes that each N neighbours must fill if there is no choice between zones (or members),
-/// else none.
+/// Returns the lanes that every N neighbours must fill. Empty if there is a choice of zones.
 fn lanes(zone_of: &[usize], sizes: &[usize], places: &[usize], n: usize) -> Vec<Lane> {
     if places.iter().sum::<usize>() > n {
         return Vec::new();
@@ -209,7 +208,7 @@ fn lanes(zone_of: &[usize], sizes: &[usize], places: &[usize], n: usize) -> Vec<
             lanes.extend(std::iter::repeat_n(Lane::Zone(zone), places));
         }
     }
-    // With fewer members than n the others' places are kept open for those who may join.
+    // With fewer than n members, the remaining lanes stay open for future members.
     lanes.resize(n, Lane::Open);
     lanes
 }

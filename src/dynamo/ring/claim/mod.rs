@@ -1,80 +1,80 @@
-//! Who shall own which partition: the next ring.
+//! Assigns partitions to members, which yields the next ring.
 //!
 //! ```text
 //!  members, weights, zones ──► Demands      how many partitions each member shall own;
-//!                                           what may stand side by side
+//!                                           which owners may be neighbours
 //!  the previous owners ──────► Assignment   vacate ► fill ► settle ► repair ► polish ► shorten
 //!                                           ──► owners of the next ring
 //!                              sequence     where that moves too much, and zones are few:
 //!                                           all zones decided at once
 //! ```
 //!
-//! What is demanded, the first before the second and so on where they conflict:
+//! The goals, in order of priority:
 //!
-//! 1. **Distinct neighbours.** Any N neighbouring partitions, round the end of the ring too, have N
-//!    owners.
-//! 2. **Distinct zones.** Any N neighbours lie in N zones; with fewer zones none holds more of the
+//! 1. **Distinct neighbours.** Any N neighbouring partitions have N different owners, also where
+//!    the ring wraps around.
+//! 2. **Distinct zones.** Any N neighbours lie in N zones. With fewer zones, none holds more of the
 //!    N than an even spread needs (two of three for two zones). A member without a zone is a zone
 //!    of its own.
-//! 3. **Balance.** A member owns its weight's share of Q, rounded down or up. A share that the
-//!    first two cannot bear is cut to what they can (a node: Q/N; a zone: the same times its places
-//!    among N), and the others take the rest by their weights.
-//! 4. **Little movement.** Of the rings that the first three leave, one near the previous ring.
+//! 3. **Balance.** A member owns its weight's share of Q, rounded down or up. A share is capped at
+//!    what the first two goals allow (Q/N for a node, and for a zone Q/N times its places among N).
+//!    The others split the rest by weight.
+//! 4. **Little movement.** Among the rings that meet the first three goals, the claim picks one
+//!    near the previous ring.
 //!
 //! # What is measured
 //!
-//! - **Owners moved**: partitions whose owner changes. The least is what the shares demand,
-//!   wherever partitions lie: every member (and zone) must come up to its share rounded down, and
-//!   down to its share rounded up, and what a member that left owned must go to others. So it is
-//!   the newcomer's share for a join, what the leaver owned for a leave, the sum of the growth of
-//!   shares for a change of weights.
-//! - **Copies moved**: over all partitions, the new primaries that were none before: what goes over
-//!   the network. The least is by how much the stored copies of members grow. With distinct
-//!   neighbours a member stores N copies for each partition that it owns, and one owner that moves
-//!   alone moves N copies; where owners only change places with neighbours fewer move.
-//! - **Balance**: the mean load over the greatest, load being partitions over weight, or over the
-//!   cut share (Dynamo, section 6.2). Whole partitions bound it: a share of q partitions is rounded
-//!   to q + 1 at most, so it is q / (q + 1) or more, and 0.95 from 19 partitions for the least
-//!   share on. With the default of 256 partitions these are 13 nodes of equal weight, with 1024
-//!   they are 53; 30 nodes on 256 have 8.53 / 9 = 0.948.
+//! - **Owners moved**: partitions whose owner changes. The minimum is what the shares demand,
+//!   ignoring spacing. Every member and zone must reach its share, rounded down or up, and the
+//!   partitions of a member that left must go to others. So it is the newcomer's share for a join,
+//!   the leaver's partitions for a leave, and the total growth of shares for a change of weights.
+//! - **Copies moved**: the new primaries of all partitions, which is what crosses the network. The
+//!   minimum is the growth of the members' stored copies. With distinct neighbours a member stores
+//!   N copies per partition that it owns, so one isolated change of owner moves N copies. Swaps
+//!   between neighbours move fewer.
+//! - **Balance**: the mean load divided by the greatest, where load is partitions per weight, or
+//!   per capped share (Dynamo, section 6.2). A share of q partitions is rounded to at most q + 1,
+//!   so the balance is at least q / (q + 1). That is 0.95 once the smallest share has 19
+//!   partitions, which allows 13 nodes of equal weight with the default of 256 partitions, and 53
+//!   with 1024. 30 nodes on 256 have 8.53 / 9 = 0.948.
 //!
 //! # What moves
 //!
-//! Let the *tightness* be the greatest share of a member, or of its zone, over what the spacing
-//! bears (Q/N). After every change in random histories of 200 joins, leaves and changes of weight,
-//! up to 30 nodes, N from 1 to 4:
+//! The *tightness* is the greatest share of a member or zone, divided by what the spacing allows
+//! (Q/N). These figures hold after every change in random histories of 200 joins, leaves and
+//! changes of weight, with up to 30 nodes and N from 1 to 4:
 //!
-//! - No zones, or more zones than replicas: with 2N - 1 zones or members or more and a tightness up
-//!   to 0.6 at most 1.2 times the least, of owners and of copies, or one partition more than the
-//!   least where that is less than five. The mean is 1.01.
-//! - As many zones as replicas: leaves the same, as long as no zone loses its last member; joins
-//!   that found a zone, or come to a small one, moved up to 1.8 times the least. Zones have their
-//!   places, and within one nothing needs to be kept apart.
+//! - No zones, or more zones than replicas: with at least 2N - 1 zones or members and a tightness
+//!   up to 0.6, owners and copies move at most 1.2 times the minimum, or one partition more if the
+//!   minimum is below five. The mean is 1.01.
+//! - As many zones as replicas: the same bound holds for leaves, as long as no zone loses its last
+//!   member. Joins that create a zone, or go to a small one, move up to 1.8 times the minimum. Each
+//!   zone has fixed slots, and needs no spacing within them.
 //!
-//! Beyond, the least that the shares demand cannot always be had, for the spacing demands more (the
-//! tests try *all* rings of an example of each):
+//! In other cases the spacing can demand more movement than the shares do. The tests try *all*
+//! rings for one example of each:
 //!
-//! - **N members left, or N zones.** The pattern is rigid: it repeats every N partitions (but for a
-//!   few where the ring closes, if N does not divide Q), and weights do not count in it. To get
-//!   there from N + 1 moved up to N times the least of owners. With N members every member stores
-//!   everything: copies are exactly the least.
-//! - **N + 1 to 2N - 2 members** (or zones). A vacant partition can have all others as neighbours,
-//!   and then another must move first. Leaves moved up to 1.3 times the least for N = 3 (copies
-//!   1.15; on average 1.08 and 1.03), up to 1.7 for N = 4 (copies 1.2), and more for N = 5.
-//! - **Tightness above 0.6.** The partitions of such a member or zone stand at nearly every N-th
-//!   place, and one more between them pushes others along. Up to 0.85 it was up to 1.8 times the
-//!   least; near 1 they must be every N-th exactly, and nearly all partitions may move at once.
-//!   Keep zones so even that none has more than 0.6 / N of the weight, or have exactly N. Whether
-//!   better rings exist between 0.6 and 1 is not known.
-//! - **Coarse shares.** Where `members * (Q / N) < Q`, rounded down, some neighbours are equal.
-//!   Where a share is less than five partitions one partition is more than a fifth of it; with Q =
-//!   64 it was up to two more.
+//! - **N members left, or N zones.** The pattern repeats every N partitions (except for a few where
+//!   the ring wraps, if N does not divide Q), and weights have no effect on it. Getting there from
+//!   N + 1 moves up to N times the minimum of owners. With N members every member stores
+//!   everything, so the copies moved are exactly the minimum.
+//! - **N + 1 to 2N - 2 members** (or zones). A vacant partition can have all other members as
+//!   neighbours, and then another partition must move first. Leaves move up to 1.3 times the
+//!   minimum for N = 3 (copies 1.15; on average 1.08 and 1.03), up to 1.7 for N = 4 (copies 1.2),
+//!   and more for N = 5.
+//! - **Tightness above 0.6.** Such a member or zone owns nearly every N-th partition, and inserting
+//!   one more shifts the others. Up to 0.85 this moves up to 1.8 times the minimum. Near 1 it must
+//!   own exactly every N-th, and nearly all partitions may move at once. So keep every zone at or
+//!   below 0.6 / N of the weight, or have exactly N zones. It is not known whether better rings
+//!   exist between 0.6 and 1.
+//! - **Coarse shares.** If `members * (Q / N) < Q` in integer division, some neighbours have the
+//!   same owner. If a share is below five partitions, one partition is more than a fifth of it.
+//!   With Q = 64 up to two more than the minimum move.
 //!
-//! With fewer than N members there is nothing to keep apart, and every member is in every walk. The
-//! walk passes over a neighbour that repeats, so even then a preference list holds distinct nodes
-//! and zones.
+//! With fewer than N members no spacing applies, and every member is in every walk. The walk skips
+//! repeated owners, so even then a preference list holds distinct nodes and zones.
 //!
-//! The answer depends on nothing but the arguments, and not on the order of the members.
+//! The result depends only on the arguments, and not on the order of the members.
 
 mod assignment;
 mod chains;
@@ -90,7 +90,7 @@ use assignment::Assignment;
 use demands::Demands;
 pub use movement::Movement;
 
-/// How often to start from nothing where clashes remain near the previous ring.
+/// How many times to start from an empty ring if clashes remain near the previous one.
 const FRESH_ATTEMPTS: usize = 4;
 
 /// Why no ring could be claimed. The previous ring stays in force.
@@ -110,16 +110,14 @@ pub enum ClaimError {
     /// Two members have the same name.
     #[error("the name {id} is given to more than one member")]
     DuplicateMember {
-        /// The name.
         id: NodeId,
     },
-    /// A member that could own nothing; leave it out instead.
+    /// A member has weight 0 and could own nothing. Leave it out instead.
     #[error("the weight of {id} is 0; give at least 1, or leave the member out")]
     ZeroWeight {
-        /// The member.
         id: NodeId,
     },
-    /// The number of partitions is no power of two, or too great.
+    /// The number of partitions is not a power of two, or is too large.
     #[error("a ring has a power of two of partitions, at most {max}, not {partitions}")]
     Partitions {
         /// The number given.
@@ -130,18 +128,17 @@ pub enum ClaimError {
     /// The number of partitions is fixed when the cluster is created.
     #[error("the ring has {previous} partitions and keeps them, {requested} were asked for")]
     PartitionsChanged {
-        /// That of the previous ring.
+        /// The number of partitions of the previous ring.
         previous: u32,
-        /// That asked for.
+        /// The number requested.
         requested: u32,
     },
-    /// No replicas are asked for.
+    /// `n` is 0.
     #[error("a ring is claimed for at least 1 replica")]
     NoReplicas,
     /// The owners found do not make a ring.
     #[error("the claim made no valid ring")]
     Ring {
-        /// What is wrong with them.
         #[from]
         source: RingError,
     },
@@ -162,7 +159,7 @@ pub fn claim(previous: Option<&Ring>, members: &[Member], partitions: u32, n: us
     Ok(Ring::new(epoch, n, members, owners)?)
 }
 
-/// The assignment near the owners before, or one from nothing where that has fewer clashes.
+/// Returns an assignment near the previous owners, or a fresh one if that has fewer clashes.
 fn nearest<'a>(demands: &'a Demands, before: &'a [Option<usize>]) -> Assignment<'a> {
     let mut best = search(Assignment::new(demands, before));
     if demands.is_rigid() {
@@ -227,7 +224,7 @@ fn refuse(previous: Option<&Ring>, sorted: &[Member], partitions: u32, n: usize)
     }
 }
 
-/// Who owned each partition, as an index into the members of now; `None` for who is gone.
+/// Returns each partition's previous owner as an index into `members`, or `None` if it has left.
 fn previous_owners(previous: Option<&Ring>, members: &[Member], partitions: u32) -> Vec<Option<usize>> {
     match previous {
         None => vec![None; partitions as usize],

@@ -1,4 +1,4 @@
-//! What a change of the members moves, beside the least that it has to move.
+//! Measures how much a change of members moves, compared with the minimum.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,21 @@ use super::previous_owners;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::Ring;
 
-/// What moves from one ring to the next. The [module of the claim](super) says how the least is
-/// counted.
+/// The movement from one ring to the next. The [claim module](super) defines the minimum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Movement {
     /// Partitions whose owner changes.
     pub owners: usize,
-    /// The least that the members' shares allow, wherever the partitions lie.
+    /// The minimum that the members' shares allow, ignoring spacing.
     pub owners_least: usize,
-    /// Copies of partitions that a member has to fetch, because it is a primary now and was none.
+    /// Copies that members must fetch because they have become primaries.
     pub copies: usize,
-    /// How many copies members have more than before: the least by which they can come to what they
-    /// have.
+    /// The minimum of `copies`, which is the total growth of the members' stored copies.
     pub copies_least: usize,
 }
 
 impl Movement {
-    /// What moves from `before` to `after`, with the replicas for which the later ring is claimed.
+    /// Returns the movement from `before` to `after`, for the N of `after`.
     ///
     /// Both must have the same number of partitions.
     pub fn between(before: &Ring, after: &Ring) -> Self {
@@ -61,17 +59,16 @@ mod tests {
     use crate::dynamo::ring::claim::shares::Share;
     use crate::dynamo::ring::{Member, PartitionId};
 
-    /// Clusters never grow beyond.
+    /// The maximum cluster size in a history.
     const NODES_MAX: usize = 30;
-    /// Changes of a history.
+    /// The number of changes in a history.
     const CHANGES: usize = 200;
-    /// Up to here the spacing leaves enough choice.
+    /// The highest tightness at which the spacing leaves enough choice.
     const TIGHT: f64 = 0.6;
-    /// From so many partitions for the least share on, whole partitions leave a balance of 95 %: 19
-    /// of 20.
+    /// The smallest share for which rounding still allows a balance of 95 % (19 of 20).
     const SHARE_FOR_95_PERCENT: usize = 19;
 
-    /// What a history is drawn from.
+    /// The parameters of a random history.
     #[derive(Debug, Clone, Copy)]
     struct History {
         seed: u64,
@@ -95,14 +92,14 @@ mod tests {
     }
 
     impl History {
-        /// Comes to the zone with the fewest members.
+        /// Returns a new member in the zone with the fewest members.
         fn newcomer(&self, members: &[Member], number: usize, rng: &mut StdRng) -> Member {
             let name = |zone: usize| format!("zone-{zone}");
             let size = |zone: &usize| members.iter().filter(|member| member.zone == Some(name(*zone))).count();
             member(number, (0..self.zones).min_by_key(size), rng.random_range(1..=self.weight_max))
         }
 
-        /// Makes all changes, and shows each to `check`. Every message names the seed.
+        /// Makes all changes and passes each to `check`, with a description that names the seed.
         fn play(&self, mut check: impl FnMut(&str, Change, &Ring, &Ring)) {
             let rng = &mut StdRng::seed_from_u64(self.seed);
             let mut members = Vec::new();
@@ -140,7 +137,7 @@ mod tests {
         ring.member(id).and_then(|member| member.zone.as_deref()).unwrap_or(id.as_str())
     }
 
-    /// What part of that which the spacing bears the greatest zone, or member, owns.
+    /// Returns the largest zone's or member's partitions, relative to what the spacing allows.
     fn tightness(ring: &Ring) -> f64 {
         let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
         ring.partition_ids().for_each(|partition| *zones.entry(zone_of(ring, ring.owner(partition))).or_default() += 1);
@@ -151,13 +148,13 @@ mod tests {
         Demands::new(ring.members(), &vec![None; ring.partitions() as usize], ring.n())
     }
 
-    /// A fifth over the least, or one partition where that is less.
+    /// Whether `moved` exceeds the minimum by at most a fifth, or by at most `unit`.
     fn is_near(moved: usize, least: usize, unit: usize) -> bool {
         moved * 5 <= least * 6 || moved <= least + unit
     }
 
-    /// No member owns a partition more or less than its share rounded up or down; so it is used to
-    /// 95 % where that is so.
+    /// Asserts that each member owns its share, rounded up or down, and that the balance is at
+    /// least 95 % if the shares are large enough.
     fn assert_balanced(story: &str, ring: &Ring) {
         let shares = demands(ring).share;
         for (owned, share) in owned(ring).into_iter().zip(&shares) {
@@ -207,8 +204,7 @@ mod tests {
         }
     }
 
-    /// No two of a partition's N replicas in one zone, whatever happened; and little moves where no
-    /// zone is tight.
+    /// A partition's replicas always lie in distinct zones, and little moves if no zone is tight.
     #[test]
     fn zones_stay_apart_and_little_moves_where_none_is_near_what_the_spacing_bears() {
         for (seed, n, zones) in [(21, 2, 4), (22, 3, 6), (23, 2, 2), (24, 3, 3)] {
@@ -234,8 +230,7 @@ mod tests {
         }
     }
 
-    /// With N members or fewer each stores everything: owners may have to move, but no copy that
-    /// need not.
+    /// With at most N members each stores everything. Owners may move, but no extra copies do.
     #[test]
     fn where_everybody_stores_everything_only_missing_copies_are_fetched() {
         for n in 2..=5 {
@@ -251,12 +246,12 @@ mod tests {
         }
     }
 
-    /// All rings of few partitions, tried out: the least that moves if shares and spacing are kept.
+    /// An exhaustive search of small rings for the least movement that keeps shares and spacing.
     struct Exhaustive<'a> {
         demands: &'a Demands,
         before: &'a [Option<usize>],
         owners: Vec<usize>,
-        /// The least found; more than all at first.
+        /// The least movement found so far. It starts above the number of slots.
         least: usize,
     }
 
@@ -288,8 +283,8 @@ mod tests {
             }
         }
 
-        /// Whether the last slot differs in zone from those before it, and the last ones of the
-        /// ring from the first.
+        /// Whether the last slot's zone differs from that of its neighbours, including those across
+        /// the end of the ring.
         fn is_apart(&self) -> bool {
             let (length, slots, reach) = (self.owners.len(), self.before.len(), self.demands.window - 1);
             let zone = |slot: usize| self.demands.zone_of[self.owners[slot]];
@@ -312,14 +307,14 @@ mod tests {
         }
     }
 
-    /// One replica needs no spacing: then the least for the shares is the least of all rings.
+    /// One replica needs no spacing, so the minimum for the shares is the minimum of all rings.
     #[test]
     fn the_least_for_the_shares_is_that_of_all_rings_without_spacing() {
         for seed in 0..300 {
             let rng = &mut StdRng::seed_from_u64(seed);
             let members: Vec<Member> =
                 (0..rng.random_range(1..=4)).map(|number| member(number, None, rng.random_range(1..=4))).collect();
-            // One more than there are is a member that has left.
+            // The index `members.len()` stands for a member that has left.
             let before: Vec<Option<usize>> = (0..8)
                 .map(|_| Some(rng.random_range(0..=members.len())).filter(|owner| *owner < members.len()))
                 .collect();
@@ -328,22 +323,21 @@ mod tests {
         }
     }
 
-    /// Where 1.2 times the least for the shares cannot be had, and what the claim does there.
+    /// Cases in which no ring stays within 1.2 times the minimum for the shares. The claim is near
+    /// the best possible ring.
     #[test]
     fn no_ring_moves_less_where_the_spacing_leaves_no_choice() {
         let plain = |numbers: &[usize]| -> Vec<Member> { numbers.iter().map(|&at| member(at, None, 1)).collect() };
         let zoned = |zones: &[usize]| -> Vec<Member> {
             zones.iter().enumerate().map(|(number, &zone)| member(number, Some(zone), 1)).collect()
         };
-        // The owners before, by number; who is there afterwards; N.
+        // Each case has a name, the previous owners, the members afterwards, and N.
         let cases = [
-            // Exactly N members are left (number 2 has gone): every second partition is the same
-            // member's.
+            // Exactly N members are left (number 2 has gone), so their partitions must alternate.
             ("N members", vec![0, 1, 2, 0, 1, 2, 0, 1], plain(&[0, 1]), 2),
             // N + 1 are left (number 4 has gone): each vacant partition has all four as neighbours.
             ("N + 1 members", vec![0, 1, 4, 2, 3, 0, 4, 1, 2, 3, 4, 0, 1, 2, 3, 0], plain(&[0, 1, 2, 3]), 3),
-            // Zone 0 has half of the members and N = 2: it must have every second partition, and
-            // has not.
+            // Zone 0 has half of the members and N = 2, so it must own every second partition.
             ("a zone at its limit", vec![0, 2, 1, 3, 2, 0, 3, 1], zoned(&[0, 0, 1, 2, 0, 3]), 2),
         ];
         for (name, before, members, n) in cases {

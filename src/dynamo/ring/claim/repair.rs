@@ -1,18 +1,17 @@
-//! Local search: exchanges that take away what is wrong with an assignment, at the least movement.
+//! Local search that removes an assignment's clashes with as little movement as possible.
 
 use super::assignment::Assignment;
 
-/// How many slots are compared without finding a new best until the search ends (a quarter of a
-/// second at most).
-const PATIENCE_COMPARISONS: usize = 1 << 20;
+/// The search ends after this many comparisons without a new best (a quarter of a second at most).
+const FRUITLESS_COMPARISONS_MAX: usize = 1 << 20;
 /// How many clashing slots are tried at a step.
 const TRIED_SLOTS: usize = 6;
-/// How many steps a slot rests after it has changed, so that the search does not run in circles.
+/// How many steps a changed slot stays tabu, so that the search does not cycle.
 const REST_STEPS: usize = 10;
-/// How many times to go over the moved slots to take moves back.
+/// The number of passes that try to undo moves.
 const POLISH_ROUNDS: usize = 4;
 
-/// A change of owners that keeps what members may own.
+/// A change of owners that respects the shares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     /// The slot goes to the member.
@@ -26,14 +25,14 @@ enum Change {
 /// clashes.
 pub(super) fn repair(assignment: &mut Assignment<'_>) {
     let slots = assignment.slots();
-    let patience = (PATIENCE_COMPARISONS / TRIED_SLOTS / slots).max(REST_STEPS);
+    let fruitless_steps_max = (FRUITLESS_COMPARISONS_MAX / TRIED_SLOTS / slots).max(REST_STEPS);
     let mut resting_until = vec![0; slots];
     let mut rise = 0;
     let mut best = (rise, owners(assignment));
     let mut best_step = 0;
     for step in 0.. {
         let clashing = clashing(assignment);
-        if clashing.is_empty() || step > best_step + patience {
+        if clashing.is_empty() || step > best_step + fruitless_steps_max {
             break;
         }
         let is_free = |slot: usize| resting_until[slot] <= step;
@@ -54,7 +53,7 @@ pub(super) fn repair(assignment: &mut Assignment<'_>) {
     }
 }
 
-/// Some of the slots: all in turn, as the steps go on.
+/// Returns the slots to try at this step, rotating through `ready`.
 fn tried(ready: &[usize], step: usize) -> impl Iterator<Item = usize> {
     let first = step * TRIED_SLOTS;
     (0..ready.len().min(TRIED_SLOTS)).map(move |at| ready[(first + at) % ready.len()])
@@ -89,7 +88,7 @@ fn clashing(assignment: &Assignment<'_>) -> Vec<usize> {
         .collect()
 }
 
-/// The change of the slot by which prices rise least (fall most), and the rise.
+/// Returns the cheapest change of the slot, and its change of the total price.
 fn best_change(assignment: &mut Assignment<'_>, slot: usize, is_free: impl Fn(usize) -> bool) -> Option<(i64, Change)> {
     let owner = assignment.owner(slot)?;
     let members = assignment.demands.zone_of.len();
@@ -125,8 +124,8 @@ fn near(assignment: &Assignment<'_>, one: usize, other: usize) -> bool {
     apart.min(assignment.slots() - apart) < assignment.demands.window
 }
 
-/// The rise of an exchange between slots that see each other: made one after the other, and taken
-/// back.
+/// Returns the price change of swapping two slots within one window. They affect each other's
+/// price, so the first half of the swap is applied and then undone.
 fn near_swap_rise(assignment: &mut Assignment<'_>, one: usize, other: usize, here: usize, there: usize) -> i64 {
     let mut rise = assignment.price(one, there) - assignment.price(one, here);
     assignment.set(one, Some(there));

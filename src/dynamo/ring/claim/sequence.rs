@@ -6,8 +6,8 @@
 //!  zone now      x  y  w  x  z  y  x  w     state = the last N - 1 zones; step = the next zone
 //! ```
 //!
-//! Exchanges one by one do not get over such a push, for every slot of it alone makes things worse.
-//! Here all slots are decided at once: the cheapest walk through the states, round the ring
+//! Single exchanges cannot make such a shift, because each step alone makes things worse. So this
+//! module decides all slots at once, as the cheapest walk through the states around the ring
 //! (dynamic programming). Each zone has a toll that rises while it gets more than its share and
 //! falls while it gets less (Lagrange multipliers). Members without a zone are zones of their own.
 
@@ -18,21 +18,21 @@ use super::demands::Demands;
 
 /// What it costs that a slot changes its zone. Tolls are of the same scale.
 const MOVE: i64 = 1 << 10;
-/// How many moves a slot more than a zone's share, or less, is worth: near what the spacing bears
-/// one takes dozens.
+/// The cost, in moves, of each slot by which a zone misses its share. Near the spacing limit,
+/// fixing one slot takes dozens of moves.
 const OFF_SHARE: usize = 64;
-/// Of what is equally good each slot likes something else, by less than this.
-const TASTE: u64 = 32;
-/// How many steps are looked at in all, over all walks (a quarter of a second at most).
+/// The bound on the pseudo-random cost that breaks ties.
+const TIE_BREAK_MAX: u64 = 32;
+/// The budget of steps over all walks (a quarter of a second at most).
 const STEPS_MAX: usize = 1 << 26;
 /// With fewer walks the tolls do not settle.
 const WALKS_MIN: usize = 16;
-/// More walks make nothing better.
+/// More walks bring no improvement.
 const WALKS_MAX: usize = 128;
-/// No walk leads here.
-const NOWHERE: i64 = i64::MAX / 2;
+/// The cost of an unreachable state.
+const UNREACHABLE: i64 = i64::MAX / 2;
 
-/// From a state to the next, over the next slot's zone.
+/// A transition between states, labelled with the next slot's zone.
 #[derive(Clone, Copy)]
 struct Step {
     from: usize,
@@ -46,16 +46,16 @@ struct Steps {
     steps: Vec<Step>,
 }
 
-/// What a walk is measured by.
+/// The inputs for the cost of a walk.
 struct Search<'a> {
     demands: &'a Demands,
     zone_before: Vec<Option<usize>>,
-    /// Where all walks begin and end.
+    /// The slot at which all walks begin and end.
     start: usize,
 }
 
-/// The assignment that follows the nearest sequence of zones; none if there are too many to look
-/// at, or nothing to be near to.
+/// Returns the assignment that follows the nearest sequence of zones. Returns `None` if there are
+/// too many states, or no previous ring to be near to.
 pub(super) fn nearest<'a>(demands: &'a Demands, before: &'a [Option<usize>]) -> Option<Assignment<'a>> {
     let steps = Steps::new(demands, STEPS_MAX / WALKS_MIN / before.len())?;
     let zone_before: Vec<_> = before.iter().map(|owner| owner.map(|member| demands.zone_of[member])).collect();
@@ -80,7 +80,7 @@ pub(super) fn nearest<'a>(demands: &'a Demands, before: &'a [Option<usize>]) -> 
 }
 
 impl Search<'_> {
-    /// By how much each zone has more than its share, or, below 0, less.
+    /// Returns each zone's excess over its share, which is negative for a deficit.
     fn off_share(&self, walk: &[usize]) -> Vec<i64> {
         let mut has = vec![0; self.demands.places.len()];
         walk.iter().for_each(|&zone| has[zone] += 1);
@@ -97,14 +97,14 @@ impl Search<'_> {
         self.zone_before[(self.start + walked) & (slots - 1)] != Some(zone)
     }
 
-    /// What is off its share moves later, and much with it.
+    /// Slots off their share are penalized, because correcting them later moves many others.
     fn cost(&self, walk: &[usize]) -> usize {
         let moved = walk.iter().enumerate().filter(|&(walked, &zone)| self.moves(walked, zone)).count();
         moved + off_cost(&self.off_share(walk))
     }
 
-    /// The best walk that follows one until both are in the same state, then another, if it is
-    /// better than the first.
+    /// Splices `best` with another walk at a common state. Returns the cheapest splice, if it beats
+    /// `best`.
     fn best_splice(&self, best: &[usize], walks: &[Vec<usize>]) -> Option<Vec<usize>> {
         let splices = walks.iter().flat_map(|walk| [(best, &walk[..]), (&walk[..], best)]);
         let found = splices.filter_map(|(head, tail)| Some((self.best_cut(head, tail)?, head, tail)));
@@ -112,7 +112,7 @@ impl Search<'_> {
         (cost < self.cost(best)).then(|| [&head[..cut], &tail[cut..]].concat())
     }
 
-    /// Where to go from one walk to the other, and what it costs.
+    /// Returns the cost and position of the best cut from `head` to `tail`.
     fn best_cut(&self, head: &[usize], tail: &[usize]) -> Option<(usize, usize)> {
         let mut has = vec![0; self.demands.places.len()];
         tail.iter().for_each(|&zone| has[zone] += 1);
@@ -141,7 +141,7 @@ fn off_cost(off: &[i64]) -> usize {
 }
 
 impl Steps {
-    /// None if there are more than `most` of them, or no spacing to keep.
+    /// Returns `None` if there are more than `most` states or steps, or no spacing to keep.
     fn new(demands: &Demands, most: usize) -> Option<Self> {
         let (zones, window) = (demands.places.len(), demands.window);
         if window < 2 || zones.checked_pow(window as u32 - 1).is_none_or(|states| states > most) {
@@ -167,8 +167,8 @@ impl Steps {
         (steps.len() <= most).then_some(Self { states, steps })
     }
 
-    /// The first slot behind one of the states, and that state: the walk begins there and comes
-    /// back to it.
+    /// Returns the first slot that follows a valid state, and that state. Walks begin and end
+    /// there.
     fn start(&self, zone_before: &[Option<usize>]) -> Option<(usize, usize)> {
         let length = self.states.first()?.len();
         (length..zone_before.len()).find_map(|slot| {
@@ -180,19 +180,19 @@ impl Steps {
     /// The zones of the cheapest walk once round the ring and back to the state.
     fn cheapest(&self, search: &Search<'_>, tolls: &[i64], state: usize) -> Option<Vec<usize>> {
         let slots = search.zone_before.len();
-        let mut cost = vec![NOWHERE; self.states.len()];
+        let mut cost = vec![UNREACHABLE; self.states.len()];
         cost[state] = 0;
         let mut came_by = vec![usize::MAX; slots * self.states.len()];
         let mut price = vec![0; tolls.len()];
         for walked in 0..slots {
             for (zone, price) in price.iter_mut().enumerate() {
-                *price = tolls[zone] + if search.moves(walked, zone) { MOVE } else { 0 } + taste(walked, zone);
+                *price = tolls[zone] + if search.moves(walked, zone) { MOVE } else { 0 } + tie_break(walked, zone);
             }
-            let mut next = vec![NOWHERE; self.states.len()];
+            let mut next = vec![UNREACHABLE; self.states.len()];
             let came_by = &mut came_by[walked * self.states.len()..][..self.states.len()];
             for (at, step) in self.steps.iter().enumerate() {
                 let sum = cost[step.from].saturating_add(price[step.zone]);
-                if cost[step.from] < NOWHERE && sum < next[step.to] {
+                if cost[step.from] < UNREACHABLE && sum < next[step.to] {
                     next[step.to] = sum;
                     came_by[step.to] = at;
                 }
@@ -210,6 +210,6 @@ impl Steps {
     }
 }
 
-fn taste(walked: usize, zone: usize) -> i64 {
-    (xxh3_64(&[walked, zone].map(|part| (part as u64).to_le_bytes()).concat()) % TASTE) as i64
+fn tie_break(walked: usize, zone: usize) -> i64 {
+    (xxh3_64(&[walked, zone].map(|part| (part as u64).to_le_bytes()).concat()) % TIE_BREAK_MAX) as i64
 }

@@ -1,4 +1,4 @@
-//! How many partitions each member shall own: its weight's share, as far as the spacing bears it.
+//! Computes how many partitions each member should own: its weight's share, capped by the spacing.
 
 use std::ops::Range;
 
@@ -7,8 +7,8 @@ pub(super) const ONE: u128 = 1 << 20;
 /// The scale of the water level: partitions per unit of weight.
 const LEVEL_SCALE: u128 = 1 << 52;
 
-/// What one member may own: its exact share lies between the two, which differ by at most one
-/// partition.
+/// How many partitions a member may own. The bounds differ by at most one, and enclose its exact
+/// share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Share {
     /// The share rounded down.
@@ -17,20 +17,19 @@ pub(super) struct Share {
     pub(super) most: usize,
 }
 
-/// A zone and what it can bear, as volumes.
+/// A zone and its capacity, as volumes.
 pub(super) struct ZoneLimit {
     /// The weights of its members.
     pub(super) weights: Vec<u32>,
-    /// What one of its members can bear.
+    /// The capacity of one member.
     pub(super) per_member: u128,
-    /// What the zone can bear in all.
+    /// The capacity of the whole zone.
     pub(super) in_all: u128,
 }
 
 /// The share of each zone and, within it, of each member, for `partitions` partitions.
 ///
-/// Water poured into vessels that are joined: every member rises with its weight until it, or its
-/// zone, is full.
+/// This is water-filling. Every member's share rises with its weight until it or its zone is full.
 pub(super) fn shares(zones: &[ZoneLimit], partitions: usize) -> Vec<(Share, Vec<Share>)> {
     let wanted = partitions as u128 * ONE;
     let level = lowest_level(wanted, |level| zones.iter().map(|zone| zone_volume(zone, level)).sum());
@@ -57,11 +56,10 @@ fn zone_volume(zone: &ZoneLimit, level: u128) -> u128 {
     members_volume(zone, level).min(zone.in_all)
 }
 
-/// The lowest level at which the vessels hold what is wanted, or the highest there is if they
-/// cannot.
+/// Returns the lowest level that holds `wanted`, or the highest level if none does.
 fn lowest_level(wanted: u128, volume_at: impl Fn(u128) -> u128) -> u128 {
-    // A weight of 1 and 2^17 partitions need no more; with the greatest weight the product stays
-    // within 128 bits.
+    // This range suffices for a weight of 1 and 2^17 partitions. With the greatest weight the
+    // product still fits in 128 bits.
     let mut levels: Range<u128> = 0..LEVEL_SCALE << 17;
     while levels.start < levels.end {
         let middle = (levels.start + levels.end) / 2;
@@ -74,7 +72,8 @@ fn lowest_level(wanted: u128, volume_at: impl Fn(u128) -> u128) -> u128 {
     levels.start
 }
 
-/// Rounds down and up; what is next to a whole is whole, for the level is not exact.
+/// Rounds down and up. A volume very near a whole number counts as that number, because the level
+/// is not exact.
 ///
 /// The slack is so small that even for [`MAX_MEMBERS`](crate::dynamo::ring::MAX_MEMBERS) it adds up
 /// to less than one.
@@ -120,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_share_is_rounded_to_both_sides() {
+    fn a_fractional_share_is_rounded_down_and_up() {
         let thirds = [zone(&[7], 9, 9), zone(&[7], 9, 9), zone(&[7], 9, 9)];
         for (share, _) in shares(&thirds, 8) {
             assert_eq!(share, Share { least: 2, most: 3 });

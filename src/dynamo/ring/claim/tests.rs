@@ -52,7 +52,7 @@ fn zone_of<'a>(ring: &'a Ring, id: &'a NodeId) -> &'a str {
     ring.member(id).unwrap().zone.as_deref().unwrap_or(id.as_str())
 }
 
-/// Where a window begins in which a name occurs more than `times`.
+/// Returns the starts of the windows in which a name occurs more than `times`.
 fn crowded(windows: &[(u32, Vec<&str>)], times: usize) -> Vec<u32> {
     let is_crowded = |window: &[&str]| {
         let mut counts = BTreeMap::new();
@@ -75,7 +75,7 @@ fn touches_seam(from: u32, ring: &Ring, n: usize) -> bool {
     from + n as u32 > ring.partitions() - ring.partitions() % n as u32
 }
 
-/// Exact shares by weight where none may be over `most`: computed another way than by the claim.
+/// Returns the exact shares by weight, capped at `most`, computed independently of the claim.
 fn exact_shares(members: &[Member], partitions: usize, most: f64) -> Vec<f64> {
     let mut full = BTreeSet::new();
     loop {
@@ -232,8 +232,8 @@ proptest! {
         prop_assert_eq!((ring.epoch(), again.epoch()), (1, 2));
     }
 
-    /// Measured over such histories: joins at most 1.00 times the least, leaves to 2N - 1 members
-    /// or more 1.05.
+    /// Measured on such histories, joins move at most 1.00 times the minimum. Leaves that keep at
+    /// least 2N - 1 members move 1.05 times.
     #[test]
     fn joins_and_leaves_move_little_more_than_they_must(
         n in 2..5_usize,
@@ -283,7 +283,7 @@ proptest! {
 }
 
 #[test]
-fn whoever_leaves_a_new_ring_moves_at_most_a_fifth_more_than_it_owned() {
+fn a_leave_from_a_new_ring_moves_at_most_a_fifth_more_than_the_member_owned() {
     let clusters = [(3, 5..=10), (5, 9..=12), (2, 4..=6)];
     for (n, count) in clusters.into_iter().flat_map(|(n, counts)| counts.map(move |s| (n, s))) {
         let ring = claim(None, &equals(count), 256, n).unwrap();
@@ -346,7 +346,7 @@ fn growing_from_one_member_moves_only_to_the_newcomer() {
 }
 
 #[test]
-fn what_is_no_cluster_is_refused() {
+fn invalid_arguments_are_refused() {
     let ring = claim(None, &equals(2), 8, 3).unwrap();
     let id = NodeId::new("node-000").unwrap();
     let twice = [equals(1), equals(1)].concat();
