@@ -1,4 +1,4 @@
-//! The admin REPL to a node: what is the state of things?
+//! Requests from the admin program for the state of a node and its cluster.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -6,33 +6,33 @@ use serde::{Deserialize, Serialize};
 use super::hints::HintsPending;
 use crate::dynamo::node_id::NodeId;
 
-/// One screen about the node and the cluster as it sees it.
+/// Requests an overview of the node, and of the cluster as the node sees it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Status, AdminError>")]
 pub struct DescribeStatus;
 
-/// Why an admin request got no answer. Nothing was changed.
+/// Why an admin request failed. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum AdminError {
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
-    /// The node has so many open backups, restores, exports and imports that it begins no other.
+    /// The node has reached its limit of open backups, restores, exports and imports.
     #[error("the node has {limit} open backups, restores, exports and imports: try again when one has ended")]
     TooManyTasks {
         /// The most tasks that a node keeps open.
         limit: usize,
     },
-    /// The folder or bucket does not tell which backups it has.
+    /// The backups in the folder or bucket cannot be listed.
     #[error("the backups cannot be read: {reason}")]
     BackupsUnreadable {
-        /// What the disk or the server has said.
+        /// The error from the disk or the server.
         reason: String,
     },
 }
 
-/// Begins each of a node's warnings about backups and archives. The admin program shows those of
-/// all members, because one node may do that work for the whole cluster.
+/// The prefix of every warning about backups and archives. The admin program shows these warnings
+/// from all members, because one node may do that work for the whole cluster.
 pub const BACKUP_WARNING: &str = "backups on ";
 
 /// The answer to [`DescribeStatus`].
@@ -54,7 +54,7 @@ pub struct Status {
     pub reachable: u32,
     /// N, R and W as configured.
     pub quorum: [u8; 3],
-    /// N, R and W as they are in a cluster with this many members.
+    /// N, R and W, adjusted to the number of members.
     pub effective_quorum: [u8; 3],
     /// Whether fallbacks may stand in.
     pub sloppy: bool,
@@ -64,7 +64,7 @@ pub struct Status {
     pub disk_used_bytes: u64,
     /// Bytes left on the device.
     pub disk_free_bytes: u64,
-    /// Whether writes are refused for want of space.
+    /// Whether writes are refused for lack of disk space.
     pub read_only: bool,
     /// Hints that this node keeps for others.
     pub hints: Vec<HintsPending>,
@@ -72,7 +72,7 @@ pub struct Status {
     pub warnings: Vec<String>,
 }
 
-/// The members and what they own.
+/// Requests the members and their shares of the ring.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<NodeRow>, AdminError>")]
 pub struct DescribeNodes;
@@ -80,27 +80,25 @@ pub struct DescribeNodes;
 /// One member, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeRow {
-    /// Its name.
     pub name: NodeId,
-    /// Its bridge address.
     pub address: String,
-    /// `up`, `suspect` or `down`, as the cluster says; instead of `up` also `joining` or `leaving`.
+    /// `up`, `suspect` or `down`, by the cluster's failure detection. `joining` or `leaving` may
+    /// replace `up`.
     pub state: String,
-    /// Its zone, if it has one.
     pub zone: Option<String>,
-    /// Its weight.
     pub weight: u32,
     /// How many partitions it owns.
     pub partitions: u32,
-    /// That share of the ring, in percent.
+    /// Its share of the ring, in percent.
     pub share_percent: f64,
-    /// Whether it is the node that answers.
+    /// Whether this member is the node that replies.
     pub this_node: bool,
-    /// Whether the node that answers can reach it: it is not down, and all links to it work.
+    /// Whether the replying node can reach the member, which requires that it is not down and that
+    /// all links to it work.
     pub reachable: bool,
 }
 
-/// Who owns which partition.
+/// Requests the owner of each partition.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<RingDescription, AdminError>")]
 pub struct DescribeRing;
@@ -112,48 +110,46 @@ pub struct RingDescription {
     pub epoch: u64,
     /// The owner of each partition, by partition.
     pub owners: Vec<NodeId>,
-    /// The mean load over the greatest (1 is perfect), by partitions and weight.
+    /// The mean load divided by the greatest load, from partition counts and weights. 1 is perfect.
     pub balance: f64,
 }
 
-/// What waits for other nodes, and why it waits.
+/// Requests the hints that this node keeps for others, and why they are not delivered yet.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<HintsRow>, AdminError>")]
 pub struct DescribeHints;
 
-/// What waits for one node.
+/// The pending hints for one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsRow {
-    /// Whom, how many, how large.
     pub pending: HintsPending,
-    /// The age of the oldest, in seconds.
+    /// The age of the oldest hint, in seconds.
     pub oldest_s: u64,
-    /// Why they are still here.
     pub state: HintState,
-    /// How many have been settled per second lately.
+    /// The recent rate of settled hints, per second.
     pub per_s: u64,
-    /// When the last will be gone at that speed, in seconds; `None` while nothing moves.
+    /// The estimated seconds until all hints are settled. `None` while there is no progress.
     pub eta_s: Option<u64>,
-    /// Partitions of which the node misses writes that no hint will bring.
+    /// The number of partitions in which the target has missed writes that no hint covers.
     pub dirty_ranges: u32,
 }
 
-/// Why hints are still here.
+/// Why the hints for a node are still pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HintState {
-    /// The node cannot be reached.
+    /// The target cannot be reached.
     TargetDown,
-    /// They are being handed over.
+    /// The hints are being delivered.
     HandingOver,
-    /// They are being handed over, and more slowly because requests take longer than before.
+    /// The hints are being delivered at a reduced rate, because request latency has risen.
     Throttled,
-    /// The node can be reached, and has not taken all: they are tried again.
+    /// The target is reachable but has not accepted all hints. Delivery is retried.
     Failing,
-    /// None is here; the node misses writes of which no hint was kept.
+    /// No hint is pending, but the target has missed writes for which no hint was kept.
     OnlyDirty,
 }
 
-/// The metrics, as Prometheus scrapes them.
+/// Requests the metrics in the text format that Prometheus scrapes.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<String, AdminError>")]
 pub struct ReadMetrics;

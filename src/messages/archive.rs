@@ -1,12 +1,12 @@
-//! Archives: each node logs what it stores of a table, and one node takes the logs to the place for
-//! backups.
+//! Archives, for point-in-time recovery. Each node logs the changes that it stores for a table, and
+//! one node copies these logs to the backup location.
 //!
 //! ```text
-//!  ReadChanges      node to node: the next entries of your log
-//!  ForgetChanges    node to node: these are in the archive
-//!  FindArchive      node to node: is this archive in your place for backups?
-//!  ConfirmLogging   BackupManager to this node's shards: do you log for this archive?
-//!  ListArchives     an operator: which times can be restored?
+//!  ReadChanges      node to node: read the next entries of the change log
+//!  ForgetChanges    node to node: delete entries that have been archived
+//!  FindArchive      node to node: check whether the backup location has an archive
+//!  ConfirmLogging   BackupManager to local shards: confirm that changes are being logged
+//!  ListArchives     operator: list the times that can be restored
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,46 +26,42 @@ use crate::item::{TableId, TableSchema};
 /// A record as a node stored it at some time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedChange {
-    /// When, in ms since the Unix epoch.
+    /// When the record was stored, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// Its key.
     pub key: RecordKey,
-    /// All that the node knew of it then.
+    /// The node's complete copy of the record at that time.
     pub siblings: Siblings,
 }
 
 impl LoggedChange {
-    /// What it takes in memory, about.
+    /// Returns the approximate size in memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
         size_of::<Self>() + self.key.as_bytes().len() + self.siblings.payload_bytes()
     }
 }
 
-/// The next entries of the log for an archive, oldest first.
+/// Reads the next entries of the change log for an archive, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ChangePage, ChangeLogError>")]
 pub struct ReadChanges {
-    /// The archive.
     pub archive: u64,
-    /// Its table.
     pub table: TableId,
-    /// Only what comes after this entry.
+    /// Start after this entry.
     pub after: Option<Bytes>,
 }
 
-/// Some entries of a node's log.
+/// A page of a node's change log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangePage {
-    /// What they say.
     pub changes: Vec<LoggedChange>,
-    /// Their names, in order.
+    /// The keys of the log entries, in order.
     pub entries: Vec<Bytes>,
-    /// Changes are missing among them, because the log was full or is damaged.
+    /// Changes are missing from this page, because the log was full or is damaged.
     pub has_gap: bool,
-    /// The log goes on with changes of this time or later; `None`: it ends here.
+    /// The log continues with changes from this time or later. `None` at the end of the log.
     pub more_from_ms: Option<u64>,
-    /// The last segment for which the node has forgotten entries.
+    /// The last segment for which the node has deleted log entries.
     pub last_segment: u64,
     /// The members that the node knows.
     pub members: Vec<NodeId>,
@@ -75,52 +71,49 @@ pub struct ChangePage {
     pub is_unfilled: bool,
 }
 
-/// Delete these entries of the log.
+/// Deletes archived entries from the change log.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), ChangeLogError>")]
 pub struct ForgetChanges {
-    /// The archive.
     pub archive: u64,
-    /// The segment that holds them.
+    /// The segment that holds the entries.
     pub segment: u64,
-    /// Their names.
+    /// The keys of the log entries.
     pub entries: Vec<Bytes>,
 }
 
-/// Asks whether the node's place for backups has an archive. An error means that it cannot tell.
+/// Checks whether the node's backup location has an archive. An error means that this is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ArchivePresence, ChangeLogError>")]
 pub struct FindArchive {
-    /// The id of the archive.
     pub archive: u64,
 }
 
 /// The answer to [`FindArchive`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ArchivePresence {
-    /// The place has a segment of the archive that can be read.
+    /// The location has a readable segment of the archive.
     Present,
-    /// The place has none, and could take a new archive.
+    /// The location has no such segment, and could take a new archive.
     Missing,
-    /// The node has no place for backups.
+    /// The node has no backup location.
     NoLocation,
 }
 
-/// Does the shard log for this archive? It answers once all that it has not logged can be read.
+/// Checks whether the shard logs changes for this archive. The shard replies once all writes that
+/// it has not logged are readable.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct ConfirmLogging(pub u64);
 
-/// Why a node does not show its log.
+/// Why a request about a node's change log failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ChangeLogError {
-    /// It has not heard of the archive yet, or has heard of its end.
+    /// The node does not know the archive yet, or knows that it has ended.
     #[error("it does not log the changes of this table")]
     NotLogging,
-    /// Its storage has failed.
     #[error("{reason}")]
     Storage {
-        /// What the engine said.
         reason: String,
     },
     /// The node was not reached.
@@ -128,31 +121,31 @@ pub enum ChangeLogError {
     Link(#[from] LinkError),
 }
 
-/// Which archives does this node's place for backups hold? The answer has the oldest first, or says
-/// why the place cannot be read.
+/// Lists the archives in this node's backup location, oldest first. The inner error says why the
+/// location cannot be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Result<Vec<ArchiveSummary>, String>, AdminError>")]
 pub struct ListArchives {
-    /// Only those of tables with this name, in one cluster. `TABLE@UUID` names another cluster.
+    /// List only the archives of tables with this name, in one cluster. `TABLE@UUID` selects
+    /// another cluster.
     pub table: Option<String>,
-    /// Try for some seconds to bring them up to this time first.
+    /// First try, for a few seconds, to bring the archives up to this time.
     pub up_to_ms: Option<u64>,
 }
 
-/// Which archives were written by other clusters? The answer maps their ids to the clusters' UUIDs.
+/// Lists the archives that other clusters wrote, as a map from archive id to cluster UUID.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<BTreeMap<u64, String>, AdminError>")]
 pub struct ListForeignArchives;
 
-/// An archive, in a few numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveSummary {
-    /// Its table, as it was last.
+    /// The latest schema of the archived table.
     pub table: TableSchema,
     /// The table is in this cluster, and its changes go into this archive.
     pub is_on: bool,
     /// The times that can be restored, each span from its first ms to its last. The newest is last.
     pub spans: Vec<[u64; 2]>,
-    /// What holds it up.
+    /// The problem that stalls archiving, if any.
     pub problem: Option<String>,
 }

@@ -1,21 +1,21 @@
-//! Backups: an operator has one taken or restored by a node, and that node has all members keep one
-//! instant.
+//! Backups. An operator asks one node to take or restore a backup. To take one, that node has all
+//! members take a snapshot at the same instant.
 //!
 //! ```text
-//!  PauseWrites          node to node: begin no write, and delete nothing, until I say so
-//!  HoldInstant          node to node: keep all that you store as it is now
-//!  ResumeWrites         node to node: go on. Have you stood still until now?
-//!  ReadHeld             node to node: the next records of what you have kept
-//!  ReadBase             node to node: the next records that you store, for the base of an archive
-//!  ReleaseHeld          node to node: keep it no longer
-//!  ReadBackupWork       node to node: which tasks of yours are not over?
-//!  DeleteNothing        BackupManager to this node's shards: until told otherwise
-//!  StartBackupTask      an operator: take a backup, check it, restore it, delete it
-//!  DescribeBackupTask   an operator: how far is that?
-//!  ListBackups          an operator: which are there?
-//!  ListForeignBackups   an operator: which of them belong to other clusters?
-//!  ShareBackupFolder    node to node: has the cluster written to this folder before?
-//!  ShowBackup           this node's HTTP API: what is in it?
+//!  PauseWrites          node to node: start no write and delete nothing until resumed
+//!  HoldInstant          node to node: take a snapshot
+//!  ResumeWrites         node to node: resume, and report whether the pause lasted until now
+//!  ReadHeld             node to node: read the next records of the snapshot
+//!  ReadBase             node to node: read the next current records, for the base of an archive
+//!  ReleaseHeld          node to node: drop the snapshot
+//!  ReadBackupWork       node to node: list the unfinished tasks
+//!  DeleteNothing        BackupManager to local shards: suspend or resume deletions
+//!  StartBackupTask      operator: take, verify, restore or delete a backup
+//!  DescribeBackupTask   operator: report the progress of a task
+//!  ListBackups          operator: list the backups
+//!  ListForeignBackups   operator: list the backups of other clusters
+//!  ShareBackupFolder    node to node: check whether the cluster has written to a folder
+//!  ShowBackup           local HTTP API: describe the contents of a backup
 //! ```
 
 use std::collections::BTreeMap;
@@ -35,87 +35,83 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{TableSchema, TableSettings};
 
-// The names that released versions have.
+// These aliases keep the names of released versions working.
 #[doc(hidden)]
 pub use {PauseWrites as StandStill, ResumeWrites as GoOn};
 
-/// Begin no write of a client, and delete nothing that is stored. It ends by itself if nothing is
-/// heard of the asker.
+/// Stops the node from starting client writes and from deleting stored data. The pause ends by
+/// itself if the sender goes silent.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), HeldError>")]
 pub struct PauseWrites {
-    /// Names the instant.
+    /// Identifies the snapshot.
     pub number: u64,
 }
 
-/// Keep all that is stored as it is now.
+/// Takes a snapshot of everything that the node stores.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), HeldError>")]
 pub struct HoldInstant {
-    /// Names the instant.
+    /// Identifies the snapshot.
     pub number: u64,
 }
 
-/// Go on. The answer says whether this node has stood still until now.
+/// Ends the pause. The reply says whether the node was still paused.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<bool, LinkError>")]
 pub struct ResumeWrites {
-    /// Names the instant.
+    /// Identifies the snapshot.
     pub number: u64,
 }
 
-/// The next records of a partition as they were at the instant, with what was kept of them for
-/// other nodes.
+/// Reads the next records of a partition from a snapshot, hints included.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<HeldSlice, HeldError>")]
 pub struct ReadHeld {
-    /// Names the instant.
+    /// Identifies the snapshot.
     pub number: u64,
-    /// The partition.
     pub partition: PartitionId,
-    /// Only records of the table that is stored under this name; `None`: of all.
+    /// Read only the table with this storage name. `None` reads all tables.
     pub table: Option<String>,
-    /// Only what comes after this record.
+    /// Start after this record.
     pub after: Option<RecordKey>,
 }
 
-/// The next records of a partition as they are now, hints included. A node that answers logs every
-/// change that the answer lacks.
+/// Reads the next current records of a partition, hints included. A node that replies guarantees to
+/// log every change that is missing from the reply.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<HeldSlice, ChangeLogError>")]
 pub struct ReadBase {
-    /// The archive.
     pub archive: u64,
-    /// The partition.
     pub partition: PartitionId,
-    /// The name that the table is stored under.
+    /// The table's storage name.
     pub table: String,
-    /// Only what comes after this record.
+    /// Start after this record.
     pub after: Option<RecordKey>,
 }
 
-/// Keep the instant no longer.
+/// Drops a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), LinkError>")]
 pub struct ReleaseHeld {
-    /// Names the instant.
+    /// Identifies the snapshot.
     pub number: u64,
 }
 
-/// Delete no record and no hint from now on, or as before. Answered once the deletions that were on
-/// their way are on the disk, or were refused.
+/// Suspends (`true`) or resumes (`false`) the deletion of records and hints. The shard replies once
+/// the deletions in flight are on disk or have been refused.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), CollectError>")]
 pub struct DeleteNothing(pub bool);
 
-/// Some records as they were at an instant.
+/// A page of records from a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HeldSlice {
-    /// In the order of their keys.
+    /// The records, in key order.
     pub records: Vec<(RecordKey, Siblings)>,
-    /// Records that are there and cannot be read.
+    /// Records that exist but cannot be read.
     pub damaged: Vec<RecordKey>,
-    /// The slice covers the keys up to and including this one; `None`: to the end.
+    /// The last key that the slice covers. `None` if it reaches the end.
     pub covers_up_to: Option<RecordKey>,
     /// The node has lost its disk and has not fetched this partition again, so records may be
     /// missing.
@@ -123,22 +119,21 @@ pub struct HeldSlice {
     pub is_unfilled: bool,
 }
 
-/// Why a node has not kept an instant, or does not show it.
+/// Why a node cannot take or read a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum HeldError {
-    /// It stands still for another backup.
+    /// The node is paused for another backup.
     #[error("another backup is being begun")]
     Busy,
-    /// It has gone on by itself, because it heard nothing.
+    /// The pause has timed out, and the node has resumed writes.
     #[error("the members did not all stand still in time")]
     GoneOn,
-    /// It keeps this instant no longer: it was started anew.
+    /// The snapshot is lost because the node has restarted.
     #[error("it does not keep the instant any more: it was started anew")]
     Gone,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]
     Unreadable {
-        /// What the engine said.
         reason: String,
     },
     /// The node was not reached.
@@ -146,113 +141,101 @@ pub enum HeldError {
     Link(#[from] LinkError),
 }
 
-/// What is to be done with a backup.
+/// A long-running operation on backups or archives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupTask {
-    /// Take one.
+    /// Takes a backup.
     Create {
-        /// What it is called.
         name: String,
-        /// Only these tables; none: all.
+        /// The tables to back up. Empty means all.
         tables: Vec<String>,
-        /// What a client calls it, where that is not a name; mostly nothing.
+        /// The client's name for the backup, if that is not valid as `name`. Usually empty.
         #[serde(default)]
         title: String,
     },
-    /// Read all of it, and compare every hash and count.
+    /// Reads a whole backup and checks every hash and count.
     Verify {
-        /// What it is called.
         name: String,
     },
-    /// Bring its tables back.
+    /// Restores the tables of a backup.
     Restore {
-        /// What it is called.
         name: String,
-        /// Only these tables, each with the name that it gets; none: all, with the names that they
-        /// had.
+        /// The tables to restore, each with its new name. Empty means all tables, under their
+        /// original names.
         tables: Vec<[String; 2]>,
-        /// What its only table is besides its keys; `None`: what it was.
+        /// The settings for the restored table, if there is only one. `None` keeps its settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         settings: Option<Box<TableSettings>>,
     },
-    /// Delete it.
+    /// Deletes a backup.
     Delete {
-        /// What it is called.
         name: String,
     },
-    /// Archive the changes of a table, or no more.
+    /// Starts or stops archiving the changes of a table.
     Archive {
-        /// The table.
         table: String,
-        /// For how many days they are kept; `None`: no more are archived.
+        /// The retention period, in days. `None` stops archiving.
         days: Option<u16>,
     },
-    /// Read all of a table's archive, and compare every hash.
+    /// Reads a table's whole archive and checks every hash.
     VerifyArchive {
-        /// The table.
         table: String,
     },
-    /// Bring a table back from its archive.
+    /// Restores a table from its archive (point-in-time recovery).
     RestoreTime {
-        /// The table.
         table: String,
-        /// As it was then, in ms since the Unix epoch; `None`: as late as can be.
+        /// The time to restore, in ms since the Unix epoch. `None` means the latest possible.
         at_ms: Option<u64>,
         /// The name of the new table.
         target: String,
-        /// What that is besides its keys; `None`: what the table was last.
+        /// The settings of the new table. `None` uses the latest settings of the source.
         settings: Option<Box<TableSettings>>,
     },
-    /// Carry out an export or an import.
+    /// Runs an export or an import.
     Transfer {
-        /// Names it.
         id: u64,
     },
-    /// Goes on with a restore or an import that was interrupted. Nodes begin this by themselves.
+    /// Resumes an interrupted restore or import. Nodes start this task by themselves.
     Resume {
-        /// The id in the records of its tables.
+        /// The id of the restore, as the schemas of its tables record it.
         restore: u64,
     },
-    /// Take a backup that needs no file of an earlier one.
+    /// Takes a backup that needs no file of an earlier one.
     CreateFull {
-        /// The name of the backup.
         name: String,
-        /// Only these tables; none: all.
+        /// The tables to back up. Empty means all.
         tables: Vec<String>,
     },
 }
 
-/// Which tasks have you begun that are not over? The answer has their numbers, too.
+/// Lists the node's unfinished tasks, each with its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<(u64, BackupTask)>, LinkError>")]
 pub struct ReadBackupWork;
 
-/// Begin with this. The answer comes at once.
+/// Starts a task. The reply does not wait for the task to finish.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), AdminError>")]
 pub struct StartBackupTask {
-    /// Names the task. The same number again begins nothing.
+    /// Identifies the task. Repeating a number starts no second task.
     pub number: u64,
-    /// What is to be done.
     pub task: BackupTask,
 }
 
-/// How far is the task of this number?
+/// Requests the progress of the task with this number.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<BackupProgress>, AdminError>")]
 pub struct DescribeBackupTask {
-    /// Names the task.
     pub number: u64,
 }
 
-/// How far a task is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupProgress {
-    /// Items that are done.
+    /// The number of items processed so far.
     pub items: u64,
-    /// How much is done, in percent; `None`: it cannot be said.
+    /// The progress in percent, if it is known.
     pub percent: Option<u8>,
-    /// It is over: with what it was about, or with why it failed.
+    /// Set once the task has ended, to a summary or to the reason for the failure.
     pub ended: Option<Result<BackupSummary, String>>,
     /// The kind of the failure in `ended`. Released nodes do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -269,17 +252,17 @@ pub enum FailureKind {
     BackupNotFound,
     /// The cluster or the backup has no table of that name.
     TableNotFound,
-    /// The table has no archive that holds any time.
+    /// The table has no archive with a restorable time.
     ArchiveNotFound,
-    /// The archive does not hold the time that was asked for.
+    /// The archive does not cover the requested time.
     TimeNotArchived,
     /// Another backup has that name.
     BackupInUse,
-    /// A table has the name that a new one was to get.
+    /// The name of the table to create is taken.
     TableExists,
     /// Another task or a client is working on the table.
     TableInUse,
-    /// The cluster takes no more tables or tasks.
+    /// The cluster has reached its limit of tables or tasks.
     LimitExceeded,
     /// The folder or the bucket cannot be used now, so its contents are unknown.
     LocationUnavailable,
@@ -291,78 +274,69 @@ pub enum FailureKind {
     Internal,
 }
 
-/// A backup, in a few numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSummary {
-    /// What it is called.
     pub name: String,
-    /// Its instant, in ms since the Unix epoch.
+    /// The time of the snapshot, in ms since the Unix epoch.
     pub taken_at_ms: u64,
     /// Its tables, each with the number of its items.
     pub tables: Vec<(String, u64)>,
-    /// Bytes of all files that it needs.
+    /// The size of all files that the backup needs, in bytes.
     pub bytes: u64,
-    /// Of these, bytes that were written for it.
+    /// The part of `bytes` that was written for this backup.
     pub new_bytes: u64,
-    /// What is wrong with it, as far as it was looked at.
+    /// The problems found in the parts that were checked.
     pub problems: Vec<String>,
-    /// What a client calls it; mostly nothing.
+    /// The client's name for the backup. Usually empty.
     #[serde(default)]
     pub title: String,
-    /// Tables that it lacks, because they were being restored.
+    /// Tables that the backup omits because they were being restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
 }
 
-/// What is in a backup of this node?
+/// Requests the contents of a backup in this node's backup location.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Option<ShownBackup>, AdminError>")]
 pub struct ShowBackup {
-    /// What it is called.
     pub name: String,
 }
 
-/// A backup, with its tables as they were.
+/// A backup, with the schemas that its tables had when it was taken.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ShownBackup {
-    /// In a few numbers.
     pub summary: BackupSummary,
-    /// In the order of the summary.
+    /// The schemas, in the order of `summary.tables`.
     pub tables: Vec<TableSchema>,
     /// Another cluster has taken the backup.
     pub is_foreign: bool,
 }
 
-/// Where questions about backups go on this node.
+/// The local recipients of requests about backups.
 #[derive(Clone)]
 pub struct BackupRecipients {
-    /// This node has a place for backups.
+    /// Whether this node has a backup location.
     pub is_ready: bool,
-    /// Begins a task.
     pub start: Recipient<StartBackupTask>,
-    /// Says how far a task is.
     pub describe: Recipient<DescribeBackupTask>,
-    /// Lists the backups.
     pub list: Recipient<ListBackups>,
-    /// Shows a backup.
     pub show: Recipient<ShowBackup>,
-    /// Lists the archives.
     pub archives: Recipient<ListArchives>,
     /// Begins and shows exports and imports.
     pub transfers: Recipient<AskTransfers>,
 }
 
-/// Which backups are there?
+/// Lists the backups in this node's backup location.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<BackupSummary>, AdminError>")]
 pub struct ListBackups;
 
-/// Which backups were taken by other clusters? The answer maps their names to the clusters' UUIDs.
+/// Lists the backups that other clusters took, as a map from backup name to cluster UUID.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<BTreeMap<String, String>, AdminError>")]
 pub struct ListForeignBackups;
 
-/// Do you know that the cluster has written to the folder with this path?
+/// Checks whether the receiver knows that the cluster has written to the folder at this path.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<bool, LinkError>")]
 pub struct ShareBackupFolder {
@@ -373,8 +347,8 @@ pub struct ShareBackupFolder {
 }
 
 impl HeldSlice {
-    /// What several copies of the same stretch know together, as far as all of them have looked,
-    /// and at most about `max_bytes` of it.
+    /// Merges slices that several replicas read from the same start. The result ends where the
+    /// shortest slice ends, and holds at most about `max_bytes`.
     #[must_use]
     pub fn joined(slices: Vec<Self>, max_bytes: usize) -> Self {
         let mut covers_up_to = slices.iter().filter_map(|slice| slice.covers_up_to.clone()).min();
@@ -386,7 +360,7 @@ impl HeldSlice {
                 records.entry(key).or_default().merge(&siblings);
             }
         }
-        // What one copy cannot say another one does.
+        // A record counts as damaged only if no replica could read it.
         damaged.retain(|key| !records.contains_key(key));
         let is_covered = |key: &RecordKey, up_to: &Option<RecordKey>| up_to.as_ref().is_none_or(|last| key <= last);
         let (mut bytes, mut taken) = (0, Vec::with_capacity(records.len()));
@@ -406,7 +380,7 @@ impl HeldSlice {
     }
 }
 
-/// The beginning of all storage keys of a partition, or of one table in it.
+/// Returns the common prefix of the storage keys of a partition, or of one table in it.
 #[must_use]
 pub fn held_prefix(partition: PartitionId, table: Option<&str>) -> Bytes {
     match table {
@@ -438,9 +412,9 @@ mod tests {
     }
 
     proptest! {
-        /// Slice by slice, all records come, each once and with all that any copy knows.
+        /// Paging yields every record exactly once, merged from all copies.
         #[test]
-        fn copies_are_gone_through_together(
+        fn paging_through_joined_slices_merges_all_copies(
             copies in prop::collection::vec(prop::collection::btree_map(0..20_u8, 1..4_u64, 0..12), 1..4),
             page in 1..5_usize,
             max_bytes in 1..40_usize,

@@ -1,4 +1,4 @@
-//! Which partitions should have other owners, so that nodes bear load by their weights?
+//! Rebalancing: reassigns partitions so that each node's load matches its weight.
 //!
 //! ```text
 //!  operator ── Rebalance ──▶ LoadBalancer ── DescribeLoad ──▶ LoadMonitor
@@ -13,18 +13,17 @@ use super::metadata::ChangeError;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 
-/// Look which owners should exchange partitions now.
+/// Computes which owners should exchange partitions now.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Rebalancing, RebalanceError>")]
 pub struct Rebalance {
-    /// And stage that, if it helps. Nothing moves before it is committed.
+    /// Also stage the exchange, if it helps. No partition moves before it is committed.
     pub stage: bool,
 }
 
 /// The answer to [`Rebalance`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rebalancing {
-    /// What is to be done.
     pub verdict: Verdict,
     /// Every member, by name.
     pub nodes: Vec<BorneLoad>,
@@ -32,49 +31,47 @@ pub struct Rebalancing {
     pub partitions: u32,
     /// How many copies of partitions have to be fetched.
     pub copies: u32,
-    /// Partitions that are more than a node should bear by themselves: no ring balances these.
+    /// Partitions that each exceed a node's fair load by themselves. No ring can balance them.
     pub too_hot: Vec<PartitionId>,
 }
 
-/// What is to be done about the balance.
+/// The conclusion of a [`Rebalance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// Nothing: so little is asked of the cluster that chance decides who is out of balance.
+    /// Nothing to do, because the load is so low that any imbalance is noise.
     Idle,
-    /// Nothing: every node is inside the band.
+    /// Nothing to do, because every node is inside the tolerated band.
     Balanced,
-    /// Nothing: no exchange of owners brings a node that is outside noticeably nearer.
+    /// No exchange of owners brings a node noticeably closer to the band.
     Stuck,
-    /// An exchange of owners helps, and was not to be staged.
+    /// An exchange of owners would help, but the request did not ask to stage it.
     Helps,
     /// An exchange of owners helps, and is staged.
     Staged,
 }
 
-/// What a node bears over what its weight would have it bear: 1 is just that.
+/// A node's load divided by its fair load for its weight. 1 is perfect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BorneLoad {
-    /// The node.
     pub node: NodeId,
-    /// As it is measured.
+    /// The measured ratio.
     pub measured: f64,
-    /// As it would be if each copy of a partition were asked for alike: what placement decides
-    /// about.
+    /// The ratio if all copies of a partition got equal load. Placement optimizes this number.
     pub before: f64,
-    /// The same with the new owners.
+    /// Like `before`, but with the new owners.
     pub after: f64,
 }
 
-/// Why that is not known, or was not staged.
+/// Why no exchange was computed or staged.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum RebalanceError {
-    /// What is asked of these nodes is not known. Nothing was changed.
+    /// The load of some nodes is unknown. Nothing was changed.
     #[error("no answer from {}: what they bear is not known, and nothing is staged", names(nodes))]
     Silent {
-        /// Who did not answer.
+        /// The nodes that did not reply.
         nodes: Vec<NodeId>,
     },
-    /// It was not agreed on, or is not known to be.
+    /// The change of the metadata failed, or its outcome is unknown.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }

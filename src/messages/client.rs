@@ -1,4 +1,5 @@
-//! A client, or the admin REPL, to the coordinator: put, get, delete, scan, where.
+//! Requests from a client or the admin program to a coordinator: put, get, delete, scan, query and
+//! where.
 
 use actix::Message;
 use bytes::Bytes;
@@ -17,18 +18,18 @@ use crate::dynamo::versions::context::{Context, ContextError};
 use crate::dynamo::versions::siblings::{Siblings, Version, Versions};
 use crate::item::{TableBinding, TableSchema};
 
-/// Write an item. Its key attributes say which.
+/// Writes an item under the key that its key attributes form.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<PutReply, PutError>")]
 pub struct Put {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
     /// The item, as `Item::to_bytes` encodes it.
     pub item: Bytes,
-    /// What the client has seen of this key; none: nothing, so what is there stays beside it (on an
-    /// `lww` table: is replaced).
+    /// The versions of this key that the client has seen. With `None`, existing versions stay as
+    /// siblings, except on an `lww` table, where they are replaced.
     pub context: Option<Context>,
     /// Hide the item after this many milliseconds.
     pub ttl_ms: Option<u64>,
@@ -38,18 +39,18 @@ pub struct Put {
     pub timeout_ms: Option<u32>,
 }
 
-/// Delete an item: write a tombstone that supersedes what the context has seen.
+/// Deletes an item by writing a tombstone that supersedes the versions in the context.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<PutReply, PutError>")]
 pub struct Delete {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
     /// The key, as `Key::to_bytes` encodes it.
     pub key: Bytes,
-    /// What the client has seen; none: whatever R replicas hold at the time is read first and
-    /// deleted.
+    /// The versions that the client has seen. With `None`, the coordinator first reads R replicas
+    /// and deletes the versions that they hold.
     pub context: Option<Context>,
     /// Acknowledgements to wait for, instead of the table's W.
     pub w: Option<u8>,
@@ -57,36 +58,36 @@ pub struct Delete {
     pub timeout_ms: Option<u32>,
 }
 
-/// W replicas hold the write.
+/// The reply to a put or delete that W replicas have stored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PutReply {
-    /// For the next write of this key by the same client. It covers this write and what its context
-    /// covered; siblings that the client has not read stay beside its next write.
+    /// The context for this client's next write of the key. It covers this write and the context
+    /// that came with it. Siblings that the client has not read will survive its next write.
     pub context: Context,
-    /// How many visible versions the key holds now, this one included: more than one are siblings
-    /// to be merged.
+    /// The number of visible versions that the key now has, this one included. More than one means
+    /// that there are siblings to merge.
     pub siblings: u32,
 }
 
-/// Why a put or delete did not succeed, and what became of it.
+/// Why a put or delete failed, and whether anything was written.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum PutError {
     /// No such table. Nothing was written.
     #[error("{}", no_such_table(table))]
     NoSuchTable {
-        /// The name asked for.
+        /// The requested table name.
         table: String,
     },
     /// The item or the key is not valid. Nothing was written.
     #[error("{reason}")]
     InvalidItem {
-        /// What is wrong with it, and the limit.
+        /// The rule or limit that was violated.
         reason: String,
     },
     /// The key attributes are missing, of the wrong type, or too long. Nothing was written.
     #[error("{reason}")]
     InvalidKey {
-        /// What is wrong with it, and the limit.
+        /// The rule or limit that was violated.
         reason: String,
     },
     /// The context cannot be used. Nothing was written.
@@ -101,27 +102,27 @@ pub enum PutError {
     /// The key has too many siblings, or too large ones. Nothing was written.
     #[error(transparent)]
     Refused(CoordinateWriteError),
-    /// A delete without a context reads first, and that failed. Nothing was written.
+    /// A delete without a context must read first, and that read failed. Nothing was written.
     #[error("what is to be deleted could not be read: {0}")]
     CannotReadFirst(GetError),
     /// Fewer than W replicas acknowledged by the deadline. The write may survive on those that did
-    /// and may yet reach the others: read before you write again.
+    /// and may yet reach the others, so read before you write again.
     #[error("quorum not reached: {needed} acknowledgements needed, {got} came{}; {outcome}", reasons(*needed, *got, failures))]
     QuorumNotReached {
-        /// W.
+        /// The number of acknowledgements required (W).
         needed: u32,
-        /// Durable acknowledgements that count.
+        /// The number of durable acknowledgements that counted toward W.
         got: u32,
-        /// Who did not acknowledge, and why.
+        /// The replicas that did not acknowledge, each with the reason.
         failures: Vec<ReplicaFailure>,
-        /// What became of the write.
+        /// Whether the write may have been applied.
         outcome: WriteOutcome,
     },
-    /// It was decided in a ring that is no longer the newest one. Nothing was written: decide
-    /// again.
+    /// The write was decided under an outdated ring. Nothing was written, and the write must be
+    /// decided again.
     #[error("the ring has moved on since the write was decided; nothing was written")]
     RingMoved,
-    /// The table does not have all its items yet, so it is not served. Nothing was written.
+    /// The table is being restored and serves no requests yet. Nothing was written.
     #[error("{}", restoring(table))]
     Restoring {
         /// The name of the table.
@@ -129,22 +130,22 @@ pub enum PutError {
     },
 }
 
-/// What became of a write that was not acknowledged by W replicas.
+/// The outcome of a write that fewer than W replicas acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum WriteOutcome {
-    /// No replica holds it, and none will.
+    /// No replica holds the write, and none will.
     #[error("nothing was written")]
     NotApplied,
-    /// Some replicas may hold it, and it may yet reach the others.
+    /// Some replicas may hold the write, and it may yet reach the others.
     #[error("the write may survive on fewer replicas than that")]
     Unknown,
 }
 
-/// Read an item.
+/// Reads an item.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<GetReply, GetError>")]
 pub struct Get {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
@@ -156,12 +157,12 @@ pub struct Get {
     pub timeout_ms: Option<u32>,
 }
 
-/// What R replicas know together.
+/// The merged replies of R replicas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GetReply {
-    /// The visible versions; more than one are siblings; none: there is no such item.
+    /// The visible versions. Several are siblings, and none means that the item does not exist.
     pub versions: Versions,
-    /// For the next write of this key.
+    /// The context to pass with the next write of this key.
     pub context: Context,
 }
 
@@ -171,13 +172,13 @@ pub enum GetError {
     /// No such table.
     #[error("{}", no_such_table(table))]
     NoSuchTable {
-        /// The name asked for.
+        /// The requested table name.
         table: String,
     },
     /// The key is not valid for the table.
     #[error("{reason}")]
     InvalidKey {
-        /// What is wrong with it, and the limit.
+        /// The rule or limit that was violated.
         reason: String,
     },
     /// R is out of range.
@@ -186,26 +187,26 @@ pub enum GetError {
     /// A limit was reached before any work was done.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// What is stored cannot be decoded, although it is as it was written.
+    /// The stored item cannot be decoded, although its bytes are as they were written.
     #[error("the stored item is damaged on all replicas that answered")]
     Damaged,
-    /// It could not be read now, for another reason than that replicas did not answer.
+    /// The item cannot be read now, for a reason other than missing replies.
     #[error("{reason}")]
     Unavailable {
-        /// What is in the way.
+        /// The cause of the failure.
         reason: String,
     },
     /// Fewer than R replicas answered by the deadline.
     #[error("quorum not reached: {needed} answers needed, {got} came{}", reasons(*needed, *got, failures))]
     QuorumNotReached {
-        /// R.
+        /// The number of replies required (R).
         needed: u32,
-        /// Answers.
+        /// The number of replies received.
         got: u32,
-        /// Who did not answer, and why.
+        /// The replicas that did not reply, each with the reason.
         failures: Vec<ReplicaFailure>,
     },
-    /// The table does not have all its items yet, so it is not served. Nothing was read.
+    /// The table is being restored and serves no requests yet. Nothing was read.
     #[error("{}", restoring(table))]
     Restoring {
         /// The name of the table.
@@ -213,20 +214,20 @@ pub enum GetError {
     },
 }
 
-/// The next slice of a table, partition by partition, in an order that stays the same while the
-/// ring does.
+/// Reads the next slice of a table, partition by partition. The order is stable as long as the ring
+/// is.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ScanReply, GetError>")]
 pub struct Scan {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
-    /// Where the last slice ended; none: from the start.
+    /// Where the previous slice ended. `None` starts at the beginning.
     pub cursor: Option<ScanCursor>,
-    /// The first partition that is no part of the scan; none: to the end of the ring.
+    /// Stop before this partition. `None` scans to the end of the ring.
     pub until: Option<PartitionId>,
-    /// At most about this many items.
+    /// The approximate maximum number of items.
     pub limit: u32,
     /// Replicas to ask, instead of the table's R.
     pub r: Option<u8>,
@@ -234,37 +235,37 @@ pub struct Scan {
     pub timeout_ms: Option<u32>,
 }
 
-/// A place in a scan.
+/// A position in a scan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanCursor {
-    /// The partition to go on with.
+    /// The partition in which the scan continues.
     pub partition: PartitionId,
-    /// The last key seen in it.
+    /// The last key seen in that partition.
     pub after: Option<RecordKey>,
 }
 
-/// A slice of a table: only keys with a visible version.
+/// A slice of a table. It has only keys with a visible version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScanReply {
     /// Each key's visible versions, in key order within a partition.
     pub items: Vec<Vec<Version>>,
-    /// Where to go on; none: that was all.
+    /// Where the next slice starts. `None` if the scan is complete.
     pub next: Option<ScanCursor>,
 }
 
-/// The items of one partition key, in the order of their sort keys.
+/// Reads the items of one partition key, in the order of their sort keys.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<QueryReply, GetError>")]
 pub struct Query {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
     /// The partition key, as `Key::partition_bytes` encodes it.
     pub partition_key: Bytes,
-    /// Which of its items. The prefix begins with the partition key.
+    /// The range of keys to read. Its prefix begins with the partition key.
     pub range: KeyRange,
-    /// At most about this many items.
+    /// The approximate maximum number of items.
     pub limit: u32,
     /// Replicas to ask, instead of the table's R.
     pub r: Option<u8>,
@@ -272,20 +273,20 @@ pub struct Query {
     pub timeout_ms: Option<u32>,
 }
 
-/// Items of one partition key: only those with a visible version.
+/// A page of the items of one partition key. It has only items with a visible version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QueryReply {
-    /// Each item's visible versions, in the order that was asked for.
+    /// Each item's visible versions, in the requested order.
     pub items: Vec<Vec<Version>>,
-    /// The key after which to go on, for [`KeyRange::after`]; none: that was all.
+    /// The key to pass to [`KeyRange::after`] for the next page. `None` on the last page.
     pub next: Option<Bytes>,
 }
 
-/// Who is responsible for a key, and what does each of them hold?
+/// Finds the replicas of a key, and the copy that each of them holds.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<WhereReply, GetError>")]
 pub struct Where {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
@@ -293,61 +294,62 @@ pub struct Where {
     pub key: Bytes,
 }
 
-/// A key's place in the cluster.
+/// The location of a key in the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WhereReply {
-    /// The partition it falls into.
+    /// The partition that the key belongs to.
     pub partition: PartitionId,
     /// The primaries in order, and fallbacks that stand in for them now or hold a hint.
     pub replicas: Vec<WhereReplica>,
 }
 
-/// One replica's part in [`WhereReply`].
+/// One replica in a [`WhereReply`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WhereReplica {
-    /// The node.
+    /// The name of the replica's node.
     pub node: NodeId,
-    /// Its part for this key.
+    /// Whether the node is a primary or a fallback for this key.
     pub role: Role,
-    /// What it answered.
+    /// The replica's copy, or the error from reading it.
     pub holds: Result<Siblings, ReadReplicaError>,
 }
 
-/// Which tables are there?
+/// Lists the schemas of all tables.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<TableSchema>, super::admin::AdminError>")]
 pub struct ListTables;
 
-/// One replica that did not do its part.
+/// A replica that failed to serve a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaFailure {
-    /// The node.
+    /// The name of the replica's node.
     pub node: NodeId,
-    /// What it answered, or that it did not.
+    /// Why the replica failed.
     pub reason: FailureReason,
 }
 
-/// What a replica answered instead of doing its part.
+/// Why a replica failed to serve a request.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum FailureReason {
-    /// It is not reachable and has no stand-in.
+    /// The replica is unreachable and has no fallback.
     #[error("down")]
     Down,
-    /// It did not answer by the deadline.
+    /// The replica did not reply by the deadline.
     #[error("no answer in time")]
     NoAnswer,
-    /// It did not mint.
+    /// The replica could not mint a dot for the write.
     #[error(transparent)]
     Coordinate(CoordinateWriteError),
-    /// It did not acknowledge.
+    /// The replica did not acknowledge the write.
     #[error(transparent)]
     Write(WriteReplicaError),
-    /// It could not read.
+    /// The replica could not read its copy.
     #[error(transparent)]
     Read(ReadReplicaError),
 }
 
-/// Behind the numbers. Where fewer are left than are needed, none of them is asked.
+/// Formats the failures for the end of a quorum error. If fewer replicas are up than the quorum
+/// needs, the coordinator contacts none of them, and the text says so.
 fn reasons(needed: u32, got: u32, failures: &[ReplicaFailure]) -> String {
     let mut list: Vec<String> =
         failures.iter().map(|failure| format!("{}: {}", failure.node, failure.reason)).collect();
@@ -370,7 +372,7 @@ fn restoring(table: &str) -> String {
     format!("the table `{table}` is being restored, and is not served until it has all its items")
 }
 
-/// Why a request reaches no table.
+/// Why no table serves a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TableRefusal {
     /// No table has this name or binding.
@@ -423,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_were_not_asked_are_not_said_to_have_failed() {
+    fn a_quorum_error_does_not_blame_replicas_that_were_not_contacted() {
         assert_eq!(
             error(0, &[("c", FailureReason::Down)]),
             "quorum not reached: 3 answers needed, 0 came (c: down; the others were not asked, because they are too few)"
@@ -434,8 +436,8 @@ mod tests {
     }
 }
 
-/// A [`Get`] for which only the item's own replicas count. A stand-in holds just the writes that it
-/// has taken, so it would answer that an older item does not exist.
+/// A [`Get`] for which only the item's primaries count. A fallback holds only the writes that it
+/// has received, so it would report an older item as missing.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<GetReply, GetError>")]
 pub struct GetFromPrimaries(pub Get);

@@ -1,5 +1,5 @@
-//! Who belongs to the cluster, who can be reached, and who owns what: from `Peer` to `RingManager`
-//! to all other actors.
+//! Membership, reachability and ownership. These messages flow from `Peer` to `RingManager`, and
+//! from there to all other actors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::item::{TableBinding, TableId, TableSchema};
 pub use crate::metadata::MemberAddress;
 use crate::metadata::{Enrolled, Metadata};
 
-/// What makes a cluster this cluster and no other. Fixed when it is founded.
+/// The identity of a cluster, which is fixed when the cluster is founded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterIdentity {
     /// Drawn at random by the founder.
@@ -30,37 +30,35 @@ pub struct ClusterIdentity {
 /// its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundedCluster {
-    /// Which cluster.
     pub identity: ClusterIdentity,
-    /// Who belongs to it, by name.
+    /// The members, by name.
     pub members: Vec<MemberAddress>,
     /// Q, the number of partitions.
     pub partitions: u32,
-    /// The owner of each partition, as a place in `members`.
+    /// The owner of each partition, as an index into `members`.
     pub owners: Vec<u16>,
-    /// Under which number each member takes part in the log of metadata from the beginning: the id
-    /// of the data directory that it had then.
+    /// Each founding member's id in the metadata log, which is the id of its data directory at the
+    /// founding.
     pub log_ids: BTreeMap<NodeId, u64>,
-    /// Where this is told to a node that has been joined to the cluster: the metadata as they were
-    /// then.
+    /// Set for a node that joined later, to the metadata at the time of the join.
     pub joined: Option<Box<Metadata>>,
-    /// The node that keeps this was a member before, with a disk that is lost. It answers no reads
-    /// of a partition until it has fetched that from the other replicas.
+    /// This node is a member that has lost its disk. It serves no reads of a partition until it has
+    /// fetched that partition from the other replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_lost_disk: bool,
 }
 
 impl FoundedCluster {
-    /// The members as of when this was told.
+    /// Returns the members at the time of the join, or else the founding members.
     pub fn present(&self) -> Vec<MemberAddress> {
         self.joined.as_ref().map_or_else(|| self.members.clone(), |joined| joined.addresses())
     }
 
-    /// The metadata with which a member begins that knows nothing newer.
+    /// Returns the initial metadata for a member that knows nothing newer.
     ///
     /// # Errors
     ///
-    /// The parts of the ring contradict each other.
+    /// [`RingError`] if the stored members and owners do not form a valid ring.
     pub fn metadata(&self, quorum: Quorum) -> Result<Metadata, RingError> {
         if let Some(joined) = &self.joined {
             return Ok(Metadata::clone(joined));
@@ -73,17 +71,17 @@ impl FoundedCluster {
     }
 }
 
-/// What a coordinator must know to run a request: a snapshot, replaced as a whole when anything
-/// changes.
+/// An immutable snapshot of the cluster state that a coordinator needs for a request. It is
+/// replaced as a whole on any change.
 #[derive(Clone, Debug)]
 pub struct View {
     /// This node.
     pub local: NodeId,
-    /// Who owns what, and what moves.
+    /// The owners of the partitions, and the move in progress.
     pub topology: Arc<Topology>,
-    /// All members of the cluster, by name: whether or not they own partitions.
+    /// All members of the cluster, sorted by name, including those that own no partitions.
     pub members: Arc<Vec<MemberAddress>>,
-    /// The cluster's N, R and W, for tables that do not say otherwise.
+    /// The cluster's N, R and W, which tables may override.
     pub quorum: Quorum,
     /// Whether fallbacks may stand in.
     pub sloppy: bool,
@@ -111,13 +109,13 @@ impl View {
             .unwrap_or(1)
     }
 
-    /// All nodes that must hold the partition, for any table: those that answer reads, and while it
-    /// moves also those that take writes.
+    /// Returns all nodes that must hold the partition for any table. These are the nodes that serve
+    /// reads and, during a move, also those that take writes.
     pub fn holders(&self, partition: PartitionId) -> Vec<&NodeId> {
         self.topology.holders(partition, self.widest())
     }
 
-    /// Whether this node belongs to the cluster.
+    /// Returns whether `node` belongs to the cluster.
     pub fn is_member(&self, node: &NodeId) -> bool {
         self.members.binary_search_by(|known| known.member.id.cmp(node)).is_ok()
     }
@@ -130,12 +128,8 @@ impl View {
         }
     }
 
-    /// The table that serves a request, which names it plainly or by a [`TableBinding`]. A table
-    /// that is being restored serves only the task that restores it.
-    ///
-    /// # Errors
-    ///
-    /// [`TableRefusal`] if the table is not there, or is being restored.
+    /// Returns the table that serves a request. `asked` is a table name or a [`TableBinding`]. A
+    /// table that is being restored serves only the task that restores it.
     pub fn served_table(&self, asked: &str) -> Result<&TableSchema, TableRefusal> {
         let (table, binding) = match self.table(asked) {
             Some(table) if !table.settings.later.is_restoring => return Ok(table),
@@ -162,14 +156,15 @@ impl View {
         }
     }
 
-    /// N, R and W of a table, as they are in a cluster of this size; of the cluster without one.
+    /// Returns a table's N, R and W, adjusted to the size of the cluster. `None` gives the
+    /// cluster's defaults.
     pub fn quorum_for(&self, known: Option<&TableSchema>) -> Quorum {
         self.declared(known).in_cluster_of(self.ring().owners())
     }
 
-    /// The same by both rings, for a request about the table whose items are stored under this
-    /// name, with an R and W of its own. While the table's N changes a request that names an R
-    /// reads so many replicas of before that it meets every write to those.
+    /// Returns the quorums under the old and the new ring, for a request with an optional R and W
+    /// of its own. While the table's N is changing, an explicit R is raised for the old replicas so
+    /// that it overlaps every write to them.
     pub fn quorums(&self, storage_name: &str, r: Option<u8>, w: Option<u8>) -> Quorums {
         let known = self.table(TableSchema::shown_name(storage_name));
         let known = known.filter(|table| TableSchema::stored_id(storage_name) == Some(table.id));
@@ -181,7 +176,7 @@ impl View {
         Quorums { before: before.unwrap_or(now), now }
     }
 
-    /// N, R and W as the table says, or the cluster where it does not.
+    /// Returns the table's N, R and W, with the cluster's defaults for those that it does not set.
     pub fn declared(&self, known: Option<&TableSchema>) -> Quorum {
         let or = |own: Option<u8>, default: usize| own.unwrap_or(u8::try_from(default).unwrap_or(u8::MAX));
         let own = known.map(|table| {
@@ -201,9 +196,8 @@ pub struct ViewChanged(pub Arc<View>);
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct PeerUp {
-    /// The peer.
     pub node: NodeId,
-    /// The worker whose link it is.
+    /// The worker that owns the link.
     pub worker: usize,
 }
 
@@ -211,39 +205,38 @@ pub struct PeerUp {
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct PeerDown {
-    /// The peer.
     pub node: NodeId,
-    /// The worker whose link it was.
+    /// The worker that owned the link.
     pub worker: usize,
 }
 
-/// Send every view from now on, and the present one at once, to this recipient.
+/// Subscribes a recipient to the view. It gets the current view at once, and every later one.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Subscribe(pub actix::Recipient<ViewChanged>);
 
-/// A member has come, with its own disk, from another address than the one that is agreed on. It
-/// can be reached there from now on.
+/// A member has connected with its own disk, but from an address other than the one in the
+/// metadata. It is reachable at the new address from now on.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct MemberMoved(pub MemberAddress);
 
-/// This node belongs to the cluster no more: its process has nothing to do.
+/// This node has left the cluster, so its process has nothing more to do.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct LeftCluster;
 
-/// This process is about to end: the other sides of its connections are told. Answered once these
-/// connections have ended.
+/// Notifies the other end of each connection that this process is about to exit. The reply comes
+/// once these connections have closed.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct TakeLeave {
-    /// Connections of other nodes; else those of clients and admins, and no new connection is
-    /// accepted.
+    /// `true` closes the connections of other nodes. `false` closes those of clients and admins,
+    /// and stops accepting new connections.
     pub of_peers: bool,
 }
 
-/// The view as it is.
+/// Requests the current view.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Arc<View>")]
 pub struct ReadView;

@@ -1,5 +1,5 @@
-//! Who is up: between the `FailureDetector`s of all nodes, from `Peer` to `FailureDetector`, and
-//! from there to `RingManager`.
+//! Failure detection. These messages pass between the `FailureDetector`s of all nodes, from `Peer`
+//! to `FailureDetector`, and from there to `RingManager`.
 
 use actix::Message;
 use bytes::Bytes;
@@ -13,40 +13,37 @@ use crate::dynamo::failure_detection::standing::Standing;
 use crate::dynamo::failure_detection::swim::KnownLife;
 use crate::dynamo::node_id::NodeId;
 
-/// What one detector says to another, as a question and as an answer.
+/// The payload of a gossip request or reply between two failure detectors.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rumours {
-    /// Who says it.
     pub from: NodeId,
     /// Datagrams of the SWIM protocol, in order.
     pub datagrams: Vec<Bytes>,
-    /// What is known there of the member that is spoken to.
+    /// The sender's knowledge of the receiver.
     pub known: KnownLife,
-    /// The links of one node, as it has described them.
+    /// The links of one node, as that node has described them.
     pub row: Option<LinkRow>,
 }
 
-/// Rumours for a peer. The answer is what its detector says to that, at once: a node that can ask
-/// can be answered, whether or not there is a link in the other direction. An error means that they
-/// are lost, which the protocol foresees.
+/// Sends rumours to a peer, whose detector replies at once. So a node gets a reply even if there is
+/// no link in the other direction. An error means that the rumours are lost, which the protocol
+/// tolerates.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Rumours, LinkError>")]
 pub struct Gossip(pub Rumours);
 
-/// A peer has answered.
+/// A peer has replied to a [`Gossip`].
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct GossipAnswered(pub Rumours);
 
-/// A link has been measured anew.
+/// There is a new measurement of a link.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct LinkMeasured {
-    /// The peer it leads to.
     pub node: NodeId,
-    /// The thread whose link it is.
+    /// The worker that owns the link.
     pub worker: usize,
-    /// What is known of it.
     pub quality: LinkQuality,
 }
 
@@ -54,13 +51,11 @@ pub struct LinkMeasured {
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StandingChanged {
-    /// The peer.
     pub node: NodeId,
-    /// How it stands now.
     pub standing: Standing,
 }
 
-/// Who reaches whom, as far as this node has been told?
+/// Requests the state of the links between all nodes, as far as this node knows it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<LinkCell>, AdminError>")]
 pub struct DescribeLinks;

@@ -1,12 +1,12 @@
-//! `GarbageCollector` to replicas: drop the payload of what has expired, and tombstones that are
-//! not needed any more.
+//! Requests from `GarbageCollector` to replicas, which drop expired payloads and obsolete
+//! tombstones.
 //!
 //! ```text
-//!  ReapExpired         the next entries of the garbage list: expired payloads are dropped, records
-//!                      without any value are named
-//!  SweepRecords        the next of all records: those that are left over are deleted
-//!  ProbeTombstones     what do you hold of these keys?
-//!  CollectTombstones   delete these, where you hold exactly this
+//!  ReapExpired         process the next entries of the garbage list: drop expired payloads, and
+//!                      report records that have no value
+//!  SweepRecords        scan the next records, and delete the leftovers
+//!  ProbeTombstones     report the state of these keys
+//!  CollectTombstones   delete these records, unless they have changed
 //! ```
 
 use std::sync::Arc;
@@ -26,133 +26,130 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::tombstones::collection::{CopyState, Kept, KeptCounts};
 
-/// Drop the payload of expired values that the next entries of the garbage list name, and say which
-/// records hold no value.
+/// Processes the next entries of the garbage list. Drops the payloads of expired values, and
+/// reports the records that hold no value.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<ReapSlice, ReadReplicaError>")]
 pub struct ReapExpired {
-    /// Only entries behind this one.
+    /// Start after this entry.
     pub after: Option<Bytes>,
     /// Read at most this many records.
     pub limit: usize,
-    /// Records stay that have held no value for less than this time.
+    /// Keep records that have been without a value for less than this time.
     pub tombstones_min_age: Duration,
-    /// Says who decides about which.
+    /// The view, which determines the node that decides about each tombstone.
     pub view: Arc<View>,
 }
 
-/// What is left of some records.
+/// The result of one [`ReapExpired`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReapSlice {
-    /// Those of this shard that hold no value, and that the other replicas have to be asked about.
+    /// This shard's records that hold no value, and for which the other replicas must be probed.
     pub dead: Vec<DeadRecord>,
-    /// Those that stay.
+    /// The records that are kept, counted by reason.
     pub kept: KeptCounts,
-    /// Where to go on; `None` at the end.
+    /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }
 
-/// Delete what is left over among the next records: those of dropped tables, and of partitions that
-/// were handed over. Enter into the garbage list what it misses.
+/// Scans the next records and deletes those of dropped tables and of partitions that were handed
+/// over. Also adds missing entries to the garbage list.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<SweptSlice, ReadReplicaError>")]
 pub struct SweepRecords {
-    /// Only records after this storage key. `None` begins a sweep, which ends at once where the
-    /// last one has left nothing to do.
+    /// Start after this storage key. `None` begins a sweep, which ends at once if the previous
+    /// sweep left nothing to do.
     pub after: Option<Bytes>,
-    /// At most this many.
+    /// Read at most this many records.
     pub limit: usize,
 }
 
-/// What a part of a sweep has done.
+/// The result of one [`SweepRecords`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SweptSlice {
     /// How many records have been deleted.
     pub left_over: u64,
-    /// Where to go on; `None` at the end.
+    /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }
 
 /// A record that holds no value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadRecord {
-    /// Its key, and what stands for its content.
     pub tombstone: Tombstone,
-    /// Since when it has held none, in ms since the Unix epoch.
+    /// When the record lost its last value, in ms since the Unix epoch.
     pub since_ms: u64,
-    /// Whether a value has expired there; else it was deleted.
+    /// `true` if the value expired, `false` if it was deleted.
     pub is_expired: bool,
 }
 
-/// A record that is to go, as one replica holds it.
+/// One replica's copy of a record that is to be collected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
-    /// Its key.
     pub key: RecordKey,
-    /// Stands for its content.
+    /// The digest of the record's content.
     pub digest: Digest,
 }
 
-/// What do you hold of these keys? Answered once all that the answer covers is on the disk.
+/// Requests the state of the receiver's copies of these keys. The reply comes once that state is on
+/// disk.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<CopyState>, CollectError>")]
 pub struct ProbeTombstones {
-    /// The partition that all of them belong to.
+    /// The partition of all the keys.
     pub partition: PartitionId,
-    /// As the asking node holds them.
+    /// The sender's copies.
     pub tombstones: Vec<Tombstone>,
 }
 
-/// Delete these records, each where you hold exactly this and no hint of its key. The answer is how
-/// many are gone, for good.
+/// Deletes each record whose copy still equals the tombstone and whose key has no hint. The reply
+/// is the number of records that were durably deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, CollectError>")]
 pub struct CollectTombstones {
-    /// The partition that all of them belong to.
+    /// The partition of all the keys.
     pub partition: PartitionId,
-    /// As all replicas have said that they hold them.
+    /// The copies that all replicas have confirmed.
     pub tombstones: Vec<Tombstone>,
 }
 
-/// Why a replica did not say what it holds, or did not delete it.
+/// Why a replica did not probe or delete its tombstones.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum CollectError {
-    /// The storage refused writes meanwhile, those asked for included: what is to be deleted is
-    /// still there.
+    /// The storage refused writes in the meantime, including these deletions. The records still
+    /// exist.
     #[error("the storage refused writes: nothing was deleted")]
     Refused,
-    /// The replica was not reached, or its answer got lost: it may have been done.
+    /// The replica was not reached, or its reply was lost. The request may have been applied.
     #[error(transparent)]
     Link(#[from] LinkError),
 }
 
-/// Which tombstones are there, and why?
+/// Requests the tombstones that this node keeps, and the reasons.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<TombstoneReport, AdminError>")]
 pub struct DescribeTombstones;
 
-/// The answer to [`DescribeTombstones`]: what the last walk has found.
+/// The reply to [`DescribeTombstones`], with the findings of the last walk of the garbage list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstoneReport {
-    /// How long ago that walk ended, in seconds; `None`: none has yet.
+    /// The seconds since that walk ended. `None` before the first walk has ended.
     pub walked_s_ago: Option<u64>,
     /// `garbage.tombstones_min_age_s`.
     pub min_age_s: u64,
-    /// What this node still holds, and why.
+    /// The tombstones that this node still holds, by reason.
     pub kept: Vec<KeptRow>,
-    /// Tombstones that this node has had collected since its start.
+    /// The number of tombstones that this node has had collected since it started.
     pub collected: u64,
 }
 
 /// Tombstones that are kept for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptRow {
-    /// The reason.
     pub why: Kept,
-    /// Whether they are values that have expired; else they were deleted.
+    /// `true` if the values expired, `false` if they were deleted.
     pub is_expired: bool,
-    /// How many there are.
     pub records: u64,
-    /// For how long the oldest of them has held no value, in seconds.
+    /// How long the oldest record has been without a value, in seconds.
     pub oldest_s: u64,
 }

@@ -1,5 +1,4 @@
-//! `HintedHandoff` and `Node`: which hints wait for a node, what is in them, and what has become of
-//! them.
+//! Messages between `HintedHandoff` and `Node` that count, read and settle hints.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -11,28 +10,26 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 
-/// The next hints that wait for a node.
+/// Reads the next pending hints for a node.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<Hint>, ReadReplicaError>")]
 pub struct NextHints {
-    /// Whom they belong to.
+    /// The node that the hints are for.
     pub target: NodeId,
-    /// Which of them, and in which order.
     pub which: WhichHints,
-    /// At most this many.
     pub limit: usize,
 }
 
-/// Some of a node's hints, in an order.
+/// A selection of a node's hints, and their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WhichHints {
-    /// In the order of their keys, after this one.
+    /// In key order, starting after this key.
     ByKey(Option<RecordKey>),
     /// The oldest first.
     ByAge {
-        /// Only what was first kept before this instant, in ms since the Unix epoch.
+        /// Only hints that were first stored before this time, in ms since the Unix epoch.
         before_ms: u64,
-        /// Only what comes after this one: when it was first kept, and its key.
+        /// Start after the hint with this `since_ms` and key.
         after: Option<(u64, RecordKey)>,
     },
 }
@@ -40,11 +37,10 @@ pub enum WhichHints {
 /// A write that a node missed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Hint {
-    /// The record.
     pub key: RecordKey,
-    /// What the node has to merge.
+    /// The versions that the target must merge.
     pub siblings: Siblings,
-    /// When the record was first kept for that node, in ms since the Unix epoch.
+    /// When the hint was first stored, in ms since the Unix epoch.
     pub since_ms: u64,
 }
 
@@ -52,50 +48,50 @@ pub struct Hint {
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct SettleHints {
-    /// Whom they belonged to.
+    /// The node that the hints were for.
     pub target: NodeId,
-    /// As they were read.
+    /// The hints as they were read.
     pub hints: Vec<Hint>,
-    /// What has become of them.
     pub how: Settlement,
 }
 
-/// What becomes of a hint.
+/// How a hint was settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Settlement {
-    /// The node it belonged to has it on disk.
+    /// The target has the write on disk.
     Delivered,
-    /// That node stores it no longer; all who do have it on disk.
+    /// The target is not a replica of the key any more. All current replicas have the write on
+    /// disk.
     Retargeted,
-    /// It was too old. W primaries have it on disk, and its range becomes dirty with the deletion.
+    /// The hint was too old. W primaries have the write on disk, and deleting the hint marks its
+    /// range as dirty.
     GivenUp,
 }
 
-/// Of which partitions do you keep hints for any of these nodes? As of a second ago.
+/// Lists the partitions for which the receiver keeps hints for any of these nodes. The reply may be
+/// a second old.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<PartitionId>, LinkError>")]
 pub struct HintedPartitions {
-    /// The nodes.
     pub targets: Vec<NodeId>,
 }
 
-/// How many hints wait, per node?
+/// Counts the pending hints for each node.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<HintsPending>")]
 pub struct CountHints;
 
-/// The hints that wait for one node.
+/// The pending hints for one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsPending {
-    /// Whom they belong to.
+    /// The node that the hints are for.
     pub target: NodeId,
-    /// How many keys.
     pub keys: u64,
-    /// Their size, in bytes.
+    /// The total size of the hints, in bytes.
     pub bytes: u64,
 }
 
-/// What waits in a shard, and what is known to be missing for good?
+/// Requests a shard's pending hints, and the ranges with missed writes that no hint covers.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "HintSurvey")]
 pub struct SurveyHints;
@@ -103,41 +99,39 @@ pub struct SurveyHints;
 /// The answer to [`SurveyHints`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HintSurvey {
-    /// By target.
+    /// The pending hints, by target.
     pub waiting: Vec<HintsWaiting>,
     /// Ranges that hints will not repair.
     pub dirty: Vec<DirtyRange>,
 }
 
-/// What waits for one node in one shard.
+/// The pending hints for one node in one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HintsWaiting {
-    /// Whom, how many, how large.
     pub pending: HintsPending,
-    /// Since when the oldest waits, in ms since the Unix epoch.
+    /// When the oldest hint was stored, in ms since the Unix epoch.
     pub oldest_ms: u64,
-    /// The same of each table, by its storage name.
+    /// Like `oldest_ms`, for each table by storage name.
     pub oldest_by_table: Vec<(String, u64)>,
-    /// The partitions that they belong to.
+    /// The partitions of the hints.
     pub partitions: Vec<PartitionId>,
 }
 
-/// A partition of which a node misses writes that no hint will bring.
+/// A partition in which a node has missed writes that no hint covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirtyRange {
-    /// The partition.
     pub partition: PartitionId,
-    /// The node that misses something.
+    /// The node that has missed the writes.
     pub peer: NodeId,
-    /// How often something was missed. A request to forget the range says up to which count.
+    /// Counts the missed writes. [`ForgetDirty`] uses it to detect newer misses.
     pub times: u64,
 }
 
-/// Another actor remembers these ranges durably. Each is forgotten unless something was missed
-/// since.
+/// Another actor has stored these ranges durably. The shard forgets each range unless another write
+/// was missed since.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct ForgetDirty {
-    /// As they were told.
+    /// The ranges as the shard reported them.
     pub ranges: Vec<DirtyRange>,
 }

@@ -1,18 +1,17 @@
-//! Indexes: a client asks a coordinator, and that one the replicas; nodes build and check the
-//! entries of what they hold.
+//! Secondary indexes. A client queries a coordinator, which reads from the replicas. Each node
+//! builds and checks the index entries of its own records.
 //!
 //! ```text
-//!  QueryIndex         a client: the next items in the order of an index
-//!  ReadIndex          coordinator to replica: the next entries of some partitions, with their
-//!                     records
-//!  BuildIndexes       GsiIndexer to this node's shards: enter the next records into indexes that
-//!                     are new
-//!  SweepIndexes       the same: delete the next entries of indexes that are gone
-//!  CheckEntries       the same: compare the next records, or entries, of an index
-//!  ReadIndexStates    node to node: how far are you?
-//!  CheckOwnIndex      node to node: compare all of an index that you hold
-//!  DescribeIndexes    an operator: how far is the cluster?
-//!  CheckIndex         an operator: compare an index with its table everywhere
+//!  QueryIndex         client: read the next items in the order of an index
+//!  ReadIndex          coordinator to replica: read the next entries of some partitions, with
+//!                     their records
+//!  BuildIndexes       GsiIndexer to local shards: add the next records to new indexes
+//!  SweepIndexes       GsiIndexer to local shards: delete the next entries of dropped indexes
+//!  CheckEntries       GsiIndexer to local shards: check the next records or entries of an index
+//!  ReadIndexStates    node to node: report the progress of the builds
+//!  CheckOwnIndex      node to node: check the receiver's part of an index
+//!  DescribeIndexes    operator: report the progress of the builds on all nodes
+//!  CheckIndex         operator: compare an index with its table on all nodes
 //! ```
 
 use actix::Message;
@@ -33,61 +32,58 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{IndexId, TableId};
 
-/// The next items in the order of an index.
+/// Reads the next items in the order of an index.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<QueryIndexReply, QueryIndexError>")]
 pub struct QueryIndex {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
     /// The table's name.
     pub table: String,
     /// The name of the index.
     pub index: String,
-    /// Only items of these partitions: the first, and the first behind them. None: of all.
+    /// Read only this half-open range of partitions. `None` reads all of them.
     pub partitions: Option<[PartitionId; 2]>,
-    /// Which entries, by their places, and in which order.
+    /// The range of index positions to read, and the direction.
     pub range: KeyRange,
-    /// At most about this many items.
+    /// The approximate maximum number of items.
     pub limit: u32,
-    /// Replicas to ask, where the items are all of one partition; else one of each is asked.
+    /// The number of replicas to read if all items lie in one partition. Otherwise one replica of
+    /// each partition is read.
     pub r: Option<u8>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
 }
 
-/// Items with a visible version.
+/// A page of an index. It has only items with a visible version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QueryIndexReply {
-    /// In the order that was asked for. One that has siblings is found under the value of each.
+    /// The items, in the requested order. An item with siblings appears under the value of each.
     pub items: Vec<IndexedItem>,
-    /// The place after which to go on, for [`KeyRange::after`]; none: that was all.
+    /// The position to pass to [`KeyRange::after`] for the next page. `None` on the last page.
     pub next: Option<Bytes>,
 }
 
-/// An item as an index finds it.
+/// An item that was found through an index.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IndexedItem {
-    /// Its place in the index.
+    /// The item's position in the index.
     pub place: EntryPlace,
-    /// Its visible versions.
     pub versions: Vec<Version>,
 }
 
-/// Why an index did not answer. Nothing was changed.
+/// Why an index query failed. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum QueryIndexError {
     /// The table has no index of that name.
     #[error("the table `{table}` has no index `{index}`")]
     NoSuchIndex {
-        /// The table.
         table: String,
-        /// The name asked for.
         index: String,
     },
-    /// Not all items are in it yet.
+    /// The index does not have all items yet.
     #[error("the index `{index}` is still being built; `tasks` shows how far it is")]
     Building {
-        /// Its name.
         index: String,
     },
     /// The items could not be read.
@@ -107,42 +103,38 @@ impl From<Overloaded> for QueryIndexError {
     }
 }
 
-/// The next entries of an index whose records lie in some partitions.
+/// Reads the next entries of an index whose records lie in the given partitions.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<IndexSlice, ReadIndexError>")]
 pub struct ReadIndex {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
     /// The name under which the table is stored.
     pub table: String,
-    /// The index.
     pub index: IndexId,
-    /// Only of these partitions.
     pub partitions: PartitionSet,
-    /// Which places, in which order.
+    /// The range of index positions to read, and the direction.
     pub range: KeyRange,
     /// At most this many records.
     pub limit: u32,
 }
 
-/// What a replica holds in a stretch of an index.
+/// A replica's records in a range of an index.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct IndexSlice {
-    /// The records, in the order that was asked for.
+    /// The records, in the requested order.
     pub found: Vec<(EntryPlace, Siblings)>,
-    /// The slice covers the places up to and including this one; `None`: to the end of the range.
+    /// The last position that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<Bytes>,
 }
 
-/// Why a replica did not answer.
+/// Why a replica could not read an index.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ReadIndexError {
-    /// Not all of its records are in the index yet.
+    /// The replica has not indexed all its records yet.
     #[error("this replica is still building the index")]
     Building,
-    /// It could not be read.
     #[error(transparent)]
     Read(#[from] ReadReplicaError),
 }
@@ -159,7 +151,7 @@ impl From<StaleEpoch> for ReadIndexError {
     }
 }
 
-/// Enter the next records into an index that is new.
+/// Adds the next records to an index that is being built.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<BuiltSlice, ReadReplicaError>")]
 pub struct BuildIndexes {
@@ -167,76 +159,70 @@ pub struct BuildIndexes {
     pub limit: usize,
 }
 
-/// What a part of a build has done.
+/// The result of one [`BuildIndexes`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BuiltSlice {
-    /// So many records were looked at.
+    /// The number of records examined.
     pub records: u64,
-    /// Whether there is nothing to build any more.
+    /// Whether all builds are complete.
     pub is_done: bool,
 }
 
-/// Delete the next entries of indexes that are gone.
+/// Deletes the next entries of dropped indexes.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<SweptEntries, ReadReplicaError>")]
 pub struct SweepIndexes {
-    /// Only entries behind this storage key.
+    /// Start after this storage key.
     pub after: Option<Bytes>,
-    /// At most this many.
+    /// At most this many entries.
     pub limit: usize,
 }
 
-/// What a part of that has done.
+/// The result of one [`SweepIndexes`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SweptEntries {
-    /// How many were deleted.
     pub deleted: u64,
-    /// Where to go on; `None` at the end.
+    /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }
 
-/// What is compared.
+/// The direction of an index check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckedPart {
-    /// Records: is each in the index?
+    /// Checks that each record has its entry.
     Records,
-    /// Entries: does each stand for a record?
+    /// Checks that each entry has its record.
     Entries,
 }
 
-/// Compare the next records or entries of an index.
+/// Checks the next records or entries of an index.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<CheckedSlice, ReadReplicaError>")]
 pub struct CheckEntries {
-    /// The table.
     pub table: TableId,
-    /// The index.
     pub index: IndexId,
-    /// Which of the two.
     pub part: CheckedPart,
-    /// Only what lies behind this storage key.
+    /// Start after this storage key.
     pub after: Option<Bytes>,
-    /// At most so many.
+    /// At most this many records or entries.
     pub limit: usize,
-    /// Whether wrong entries are put right.
+    /// Whether to repair wrong entries.
     pub mends: bool,
 }
 
-/// What a part of a check has found.
+/// The result of one [`CheckEntries`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckedSlice {
-    /// What was found.
     pub findings: IndexFindings,
-    /// Where to go on; `None` at the end.
+    /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }
 
-/// What a check has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexFindings {
-    /// Records that were looked at.
+    /// The number of records examined.
     pub records: u64,
-    /// Entries that were looked at.
+    /// The number of entries examined.
     pub entries: u64,
     /// Records that the index lacks.
     pub missing: u64,
@@ -244,9 +230,9 @@ pub struct IndexFindings {
     pub stale: u64,
     /// Entries whose record is gone.
     pub left_over: u64,
-    /// Wrong ones that were put right.
+    /// Wrong entries that were repaired.
     pub mended: u64,
-    /// A few of them.
+    /// A sample of the wrong entries.
     pub examples: Vec<WrongEntry>,
 }
 
@@ -259,7 +245,7 @@ impl IndexFindings {
         self.missing + self.stale + self.left_over
     }
 
-    /// Adds those of another part.
+    /// Adds the findings of another slice.
     pub fn add(&mut self, other: Self) {
         self.records += other.records;
         self.entries += other.entries;
@@ -284,128 +270,116 @@ impl IndexFindings {
     }
 }
 
-/// A wrong entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrongEntry {
-    /// What is wrong.
     pub what: WrongKind,
     /// The key of its item, as `Key::to_bytes` encodes it.
     pub key: Bytes,
 }
 
-/// What can be wrong with an entry.
+/// The ways in which an index entry can be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WrongKind {
-    /// It is not there.
+    /// The record has no entry.
     Missing,
-    /// Its record has another value.
+    /// The entry's record has another value.
     Stale,
-    /// Its record is gone.
+    /// The entry's record is gone.
     LeftOver,
 }
 
-/// How far are the indexes of this node?
+/// Requests the build progress of this node's indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<IndexState>, LinkError>")]
 pub struct ReadIndexStates;
 
-/// An index on one node.
+/// The state of an index on one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IndexState {
-    /// The table.
     pub table: TableId,
-    /// The index.
     pub index: IndexId,
-    /// Partitions that have been gone through.
+    /// The number of partitions that have been indexed.
     pub done: u32,
-    /// All of the ring.
+    /// The number of partitions in the ring.
     pub total: u32,
-    /// Since when it has been built in this life of the node, in seconds.
+    /// How long the build has run since the process started, in seconds.
     pub for_s: f64,
-    /// Partitions that were gone through in that time.
+    /// The number of partitions that were indexed during `for_s`.
     pub lately: u32,
-    /// For how long the node has kept writes of the table for replicas that miss them, in seconds:
-    /// so far the index is behind there. 0: it keeps none.
+    /// How long the node has kept writes of the table for replicas that missed them, in seconds.
+    /// The index lags by that much on those replicas. 0 if the node keeps no such writes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lag_s: u64,
 }
 
-/// Then it is left out, as nodes do that know no lag.
+/// A lag of zero is omitted, which matches the encoding of nodes that do not know the field.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands it over so")]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// How far are the indexes of the cluster?
+/// Requests the build progress of the indexes on all members.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<IndexRow>, AdminError>")]
 pub struct DescribeIndexes {
-    /// Only those of this table.
+    /// List only the indexes of this table.
     pub table: Option<String>,
 }
 
-/// An index in the cluster.
+/// The state of an index across the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IndexRow {
-    /// The name of its table.
     pub table: String,
-    /// Its name.
     pub index: String,
-    /// How far each member is; `None`: it does not answer, or has not heard of the index yet.
+    /// Each member's progress. `None` if the member does not reply, or does not know the index yet.
     pub nodes: Vec<(NodeId, Option<IndexState>)>,
 }
 
 impl IndexRow {
-    /// Whether all members that answer have it whole, and at least one does.
+    /// Returns whether at least one member replied, and all that replied have built the index.
     pub fn is_built(&self) -> bool {
         let mut states = self.nodes.iter().filter_map(|(_, state)| state.as_ref()).peekable();
         states.peek().is_some() && states.all(|state| state.done >= state.total)
     }
 
-    /// How far it is behind on any replica, in seconds; `None`: no node answers.
+    /// Returns the greatest lag on any replica, in seconds, or `None` if no node replied.
     pub fn lag_s(&self) -> Option<u64> {
         self.nodes.iter().filter_map(|(_, state)| Some(state.as_ref()?.lag_s)).max()
     }
 }
 
-/// Compare all of an index that the receiver holds. It begins with the first question of a number,
-/// and answers how far it is.
+/// Checks the receiver's part of an index. The first request with a given number starts the check,
+/// and every request returns its progress.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<NodeCheck, LinkError>")]
 pub struct CheckOwnIndex {
-    /// Names the check.
+    /// Identifies the check.
     pub number: u64,
-    /// The table.
     pub table: TableId,
-    /// The index.
     pub index: IndexId,
-    /// Whether wrong entries are put right.
+    /// Whether to repair wrong entries.
     pub mends: bool,
 }
 
-/// How far the check of one node is.
+/// The progress of an index check on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCheck {
-    /// Whether it is done.
     pub is_done: bool,
-    /// Why it has stopped before.
+    /// The reason why the check stopped early.
     pub error: Option<String>,
-    /// What it has found so far.
     pub findings: IndexFindings,
 }
 
-/// Compare an index with its table on all nodes. It begins with the first question of a number, and
-/// answers how far it is: ask again until it is done.
+/// Compares an index with its table on all nodes. The first request with a given number starts the
+/// check, and every request returns its progress. Poll until the check is done.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError>")]
 pub struct CheckIndex {
-    /// Names the check.
+    /// Identifies the check.
     pub number: u64,
-    /// The table.
     pub table: String,
-    /// The index.
     pub index: String,
-    /// Whether wrong entries are put right.
+    /// Whether to repair wrong entries.
     pub mends: bool,
 }
 
@@ -415,9 +389,7 @@ pub enum CheckIndexError {
     /// The table has no index of that name.
     #[error("the table `{table}` has no index `{index}`")]
     NoSuchIndex {
-        /// The table.
         table: String,
-        /// The name asked for.
         index: String,
     },
     /// The node cannot answer.

@@ -1,5 +1,5 @@
-//! Whether a node runs twice: between the `LifeWatch`es of all members, and from a link that was
-//! refused to the end of the process.
+//! Detection of a node that runs in two processes at once. These messages pass between the
+//! `LifeWatch`es of all members, and from a refused link to the code that ends the process.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,8 @@ use super::LinkError;
 use crate::dynamo::failure_detection::lives::{Double, Sighting};
 use crate::dynamo::node_id::NodeId;
 
-/// Which processes of other members are connected to you, and which nodes run twice?
+/// Requests the processes of other members that are connected to the receiver, and the nodes that
+/// it knows to run twice.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<KnownLives, LinkError>")]
 pub struct ReadLives;
@@ -22,12 +23,12 @@ pub struct KnownLives {
     pub doubles: Vec<Double>,
 }
 
-/// Another process is taken for this node and runs at the same time: this one must not go on.
+/// Another running process is accepted as this node, so this process must stop.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct RunsTwice {
     /// Where the other process runs.
     pub other: String,
-    /// The member that knows it.
+    /// The member that reported the other process.
     pub said_by: NodeId,
 }

@@ -1,10 +1,10 @@
-//! What is asked of nodes, partitions and keys lately.
+//! The recent load on nodes, partitions and keys.
 //!
 //! ```text
 //!   slipring-admin ── DescribeLoad ──▶ LoadMonitor
 //!     LoadMonitor ── ReadLoad ────▶ LoadMonitor of each member
-//!                 ├─ TakeCounts ──▶ Node shards               what copies were asked for
-//!                 └─ RankKeys ────▶ ReplicationCoordinators   which keys clients ask for
+//!                 ├─ TakeCounts ──▶ Node shards               requests to replicas
+//!                 └─ RankKeys ────▶ ReplicationCoordinators   the keys that clients use most
 //! ```
 
 use actix::{Message, Recipient};
@@ -19,64 +19,63 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
-/// What has been counted, by partition, since this was asked last.
+/// Takes the load counts of each partition since the previous request.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<(PartitionId, LoadCount)>")]
 pub struct TakeCounts;
 
-/// Which keys do clients of this worker ask for most?
+/// Requests the keys that the clients of this worker use most.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Ranking<RecordKey>")]
 pub struct RankKeys {
-    /// At most so many of them.
+    /// At most this many keys.
     pub keys: usize,
 }
 
-/// Ask this coordinator, too.
+/// Registers a coordinator as a recipient of [`RankKeys`].
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Enlist(pub Recipient<RankKeys>);
 
-/// What is asked of this node?
+/// Requests the load on this node.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<NodeLoad, LinkError>")]
 pub struct ReadLoad {
-    /// At most so many keys.
+    /// At most this many keys.
     pub keys: u32,
-    /// At most so many partitions.
+    /// At most this many partitions.
     pub partitions: u32,
 }
 
 /// The answer to [`ReadLoad`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeLoad {
-    /// In all.
     pub totals: LoadTotals,
-    /// Keys, by requests of clients that this node coordinates.
+    /// The hottest keys, by the client requests that this node coordinates.
     pub keys: Ranking<RecordKey>,
-    /// Partitions of which it holds copies, by requests for these; the most loaded first.
+    /// The partitions that this node stores, most loaded first.
     pub partitions: Vec<(PartitionId, LoadRates)>,
 }
 
-/// What is asked of one node in all.
+/// The total load on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadTotals {
-    /// Requests for its copies.
+    /// The requests that the node serves as a replica.
     pub copies: LoadRates,
-    /// Requests of clients that it coordinates, per second.
+    /// The client requests that the node coordinates, per second.
     pub clients_per_s: f64,
-    /// Processor time that its process takes: 100 is one core. `None` where the system does not
-    /// tell.
+    /// The processor usage of the process, where 100 is one core. `None` if the operating system
+    /// does not report it.
     pub cpu_percent: Option<f64>,
 }
 
-/// What is asked of all members that can be reached?
+/// Requests the load on all reachable members.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ClusterLoad, AdminError>")]
 pub struct DescribeLoad {
-    /// At most so many keys.
+    /// At most this many keys.
     pub keys: u32,
-    /// At most so many partitions.
+    /// At most this many partitions.
     pub partitions: u32,
 }
 
@@ -85,16 +84,16 @@ pub struct DescribeLoad {
 pub struct ClusterLoad {
     /// Every member, by name.
     pub members: Vec<MemberLoad>,
-    /// Keys, by requests of clients.
+    /// The hottest keys, by client requests.
     pub keys: Ranking<RecordKey>,
-    /// Partitions, by requests for all of their copies; the most loaded first.
+    /// The partitions, by the requests to all their replicas, most loaded first.
     pub partitions: Vec<PartitionLoad>,
-    /// What counts how much in what members bear, for the node that answers.
+    /// The weight of each measure in a member's load, as configured on the node that replies.
     pub weights: LoadWeights,
 }
 
 impl ClusterLoad {
-    /// How the members that have told their load compare, in their order.
+    /// Returns the balance of each member that reported its load, in the order of `members`.
     pub fn balances(&self) -> Vec<(&NodeId, Balance)> {
         let told: Vec<_> =
             self.members.iter().filter_map(|member| Some((&member.node, member.weight, member.totals?))).collect();
@@ -106,7 +105,7 @@ impl ClusterLoad {
     }
 }
 
-/// Who is out of balance, and has been for `balancing.patience_s`?
+/// Requests the members that have been out of balance for `balancing.patience_s`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<(NodeId, Balance)>")]
 pub struct DescribeImbalance;
@@ -114,21 +113,17 @@ pub struct DescribeImbalance;
 /// One member's load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MemberLoad {
-    /// Its name.
     pub node: NodeId,
-    /// Its weight.
     pub weight: u32,
-    /// `None`: it cannot be reached, or did not answer.
+    /// `None` if the member is unreachable or did not reply.
     pub totals: Option<LoadTotals>,
 }
 
 /// One partition's load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PartitionLoad {
-    /// The partition.
     pub partition: PartitionId,
-    /// Its owner.
     pub owner: NodeId,
-    /// What is asked of its copies.
+    /// The requests to the partition's replicas.
     pub copies: LoadRates,
 }

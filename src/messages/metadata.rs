@@ -1,13 +1,13 @@
-//! How members agree on metadata: the log's own messages, proposals, and what an operator asks.
+//! Consensus on the metadata: the log's own messages, proposals, and operator requests.
 //!
 //! ```text
-//!  ChangeTables   operator to any node: done once the nodes that it reaches go by it
-//!  Propose        any node to the leader
-//!  StepLog        member to member: the protocol's messages
-//!  ReadEpoch      any node to any other: how far are you?
-//!  FetchMetadata  one that does not hear the leader to one that is further: what do you go by?
-//!  RecoverMetadata  operator to a node that kept its disk: go on without the voters that are lost
-//!  EnrolLog       a member whose disk is another one to all others: I take part under this number
+//!  ChangeTables     operator to any node: done once the reachable nodes have applied it
+//!  Propose          any node to the leader
+//!  StepLog          member to member: the messages of the consensus protocol
+//!  ReadEpoch        node to node: report the current revision
+//!  FetchMetadata    a node cut off from the leader to a peer that is ahead: send the metadata
+//!  RecoverMetadata  operator to a node that kept its disk: continue without the lost voters
+//!  EnrolLog         a member with a new disk to all others: announce its new id in the log
 //! ```
 
 use actix::{Message, Recipient};
@@ -24,184 +24,177 @@ use crate::consensus::{self, VoterState};
 use crate::dynamo::node_id::NodeId;
 use crate::metadata::{Command, CommandError, Metadata, TableChange};
 
-/// The longest that a node tries to have a change agreed on: an election takes up to four seconds,
-/// and the first may end without a leader.
+/// How long a node tries to get a change committed. An election takes up to four seconds, and the
+/// first one may end without a leader.
 pub const CHANGE_PATIENCE: Duration = Duration::from_secs(15);
 
-/// Which revision of the metadata does the receiver go by?
+/// Requests the revision of the metadata that the receiver uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, LinkError>")]
 pub struct ReadEpoch;
 
-/// What does the receiver go by, if that is newer than this?
+/// Requests the receiver's metadata, if it is newer than the sender's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<FetchedMetadata>, LinkError>")]
 pub struct FetchMetadata {
-    /// The revision of the metadata that the sender goes by.
+    /// The revision of the metadata that the sender uses.
     pub known: u64,
 }
 
-/// The answer to [`FetchMetadata`]: what was agreed on, as a value. It makes no log longer.
+/// The reply to [`FetchMetadata`]. It holds committed metadata as a value, and adds no entries to
+/// any log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchedMetadata {
-    /// The entry of the log that it goes up to, at least.
+    /// The metadata includes at least the log entries up to this index.
     pub index: u64,
     /// [`Metadata::to_bytes`](crate::metadata::Metadata::to_bytes).
     pub state: Bytes,
 }
 
-/// A request of this node was refused because of this epoch of the ring.
+/// A request of this node was refused because the ring has a newer epoch.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HeardOfRing {
-    /// The epoch.
     pub epoch: u64,
 }
 
-/// Messages of the log. Losing or doubling them does no harm.
+/// Messages of the consensus protocol. Losing or duplicating them does no harm.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), LinkError>")]
 pub struct StepLog {
-    /// Who sends them.
     pub from: NodeId,
-    /// In the order in which they were made.
+    /// The messages, in the order in which they were produced.
     pub messages: Vec<consensus::Message>,
 }
 
-/// The sender does not take part in the log, or not under this number yet. Said until it does.
+/// Asks to add the sender to the log under a new id. The sender repeats this until it takes part
+/// under that id.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), LinkError>")]
 pub struct EnrolLog {
-    /// The member.
     pub from: NodeId,
-    /// Its number.
+    /// The sender's id in the log.
     pub log_id: u64,
 }
 
-/// Have this agreed on. Only the leader can. The answer is the revision in which it holds. Asking
-/// again with the same number does it once.
+/// Proposes a command to the leader. The reply is the revision in which it takes effect. A repeated
+/// proposal with the same number is applied only once.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ProposeError>")]
 pub struct Propose {
-    /// Drawn by the proposer.
+    /// Identifies the proposal. The proposer draws it at random.
     pub number: u64,
-    /// What is wanted.
     pub command: Command,
 }
 
-/// Why a proposal was not agreed on, or is not known to be.
+/// Why a proposal failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ProposeError {
-    /// It was agreed on that it cannot be done: nothing has changed.
+    /// The command was committed, but rejected when it was applied. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] CommandError),
-    /// The receiver does not lead, and nothing was proposed. Ask the leader.
+    /// The receiver is not the leader, and nothing was proposed. Send the proposal to the leader.
     #[error("not the leader")]
     NotLeader,
-    /// It was proposed, and whether it will be agreed on is not known: look before asking again.
+    /// The command was proposed and may still be committed. Check before retrying.
     #[error("it was proposed and may be agreed on yet: look whether it has been done before asking again")]
     Unknown,
-    /// The leader was not reached; after a lost connection or a time-out it may be agreed on yet.
+    /// The leader was not reached. After a lost connection or a timeout, the command may still be
+    /// committed.
     #[error(transparent)]
     Link(#[from] LinkError),
 }
 
-/// Change the tables. The answer is the revision in which it holds; this node has applied it.
+/// Changes the tables. The reply is the revision in which the change takes effect, and comes after
+/// this node has applied it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ChangeError>")]
 pub struct ChangeTables {
-    /// What is wanted.
     pub change: TableChange,
 }
 
-/// Why the metadata was not changed, or is not known to be.
+/// Why a change of the metadata failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ChangeError {
-    /// It cannot be done: nothing has changed.
+    /// The change was rejected. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] CommandError),
-    /// Most of those who decide on metadata cannot be reached: nothing was changed. Data is read
-    /// and written all the same.
+    /// A majority of the voters is unreachable. Nothing was changed. Reads and writes of items
+    /// continue.
     #[error("no leader: most of the nodes that decide on metadata cannot be reached; nothing was changed")]
     NoLeader,
-    /// It was proposed, and whether it will be done is not known: look whether it has been before
-    /// trying again.
+    /// The change was proposed and may still be committed. Check before retrying.
     #[error("no answer in time: whether it will be done is not known; look whether it has been before trying again")]
     Unknown,
 }
 
-/// Begin the log of metadata anew at the receiver, because the disks of most voters are lost. All
-/// that the nodes know that it reaches is kept.
+/// Restarts the metadata log at the receiver, after most voters have lost their disks. Everything
+/// that the reachable nodes know is kept.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Recovery, RecoverError>")]
 pub struct RecoverMetadata {
-    /// Voters that are not reached, and will not come back with their disks.
+    /// Unreachable voters that will not come back with their disks.
     pub lost: Vec<NodeId>,
-    /// The receiver's name: do it. `None`: only say what would be done.
+    /// The receiver's name, to confirm the recovery. `None` makes this a dry run.
     pub confirm: Option<NodeId>,
 }
 
 /// The answer to [`RecoverMetadata`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Where the log begins anew.
+    /// The node at which the log restarts.
     pub node: NodeId,
-    /// Those who decided so far, and how they stand. A voter that is no member any more has no
-    /// name.
+    /// The previous voters and their states. A voter that has left the cluster has no name.
     pub voters: Vec<(Option<NodeId>, VoterState)>,
-    /// The revision of the metadata that are kept: the newest that a node knows that is reached.
+    /// The revision of the metadata that is kept, which is the newest on any reachable node.
     pub epoch: u64,
-    /// Whether it is done.
+    /// Whether the log has been restarted.
     pub is_done: bool,
 }
 
-/// Why the log does not begin anew. Nothing has changed, but for [`RecoverError::Unknown`].
+/// Why the log was not restarted. Nothing has changed, except after [`RecoverError::Unknown`].
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum RecoverError {
-    /// There is nothing to recover from.
+    /// The log has a leader, so there is nothing to recover from.
     #[error("{leader} decides about metadata: nothing has to be recovered")]
     HasLeader {
-        /// Who leads.
         leader: NodeId,
     },
-    /// They will agree on a leader.
+    /// A majority of the voters is reachable and will elect a leader.
     #[error("most voters answer: they elect a leader within seconds, or once their disks have room")]
     MajorityAnswers,
-    /// Each of them may know changes that are not known here.
+    /// Some unreachable voters were not declared lost. They may know changes that this node lacks.
     #[error(
         "{} cannot be reached and may come back: start them; if their disks are lost for good, say so with --lost {}",
         names(nodes, ", "),
         names(nodes, ",")
     )]
     MayComeBack {
-        /// The voters that are silent.
         nodes: Vec<NodeId>,
     },
-    /// What it knows is not lost.
+    /// A node that was declared lost is reachable and has its disk.
     #[error("{node} is reached and has its disk: it is not lost")]
     NotLost {
-        /// The node.
         node: NodeId,
     },
-    /// Its name is not among those who decided.
+    /// A node that was declared lost is not a voter.
     #[error("{node} does not vote on metadata: it need not be given up")]
     NoVoter {
-        /// The node.
         node: NodeId,
     },
-    /// The receiver has nothing to go on with.
+    /// The receiver has no log to recover from.
     #[error("{node} has no log of metadata, because its disk is a new one: ask a node that kept its disk")]
     NoLog {
         /// The receiver.
         node: NodeId,
     },
-    /// The confirmation names another node than the one that was asked.
+    /// The confirmation names a node other than the receiver.
     #[error("this node is {node}: confirm with its name")]
     OtherNode {
         /// The receiver.
         node: NodeId,
     },
-    /// The log has begun anew, and the disk has not confirmed it in time.
+    /// The log has been restarted, but the disk has not confirmed the write in time.
     #[error("it has begun, and the disk has not confirmed it yet: look at `metadata`")]
     Unknown,
 }
@@ -210,7 +203,7 @@ fn names(nodes: &[NodeId], between: &str) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(between)
 }
 
-/// How the metadata stands.
+/// Requests the state of the metadata log.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<MetadataStatus, AdminError>")]
 pub struct DescribeMetadata;
@@ -220,24 +213,24 @@ pub struct DescribeMetadata;
 pub struct MetadataStatus {
     /// The revision of the metadata. The field keeps its name of 0.1.0.
     pub epoch: u64,
-    /// Stands for what the metadata say: nodes with the same revision have the same.
+    /// A digest of the metadata. Nodes with the same revision have the same digest.
     pub digest: u64,
-    /// So many changes the log of the node that answers is behind what it goes by: it has taken
-    /// over from a peer what the leader did not tell it.
+    /// The number of changes by which this node's log trails the metadata that it uses. The node
+    /// has fetched those changes from a peer instead of receiving them from the leader.
     pub log_behind: u64,
-    /// Who decides the order, if that is known.
+    /// The leader, if it is known.
     pub leader: Option<NodeId>,
     /// The term of that leader.
     pub term: u64,
-    /// Those who decide, as far as they are members, by name.
+    /// The voters that are members of the cluster, by name.
     pub voters: Vec<NodeId>,
-    /// Those who only learn, by name.
+    /// The members that follow the log without a vote, by name.
     pub learners: Vec<NodeId>,
-    /// Whether this node takes part.
+    /// Whether this node takes part in the log.
     pub takes_part: bool,
     /// The last entry of the log that has been applied here.
     pub applied: u64,
-    /// How many entries there are behind the last snapshot.
+    /// The number of log entries after the last snapshot.
     pub entries: u64,
 }
 
@@ -246,13 +239,13 @@ pub struct MetadataStatus {
 #[rtype(result = "()")]
 pub struct MetadataChanged(pub Arc<Metadata>);
 
-/// Send all metadata from now on, and the present one at once, to this recipient.
+/// Subscribes a recipient to the metadata. It gets the current value at once, and every later one.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct FollowMetadata(pub Recipient<MetadataChanged>);
 
-/// From now on, a change is in force on this node only once this recipient's view has it. The
-/// recipients are asked in the order in which they were named.
+/// Registers a recipient whose view must include a change before that change counts as in force on
+/// this node. Recipients are queried in the order of their registration.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct AwaitViewOf(pub Recipient<ReadView>);

@@ -1,8 +1,8 @@
-//! LAYER 1. What actors say to each other, one file per conversation.
+//! The messages that actors exchange, one file per conversation.
 //!
-//! Requests are imperative and name their answer as `Message::Result`; facts are past tense. A
-//! message says nothing about where its receiver runs: a local `Node` and a remote `Peer` take the
-//! same ones.
+//! Requests have imperative names and declare their reply as `Message::Result`. Events have names
+//! in the past tense. A message does not depend on where its receiver runs, so a local `Node` and a
+//! remote `Peer` accept the same ones.
 
 pub mod admin;
 pub mod archive;
@@ -32,7 +32,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Names one client request in the logs of every node that works on it.
+/// Identifies one client request in the logs of every node that works on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceId(pub u64);
 
@@ -49,30 +49,30 @@ impl fmt::Display for TraceId {
 pub struct Overloaded {
     /// The configuration key of the limit.
     pub limit: String,
-    /// Its value.
+    /// The configured value of the limit.
     pub max: u64,
 }
 
-/// Why a message did not get an answer from another node. What it asked for may or may not have
-/// been done there.
+/// Why a request to another node got no reply. That node may or may not have executed the request.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum LinkError {
-    /// There is no connection: nothing was sent.
+    /// There is no connection. Nothing was sent.
     #[error("unreachable")]
     Unreachable,
-    /// The connection broke before the answer came: it may have been done.
+    /// The connection broke before the reply came. The request may have been executed.
     #[error("the connection was lost before the answer came")]
     ConnectionLost,
-    /// No answer came in time: it may have been done, or be done yet.
+    /// No reply came in time. The request may have been executed, or may still be.
     #[error("no answer in time")]
     TimedOut,
-    /// Too many messages are on their way already, or this one is too large: nothing was sent.
+    /// Too many messages are in flight, or this one is too large. Nothing was sent.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// The answer was too large for a frame, or could not be understood: it may have been done.
+    /// The reply was too large for a frame, or could not be decoded. The request may have been
+    /// executed.
     #[error("the answer exceeds bridge.frame_max_bytes, or this version does not understand it")]
     BadAnswer,
-    /// The receiver has stopped: it may have been done.
+    /// The receiver has stopped. The request may have been executed.
     #[error("stopped")]
     Stopped,
 }

@@ -1,11 +1,11 @@
-//! `AntiEntropy` to replicas: what do you hold of a partition, as digests? And to `AntiEntropy`:
-//! compare this range soon.
+//! Anti-entropy. `AntiEntropy` reads the digests of a partition from its replicas, and other actors
+//! ask it to compare a range soon.
 //!
 //! ```text
-//!  ReadRoot       one digest for all records of a partition
-//!  ReadLeaves     one for each of its 256 buckets
-//!  ListBuckets    the keys of some buckets, each with its digest, slice by slice
-//!  DistrustTree   your tree says other than your records: check it against them
+//!  ReadRoot       read the digest of all records of a partition
+//!  ReadLeaves     read the digest of each of its 256 buckets
+//!  ListBuckets    list the keys of some buckets with their digests, slice by slice
+//!  DistrustTree   report that the tree disagrees with the records and needs an audit
 //!  AuditPartition check the next slice of a tree against the records (never crosses the bridge)
 //! ```
 //!
@@ -22,41 +22,39 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
-/// What stands for all records of a partition? Answered when all that it covers is on the disk.
+/// Reads the root digest of a partition. The reply comes once all writes that it covers are on
+/// disk.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<RootState, RepairError>")]
 pub struct ReadRoot {
-    /// The partition.
     pub partition: PartitionId,
 }
 
-/// A partition in one number.
+/// The root of a partition's tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootState {
-    /// The sum over its records.
+    /// The sum of the digests of the partition's records.
     pub root: Digest,
-    /// Whether the tree is known to say what the records say; if not, nothing follows from it.
+    /// Whether the tree is known to match the records. An untrusted root proves nothing.
     pub trusted: bool,
-    /// The epoch of the ring that the replica goes by, and will go by after a restart: what was
-    /// asked of it under an older one is in the root.
+    /// The ring epoch that the replica uses, even after a restart. The root includes the writes
+    /// that the replica accepted under older epochs.
     pub epoch: u64,
 }
 
-/// What stands for each bucket of a partition? Answered when all that it covers is on the disk.
+/// Reads the digest of each bucket of a partition. The reply comes once all writes that it covers
+/// are on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<Digest>, RepairError>")]
 pub struct ReadLeaves {
-    /// The partition.
     pub partition: PartitionId,
 }
 
-/// Which keys lie in these buckets, and what stands for each record?
+/// Lists the keys in some buckets, each with the digest of its record.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<BucketSlice, RepairError>")]
 pub struct ListBuckets {
-    /// The partition.
     pub partition: PartitionId,
-    /// The buckets.
     pub leaves: LeafSet,
     /// Only keys greater than this one.
     pub after: Option<RecordKey>,
@@ -64,93 +62,87 @@ pub struct ListBuckets {
     pub limit: u32,
 }
 
-/// Some keys of a partition.
+/// The reply to [`ListBuckets`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketSlice {
-    /// Key and digest, in key order. A record that cannot be read is as good as none.
+    /// Keys and digests, in key order. An unreadable record counts as missing.
     pub records: Vec<(RecordKey, Digest)>,
-    /// The slice covers the keys up to and including this one; `None`: to the end of the partition.
+    /// The last key that the slice covers. `None` if it reaches the end of the partition.
     pub covers_up_to: Option<RecordKey>,
-    /// The part of its speed at which the replica would repair now, in percent: less than 100 while
-    /// its own clients wait longer than usual.
+    /// The percentage of full speed at which the replica would repair now. It is below 100 while
+    /// the replica's own clients see higher latency than usual.
     pub speed_percent: u8,
 }
 
-/// The tree of this partition does not say what the records say: do not believe it until it has
-/// been checked.
+/// Reports that a partition's tree disagrees with its records. The tree is not trusted until it has
+/// been audited.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), RepairError>")]
 pub struct DistrustTree {
-    /// The partition.
     pub partition: PartitionId,
 }
 
-/// Check the next records of a partition against its tree. One partition at a time: another one
-/// begins anew.
+/// Checks the next records of a partition against its tree. Only one partition is audited at a
+/// time, so naming another one starts a new audit.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<AuditProgress, RepairError>")]
 pub struct AuditPartition {
-    /// The partition.
     pub partition: PartitionId,
     /// Look at no more than this many records.
     pub limit: usize,
 }
 
-/// How far an audit has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AuditProgress {
-    /// Records that this slice has looked at.
+    /// The number of records that this slice examined.
     pub records: u64,
-    /// Their bytes.
+    /// The size of those records, in bytes.
     pub bytes: u64,
     /// Set with the last slice.
     pub finding: Option<AuditFinding>,
 }
 
-/// What an audit has found. The tree is right afterwards.
+/// The findings of an audit. The tree is correct afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuditFinding {
     /// Records that could not be read.
     pub corrupt: u64,
-    /// Leaves that said other than the records.
+    /// Leaves that disagreed with the records.
     pub corrected: u64,
-    /// Whether the tree was not believed before.
+    /// Whether the tree was untrusted before the audit.
     pub was_distrusted: bool,
 }
 
-/// The copies of this partition here and on that peer may differ: compare them soon. Answered once
-/// the mark is durable.
+/// Schedules an early comparison of a partition with a peer, because their copies may differ. The
+/// reply comes once the mark is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), MarkDirtyError>")]
 pub struct MarkDirty {
-    /// The partition.
     pub partition: PartitionId,
     /// The other primary.
     pub peer: NodeId,
 }
 
-/// The mark is not on the disk. The range is compared soon all the same, unless this process ends
-/// before.
+/// The mark could not be written to disk. The range is still compared soon, unless this process
+/// ends first.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("the range is marked in memory only: {reason}")]
 pub struct MarkDirtyError {
-    /// What the storage said.
     pub reason: String,
 }
 
-/// Why a replica said nothing about its tree.
+/// Why a replica did not serve a request about its tree.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum RepairError {
-    /// Writes that the digest covers were refused by the storage: ask again.
+    /// The storage refused writes that the digest covers. Retry the request.
     #[error("writes that the digest covers were refused by the storage")]
     Unsettled,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]
     Unreadable {
-        /// What the engine said.
         reason: String,
     },
-    /// Anti-entropy is switched off there (`anti_entropy.enabled`).
+    /// Anti-entropy is switched off on the replica (`anti_entropy.enabled`).
     #[error("anti-entropy is switched off")]
     Disabled,
     /// The replica was not reached.
@@ -161,40 +153,39 @@ pub enum RepairError {
     Unfilled,
 }
 
-/// How far is anti-entropy?
+/// Requests the progress of anti-entropy.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<RepairStatus, AdminError>")]
 pub struct DescribeRepair;
 
-/// Do this with anti-entropy. The answer, once a restart would not undo it, is how it stands then.
+/// Runs, pauses or resumes anti-entropy. The reply is the new status, and comes once the change is
+/// durable.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<RepairStatus, ControlRepairError>")]
 pub struct ControlRepair {
-    /// What to do.
     pub action: RepairAction,
 }
 
 /// What an operator may do with anti-entropy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RepairAction {
-    /// Compare every range now, whenever its turn would have been.
+    /// Compare every range now, regardless of the schedule.
     Run,
-    /// Begin no more comparisons until told otherwise, also after a restart.
+    /// Start no more comparisons until resumed. The pause survives a restart.
     Pause,
-    /// Go on.
+    /// End a pause.
     Resume,
 }
 
-/// Why it is not certain that anti-entropy will do as it was told.
+/// Why a [`ControlRepair`] may not take lasting effect.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ControlRepairError {
-    /// The node is stopping: what it was told may be forgotten.
+    /// The node is stopping, and may forget the action.
     #[error("the node is stopping: ask again once it is back")]
     Stopping,
-    /// It does as it was told, and the disk has not taken that: a restart undoes it.
+    /// The action is in effect but could not be written to disk, so a restart undoes it.
     #[error("done, but not written down, so that a restart of the node undoes it: {reason}")]
     NotDurable {
-        /// What the storage said.
         reason: String,
     },
 }
@@ -210,59 +201,57 @@ pub struct RepairStatus {
     pub interval_s: u64,
     /// The peers that this node shares partitions with.
     pub peers: Vec<PeerRepair>,
-    /// The run that an operator has asked for, until the next one.
+    /// The latest run that an operator has requested.
     pub run: Option<RepairRun>,
-    /// Records that were brought to this node or to a peer, since the start.
+    /// The number of records copied to this node or to a peer since the process started.
     pub keys_repaired: u64,
-    /// Their bytes.
+    /// The size of those records, in bytes.
     pub bytes_repaired: u64,
-    /// Records that were read and checked against their digest, since the start.
+    /// The number of records checked against their digests since the process started.
     pub records_audited: u64,
-    /// The part of its rates that repair may use now, in percent: less than 100 while requests take
-    /// longer than usual.
+    /// The percentage of its rate limits that repair may use now. It is below 100 while request
+    /// latency is higher than usual.
     pub speed_percent: f64,
-    /// Set while the node fetches what it lost with its disk.
+    /// Set while the node refills its partitions after the loss of its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill: Option<RefillStatus>,
 }
 
-/// How far a node is that has lost its disk.
+/// The progress of a node that refills its partitions after the loss of its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefillStatus {
-    /// The partitions for which it answers no reads yet.
+    /// The number of partitions for which the node serves no reads yet.
     pub partitions_left: u64,
-    /// Replicas of those partitions that it cannot reach.
+    /// The unreachable replicas of those partitions.
     pub waits_for: Vec<NodeId>,
 }
 
-/// How the ranges shared with one peer stand.
+/// The state of the ranges that this node shares with one peer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PeerRepair {
-    /// The peer.
     pub peer: NodeId,
-    /// Whether it can be reached.
     pub reachable: bool,
-    /// How many partitions are shared with it.
+    /// The number of shared partitions.
     pub ranges: u64,
-    /// How many of them have been verified within the interval, and are not known to differ.
+    /// The number of ranges that were verified within the interval and are not known to differ.
     pub verified: u64,
-    /// How many are known to differ, or may.
+    /// The number of ranges that differ or may differ.
     pub dirty: u64,
-    /// How long ago the least recently verified one was, in seconds.
+    /// The seconds since the least recently verified range was verified.
     pub oldest_unverified_s: u64,
     /// The partition that is being repaired now.
     pub repairing: Option<PartitionId>,
 }
 
-/// A run that an operator has asked for.
+/// A run that an operator has requested.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RepairRun {
     /// Ranges to compare.
     pub total: u64,
-    /// Ranges that have been verified since it was asked for.
+    /// The number of ranges verified since the request.
     pub done: u64,
-    /// Seconds since it was asked for; of a finished run: that it took.
+    /// The seconds since the request, or the duration of a finished run.
     pub elapsed_s: u64,
-    /// Seconds that it will take yet, if it goes on like this; `None`: that cannot be said.
+    /// The estimated seconds that remain, if an estimate is possible.
     pub eta_s: Option<u64>,
 }

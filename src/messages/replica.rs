@@ -1,12 +1,12 @@
-//! Coordinator to replica: mint, write, read and scan copies.
+//! Requests from a coordinator to a replica, which mint, write, read and scan copies.
 //!
 //! ```text
-//!  CoordinateWrite   to one replica: mint a dot, apply the change, tell me the result;
-//!                    it is not durable yet
-//!  WriteReplica      to every replica, the minting one too: hold this; answered when durable
-//!  ReadReplica       what do you hold?
-//!  CompareReplica    what do you hold, unless it is what I hold?
-//!  ScanReplica       a slice of what you hold of a table in a partition
+//!  CoordinateWrite   to one replica: mint a dot, apply the change, and return the result,
+//!                    which is not durable yet
+//!  WriteReplica      to every replica, including the minting one: store this, reply when durable
+//!  ReadReplica       return the copy
+//!  CompareReplica    return the copy, unless it equals the sender's
+//!  ScanReplica       return a slice of a table in a partition
 //! ```
 //!
 //! A replica message travels unchanged to the local `Node` or through a `Peer`.
@@ -27,17 +27,17 @@ use crate::dynamo::versions::siblings::{Change, Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::Conflict;
 
-/// The partition has moved on: the asker must learn of the newer ring and ask again. Nothing was
-/// applied or read.
+/// The partition is fenced at a newer ring epoch. The sender must learn the newer ring and retry.
+/// Nothing was applied or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[error("the ring has moved on to epoch {epoch}: ask again with the newer ring")]
 pub struct StaleEpoch {
-    /// What the asker must know at least.
+    /// The oldest epoch that the replica accepts.
     pub epoch: u64,
 }
 
-/// In which of its roles a replica is spoken to: as a primary it keeps records, as a fallback it
-/// keeps hints for a primary.
+/// The copy that a request addresses. A primary keeps records, and a fallback keeps hints for a
+/// primary.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Slot {
     /// The replica's own copy.
@@ -46,33 +46,30 @@ pub enum Slot {
     HintFor(NodeId),
 }
 
-/// Mint a dot for this change and apply it. The answer is what the key holds then.
+/// Mints a dot for a change and applies it. The reply is the key's resulting siblings.
 ///
-/// It is not durable when the answer comes: the same replica acknowledges that like any other,
-/// through [`WriteReplica`].
+/// The write is not durable when the reply comes. The minting replica acknowledges durability like
+/// any other, through [`WriteReplica`].
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Siblings, CoordinateWriteError>")]
 pub struct CoordinateWrite {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
-    /// The record.
     pub key: RecordKey,
-    /// Own copy or hint.
     pub slot: Slot,
-    /// What the client has seen. `None` for a client that cannot say, on an `lww` table: all that
-    /// the replica holds is superseded.
+    /// The versions that the client has seen. `None` is for a client without contexts on an `lww`
+    /// table, and supersedes all versions that the replica holds.
     pub context: Option<VersionVector>,
-    /// What the write leaves.
+    /// The value or tombstone to write.
     pub change: Change,
     /// The table's rule for concurrent writes.
     pub conflict: Conflict,
-    /// The dot's time has to be beyond this one.
+    /// The dot's time must be later than this one.
     #[serde(default)]
     pub above: Option<HlcTime>,
-    /// The replica that mints has put this write in order. It never travels, because no other
-    /// replica mints then.
+    /// The minting replica is also the sequencer of this write. The field is not serialized,
+    /// because a sequenced write is never minted on another node.
     #[serde(skip)]
     pub is_sequenced: bool,
 }
@@ -86,9 +83,9 @@ pub enum CoordinateWriteError {
         "the key has {found} siblings (limits.siblings_max = {max}): get it, merge them, and put the result with its context"
     )]
     TooManySiblings {
-        /// How many there would be.
+        /// The number of siblings that the write would leave.
         found: u64,
-        /// The limit.
+        /// The value of `limits.siblings_max`.
         max: u64,
     },
     /// The key's versions would together be too large to be read or replicated. Get it, merge them,
@@ -103,14 +100,15 @@ pub enum CoordinateWriteError {
         /// The limit.
         max_bytes: u64,
     },
-    /// The context carries a time stamp that lies too far in this replica's future: it was forged,
-    /// or one of the clocks is wrong.
+    /// The context has a time stamp too far in this replica's future. The context is forged, or one
+    /// of the clocks is wrong.
     #[error(transparent)]
     ClockTooFarAhead(#[from] TooFarAhead),
-    /// The hints kept for that node have reached their bound: another replica is asked.
+    /// The hints for the target have reached their size limit. The coordinator tries another
+    /// replica.
     #[error("hints for {target} have reached limits.hints_max_bytes = {max_bytes}")]
     HintsFull {
-        /// The node they are kept for.
+        /// The node that the hints are for.
         target: NodeId,
         /// The bound.
         max_bytes: u64,
@@ -118,33 +116,29 @@ pub enum CoordinateWriteError {
     /// The replica's storage refused.
     #[error(transparent)]
     Storage(#[from] StorageRefusal),
-    /// The replica was not reached; after a lost connection or a time-out the write may be applied
-    /// there.
+    /// The replica was not reached. After a lost connection or a timeout, it may have applied the
+    /// write.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// The asker's ring is too old.
+    /// The sender's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
 }
 
-/// Hold (at least) these siblings. Answered when they are as durable as `storage.durability` says.
-/// Idempotent.
+/// Merges siblings into the replica's copy. The reply comes once they are as durable as
+/// `storage.durability` requires. The request is idempotent.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), WriteReplicaError>")]
 pub struct WriteReplica {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
-    /// The record.
     pub key: RecordKey,
-    /// Own copy or hint.
     pub slot: Slot,
-    /// What to merge into the copy.
     pub siblings: Siblings,
     /// The table's rule for concurrent writes.
     pub conflict: Conflict,
-    /// What it does not put up with.
+    /// The kinds of stored versions that make the replica refuse the write.
     #[serde(default)]
     pub insists: Insistence,
 }
@@ -152,14 +146,14 @@ pub struct WriteReplica {
 /// Why a replica did not acknowledge a write.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum WriteReplicaError {
-    /// A time stamp lies too far in this replica's future: not applied. One of the two clocks is
-    /// wrong.
+    /// A time stamp lies too far in this replica's future, so one of the two clocks is wrong. The
+    /// write was not applied.
     #[error(transparent)]
     ClockTooFarAhead(#[from] TooFarAhead),
-    /// The hints kept for that node have reached their bound: not applied.
+    /// The hints for the target have reached their size limit. The write was not applied.
     #[error("hints for {target} have reached limits.hints_max_bytes = {max_bytes}")]
     HintsFull {
-        /// The node they are kept for.
+        /// The node that the hints are for.
         target: NodeId,
         /// The bound.
         max_bytes: u64,
@@ -167,76 +161,71 @@ pub enum WriteReplicaError {
     /// The replica's storage refused.
     #[error(transparent)]
     Storage(#[from] StorageRefusal),
-    /// The replica was not reached; after a lost connection or a time-out the write may be applied
-    /// there.
+    /// The replica was not reached. After a lost connection or a timeout, it may have applied the
+    /// write.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// The asker's ring is too old.
+    /// The sender's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
-    /// The write insists on its rank, and what the replica holds has a greater time: not applied.
+    /// The write must rank highest, but the replica holds a version with a later time. The write
+    /// was not applied.
     #[error("the replica holds a version with a greater time: {time}")]
     Outranked {
-        /// Which one.
+        /// The time of the replica's version.
         time: HlcTime,
     },
 }
 
-/// What do you hold? Nothing is an answer too: empty siblings.
+/// Reads the replica's copy. A missing record is returned as empty siblings.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Siblings, ReadReplicaError>")]
 pub struct ReadReplica {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
-    /// The record.
     pub key: RecordKey,
-    /// Own copy or hint.
     pub slot: Slot,
-    /// Whether the answer is a promise: requests for the partition that assume an older epoch are
-    /// refused from then on.
+    /// Whether the read also raises the partition's fence, so that the replica refuses requests
+    /// with an older epoch from then on.
     #[serde(default)]
     pub binds: bool,
-    /// The answer counts toward no quorum, so a replica gives it even before it has been refilled.
+    /// The reply counts toward no quorum, so a replica serves it even before it has been refilled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_for_repair: bool,
 }
 
-/// What do you hold? `None`: the same as the asker, whose copy has this fingerprint. So most of
-/// what a read asks of a second replica travels as a number.
+/// Reads the replica's copy, or returns `None` if it equals the sender's. So most reads transfer
+/// only a fingerprint for the second replica.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<Siblings>, ReadReplicaError>")]
 pub struct CompareReplica {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
-    /// The record.
     pub key: RecordKey,
-    /// Own copy or hint.
     pub slot: Slot,
-    /// Of the asker's copy.
+    /// The fingerprint of the sender's copy.
     pub known: Fingerprint,
 }
 
-/// Why a replica gave no answer to a read.
+/// Why a replica could not serve a read.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ReadReplicaError {
-    /// The copy fails its checksum. The other replicas hold it; the next write or repair replaces
-    /// this one.
+    /// The copy fails its checksum. The other replicas hold the record, and the next write or
+    /// repair replaces this copy.
     #[error("the copy on this replica is corrupt")]
     Corrupt,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]
     Unreadable {
-        /// What the engine said.
+        /// The error from the storage engine.
         reason: String,
     },
     /// The replica was not reached.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// The asker's ring is too old.
+    /// The sender's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
     /// The replica has lost its disk or this record, and has not fetched it from the others yet.
@@ -244,15 +233,13 @@ pub enum ReadReplicaError {
     Unfilled,
 }
 
-/// A slice of a table in one partition, in the order of the range.
+/// Reads a slice of a table in one partition, in the order of the range.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ScanSlice, ReadReplicaError>")]
 pub struct ScanReplica {
-    /// The request this belongs to.
     pub trace: TraceId,
-    /// The epoch of the ring that the asker knows.
+    /// The ring epoch that the sender knows.
     pub epoch: u64,
-    /// The partition.
     pub partition: PartitionId,
     /// The table's name.
     pub table: String,
@@ -262,33 +249,33 @@ pub struct ScanReplica {
     pub limit: u32,
 }
 
-/// What a replica holds in a slice.
+/// The reply to [`ScanReplica`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ScanSlice {
-    /// The records, in the order that was asked for.
+    /// The records, in the requested order.
     pub records: Vec<(RecordKey, Siblings)>,
-    /// The slice covers the keys up to and including this one; `None`: to the end of the range.
+    /// The last key that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<RecordKey>,
 }
 
-/// Why the storage did not take a write.
+/// Why the storage did not accept a write.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum StorageRefusal {
-    /// Not enough free space: nothing was applied. Reads go on; writes are taken again once there
-    /// is space.
+    /// There is not enough disk space, and nothing was applied. Reads continue, and writes resume
+    /// once there is space.
     #[error(
         "disk full: {free_bytes} bytes are free, storage.reserve_bytes = {reserve_bytes}: writes are refused until there is space"
     )]
     DiskFull {
-        /// What is left.
+        /// The free disk space, in bytes.
         free_bytes: u64,
-        /// What is kept free.
+        /// The disk space that must stay free, in bytes.
         reserve_bytes: u64,
     },
-    /// The storage failed or is stopping: whether the write was applied is not known.
+    /// The storage has failed or is stopping. The write may or may not have been applied.
     #[error("the storage failed: {reason}")]
     Failed {
-        /// What the engine said.
+        /// The error from the storage engine.
         reason: String,
     },
 }
@@ -298,17 +285,16 @@ pub enum StorageRefusal {
 pub struct StoredRecord {
     /// Since when this data directory has held the key without a gap.
     pub born: HlcTime,
-    /// What it holds.
     pub siblings: Siblings,
 }
 
-/// What a record with a few versions takes beside their payload, in bytes.
+/// The size of a record with a few versions, without their payload, in bytes.
 const STORED_OVERHEAD_BYTES: usize = 256;
 
 impl StoredRecord {
-    /// The bytes that are stored.
+    /// Encodes the record for storage.
     pub fn to_bytes(&self) -> Bytes {
-        // One allocation of about the right size, instead of a buffer that grows its way there.
+        // Allocate about the right size once, instead of growing the buffer.
         let mut bytes = Vec::with_capacity(self.siblings.payload_bytes() + STORED_OVERHEAD_BYTES);
         rmp_serde::encode::write(&mut bytes, self).expect("a record is plain data");
         bytes.into()

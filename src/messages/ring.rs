@@ -1,18 +1,16 @@
-//! How the members change: what an operator asks of any node, and what nodes tell each other while
+//! Membership changes: operator requests to any node, and the messages between nodes while
 //! partitions move.
 //!
 //! ```text
-//!  StageNode      operator: the node at this address shall be joined, or take the place of a lost
-//!                 one
-//!  ChangeRing     operator: another change, or abort
-//!                 nodes: partitions have arrived, may be let go
-//!  DescribePlan   operator: what would a commit of the staged changes do?
-//!  CommitPlan     operator: do that
-//!  DescribeTasks  operator: what moves, and how fast?
-//!  TendMove       node to node, for the operator: what went wrong there last, and shall it try
-//!                 again now?
+//!  StageNode      operator: stage the join of a node, or the replacement of a lost member
+//!  ChangeRing     operator: stage another change, or abort
+//!                 nodes: report that partitions have arrived, or may be released
+//!  DescribePlan   operator: show what a commit of the staged changes would do
+//!  CommitPlan     operator: commit the staged changes
+//!  DescribeTasks  operator: show the moves and their progress
+//!  TendMove       node to node, for the operator: report the last error, and optionally retry
 //!  RangeCompared  AntiEntropy to PartitionTransfer, in one process
-//!  SeeToTries     the other way
+//!  SeeToTries     PartitionTransfer to AntiEntropy, in one process
 //! ```
 
 use std::time::Duration;
@@ -28,46 +26,42 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::metadata::{RingChange, Share, StagedChange};
 
-/// A node that has not said who it is within this time cannot be joined now.
+/// How long a node that is being staged has to identify itself.
 pub const NEWCOMER_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Have the node at this bridge address joined, or put in the place of a member that will not come
-/// back. It must wait to be joined. It is staged only; the answer is who is there.
+/// Stages the join of the node at a bridge address, optionally as the replacement of a member that
+/// will not come back. That node must be waiting to join. The reply is its name.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<NodeId, StageError>")]
 pub struct StageNode {
-    /// Its bridge address.
     pub address: String,
-    /// The member whose place it takes.
+    /// The member that the node replaces.
     pub replaces: Option<NodeId>,
 }
 
 /// Why a node was not staged.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum StageError {
-    /// No node that could be joined answers there. Nothing was changed.
+    /// No node that can join replies at the address. Nothing was changed.
     #[error("{address} cannot be joined: {reason}")]
     NotWaiting {
-        /// The address.
         address: String,
-        /// What it said.
         reason: String,
     },
-    /// It was not agreed on, or is not known to be.
+    /// The change of the metadata failed, or its outcome is unknown.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }
 
-/// Change the members or the owners. The answer is the epoch in which it holds; this node has
-/// applied it.
+/// Changes the members or the owners. The reply is the epoch in which the change takes effect, and
+/// comes after this node has applied it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ChangeError>")]
 pub struct ChangeRing {
-    /// What is wanted.
     pub change: RingChange,
 }
 
-/// What would a commit of the staged changes do?
+/// Requests the effects that a commit of the staged changes would have.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<PlanDescription, ChangeError>")]
 pub struct DescribePlan;
@@ -75,137 +69,127 @@ pub struct DescribePlan;
 /// The answer to [`DescribePlan`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlanDescription {
-    /// What has to be said to commit exactly this.
+    /// The value to pass in [`CommitPlan`] to commit exactly this plan.
     pub planned_at: u64,
-    /// What is staged.
     pub staged: Vec<StagedChange>,
-    /// How many partitions get another owner, and the least that the members' shares allow.
+    /// The number of partitions that change owner, and the minimum that the members' shares allow.
     pub owners: [u32; 2],
-    /// How many copies of partitions have to be fetched, and the least.
+    /// The number of partition copies to fetch, and the possible minimum.
     pub copies: [u32; 2],
-    /// Bytes that go over the network, judged by what this node keeps.
+    /// The bytes to transfer, estimated from this node's data.
     pub bytes: u64,
-    /// How long that takes at full speed, in seconds.
+    /// The duration of the transfer at full speed, in seconds.
     pub seconds: u64,
-    /// What each node has before and after.
     pub nodes: Vec<PlannedNode>,
-    /// The fewest replicas that any partition has until it is done, those on lost nodes not
-    /// counted.
+    /// The fewest replicas that any partition has during the move, not counting lost nodes.
     pub fewest_replicas: u32,
-    /// The mean load over the greatest afterwards; 1 is perfect.
+    /// The mean load divided by the greatest load after the move. 1 is perfect.
     pub balance: f64,
 }
 
-/// What a node has before and after.
+/// A node's share of the ring before and after a planned move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedNode {
-    /// The node.
     pub node: NodeId,
-    /// Before.
     pub before: Share,
-    /// After.
     pub after: Share,
-    /// Copies that it has to fetch.
+    /// The number of partition copies that the node must fetch.
     pub fetches: u32,
 }
 
-/// Do what was planned. The answer is the epoch in which partitions begin to move.
+/// Commits the staged changes. The reply is the epoch in which partitions begin to move.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ChangeError>")]
 pub struct CommitPlan {
-    /// As [`PlanDescription`] says.
+    /// The value of [`PlanDescription::planned_at`].
     pub planned_at: u64,
 }
 
-/// What moves, and how fast?
+/// Requests the moves in progress.
 #[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<TaskRow>, AdminError>")]
 pub struct DescribeTasks {
-    /// What waits for its next try in the move that began in this epoch is tried at once, on all
-    /// nodes that can be reached.
+    /// Selects a move by the epoch in which it began. All reachable nodes retry its failed
+    /// comparisons at once.
     pub retry: Option<u64>,
 }
 
-/// What does this node know of its part in a move?
+/// Requests the state of the receiver's part in a move.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<MoveTended, LinkError>")]
 pub struct TendMove {
     /// The epoch in which the move began.
     pub began: u64,
-    /// What waits for its next try is tried at once.
+    /// Whether to retry failed comparisons at once.
     pub retry: bool,
 }
 
-/// The answer to [`TendMove`]: of a move that the node does not know, nothing.
+/// The reply to [`TendMove`]. It is empty if the node does not know the move.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveTended {
-    /// What went wrong last.
+    /// The most recent error.
     pub last_error: Option<String>,
-    /// So many comparisons wait for their next try.
+    /// The number of comparisons that wait for a retry.
     pub waiting: u32,
-    /// When the first of them has its turn, in ms from now.
+    /// The time until the next retry, in ms.
     pub next_try_ms: Option<u64>,
-    /// Why nothing is fetched at all.
+    /// The reason why the node fetches nothing at all.
     pub held_up: Option<String>,
 }
 
-/// Which comparisons of partitions that this node fetches have failed and wait for their next try?
-/// With `now` they are tried at once.
+/// Requests the state of the failed comparisons of the partitions that this node is fetching.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "MoveTended")]
 pub struct SeeToTries {
-    /// Whether to.
+    /// Whether to retry them at once.
     pub now: bool,
 }
 
 /// One long operation, as the node that answers sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TaskRow {
-    /// The epoch in which it began: what its name is made of, with its owner.
+    /// The epoch in which the task began. Together with `owner`, it forms the task's name.
     pub began: u64,
-    /// Who fetches partitions.
+    /// The node that fetches the partitions.
     pub owner: NodeId,
-    /// It was cancelled, and goes back.
+    /// The move was cancelled and is being rolled back.
     pub returns: bool,
-    /// How far it is.
     pub state: TaskState,
-    /// Partitions that are there, as all nodes know.
+    /// The number of partitions that have arrived, as all nodes know.
     pub done: u32,
-    /// All that it has to fetch.
+    /// The total number of partitions to fetch.
     pub total: u32,
-    /// Partitions per minute, lately.
+    /// The recent rate, in partitions per minute.
     pub per_minute: f64,
-    /// When the last will be there at that speed, in seconds; `None` while nothing moves.
+    /// The estimated seconds until all partitions have arrived. `None` while there is no progress.
     pub eta_s: Option<u64>,
-    /// For how long nothing has arrived, in seconds.
+    /// The seconds since a partition last arrived.
     pub idle_s: u64,
-    /// What the owner says of it; `None` where it does not answer.
+    /// The owner's own report. `None` if the owner does not reply.
     pub told: Option<MoveTended>,
 }
 
-/// How far a task is.
+/// The phase of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskState {
     /// Partitions are being fetched.
     Copying,
-    /// All are there; old replicas are let go of.
+    /// All partitions have arrived, and the old replicas are being released.
     Releasing,
     /// Nothing has arrived for so long that an operator should look.
     Stalled,
 }
 
-/// A range has been compared with a peer, or the peer has been asked for its root at least.
+/// A range has been compared with a peer, or at least the peer's root has been requested.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct RangeCompared {
-    /// The peer.
     pub peer: NodeId,
-    /// The partition.
     pub partition: PartitionId,
-    /// The epoch that this node goes by.
+    /// The ring epoch that this node uses.
     pub local_epoch: u64,
-    /// The epoch that the peer goes by.
+    /// The ring epoch that the peer uses.
     pub peer_epoch: u64,
-    /// Whether both hold now all that either held then; if not, why.
+    /// `Ok` if both nodes now hold everything that either held at the start, or else the reason.
     pub outcome: Result<(), String>,
 }

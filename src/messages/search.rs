@@ -1,4 +1,4 @@
-//! A search for the items that fulfil a condition, as the messages that it takes.
+//! Turns a search for the items that meet a condition into a series of read requests.
 //!
 //! ```text
 //!   condition ── QueryPlan ──▶ Search ── slice ──▶ Query | QueryIndex | Scan ──▶ Found
@@ -6,7 +6,7 @@
 //!                                └──────────────────── go_on ──────────────────────┘
 //! ```
 //!
-//! A slice holds all items of a stretch. `Search::matches` picks those that belong to the answer.
+//! A slice holds all items of a range. `Search::matches` picks those that belong in the result.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{Access, Condition, Considered, IndexCondition, KeySpan, QueryPlan};
 use crate::item::{CodecError, IndexKeys, Item, Key, TableSchema};
 
-/// A search that is under way.
+/// A search in progress.
 #[derive(Clone, Debug)]
 pub struct Search {
     table: String,
@@ -34,18 +34,18 @@ pub struct Search {
     place: SearchPlace,
 }
 
-/// How far a search is.
+/// The position of a search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SearchPlace {
     /// Nothing has been read.
     Begin,
-    /// The last place that was read of a key or an index.
+    /// The last position that was read under a partition key or in an index.
     After(Bytes),
-    /// The last place that was read of the whole table.
+    /// The last position that was read in a scan of the whole table.
     Scanned(ScanCursor),
 }
 
-/// What reads the next items.
+/// The request that reads the next items.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Slice {
     /// Under a partition key of the table.
@@ -59,15 +59,15 @@ pub enum Slice {
 /// The items of a slice.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Found {
-    /// The visible versions of each, with its place in the index that was read.
+    /// Each item's visible versions, with its position in the index if one was read.
     pub items: Vec<(Option<EntryPlace>, Vec<Version>)>,
-    /// Where the next slice begins; `None`: this was the last one.
+    /// Where the next slice begins. `None` after the last slice.
     pub next: Option<SearchPlace>,
 }
 
 impl Search {
-    /// Begins a search in the way that reads fewest items, and says which ways there were. `only`:
-    /// the name of the index to use.
+    /// Starts a search on the access path that reads the fewest items, and also returns the paths
+    /// that were considered. `only` names an index that must be used.
     #[must_use]
     pub fn new(
         table: &TableSchema,
@@ -77,7 +77,7 @@ impl Search {
     ) -> (Self, Vec<Considered>) {
         let plan = QueryPlan::of(table, condition, only);
         let access = match (plan.access, only) {
-            // All of it, in its order.
+            // Read the whole index, in its own order.
             (Access::Scan, Some(index)) => {
                 Access::Index(index.to_owned(), IndexCondition { equal: Vec::new(), next: None })
             }
@@ -91,24 +91,24 @@ impl Search {
         (Self { table, condition, access, index_keys, descends, place: SearchPlace::Begin }, plan.considered)
     }
 
-    /// Where it looks.
+    /// Returns the access path.
     #[must_use]
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// Reads the whole table instead, from the beginning: an index that is still being built finds
-    /// nothing.
+    /// Restarts the search as a scan of the whole table. This is for an index that is still being
+    /// built and so cannot be read.
     pub fn read_all(&mut self) {
         (self.access, self.place) = (Access::Scan, SearchPlace::Begin);
     }
 
-    /// Goes on from this place.
+    /// Continues the search from `place`.
     pub fn go_on(&mut self, place: SearchPlace) {
         self.place = place;
     }
 
-    /// Asks for the next items, about so many.
+    /// Returns the request for about `limit` more items.
     #[must_use]
     pub fn slice(&self, trace: TraceId, limit: u32, timeout_ms: Option<u32>) -> Slice {
         let (table, r) = (self.table.clone(), None);
@@ -141,9 +141,9 @@ impl Search {
         }
     }
 
-    /// The siblings of one key of a slice that belong to the answer, each with its item.
+    /// Returns the siblings of one key that belong in the result, each with its decoded item.
     ///
-    /// An index lists a key once for each distinct value among its siblings. The answer has the key
+    /// An index lists a key once for each distinct value among its siblings. The result has the key
     /// only once, at the first entry of a matching sibling.
     ///
     /// # Errors
@@ -169,7 +169,7 @@ impl Search {
         Ok(matches)
     }
 
-    /// The place after an item that a slice had, so that a search can end in the middle of one.
+    /// Returns the position after `item`, so that a search can stop in the middle of a slice.
     #[must_use]
     pub fn place_after(
         &self,
@@ -234,13 +234,13 @@ mod tests {
     const ATTRIBUTES: [(&str, KeyKind); 4] =
         [("key", KeyKind::S), ("s", KeyKind::S), ("n", KeyKind::N), ("b", KeyKind::B)];
 
-    /// Empty, short, at the limits of keys and beyond them.
+    /// Generates texts that are empty, short, at the size limits of keys, or beyond them.
     fn text() -> impl Strategy<Value = String> {
         let long = prop::sample::select(vec![1_023, 1_024, 1_025, 2_049]).prop_map(|bytes| "a".repeat(bytes));
         (prop_oneof![3 => Just(String::new()), 1 => long], "[aä]?").prop_map(|(start, end)| start + &end)
     }
 
-    /// Mostly a value of this type.
+    /// Generates a value that is usually of type `kind`.
     fn value(kind: KeyKind) -> impl Strategy<Value = AttributeValue> {
         let kind = prop_oneof![6 => Just(kind), 1 => prop::sample::select(vec![KeyKind::S, KeyKind::N, KeyKind::B])];
         (kind, text(), 0..3_i64).prop_map(|(kind, text, number)| match kind {

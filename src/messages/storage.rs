@@ -1,12 +1,12 @@
-//! A `Node` to the end of the process.
+//! The message from a `Node` to the code that ends the process.
 
 use actix::Message;
 
-/// The storage has failed in a way that leaves the state of the disk unknown. The process ends;
-/// starting again recovers.
+/// The storage has failed in a way that leaves the state of the disk unknown. The process ends, and
+/// the next start recovers.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StorageFailed {
-    /// What the engine said.
+    /// The error from the storage engine.
     pub reason: String,
 }

@@ -6,20 +6,19 @@
 //!      └────────── answers.give(at, answer) ◀───────┘   each as soon as it is known, in any order
 //! ```
 //!
-//! A message between actors costs a task switch, an envelope and a way back; most of that is paid
-//! once for all that came in one read of a socket. No answer waits for another one's: what is ready
-//! is answered at once.
+//! A message between actors costs a task switch, an envelope and a reply channel. A batch pays most
+//! of that once for all requests from one read of a socket. No reply waits for another one.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::Message;
 use tokio::sync::oneshot;
 
-/// Requests that arrived together, and where their answers go.
+/// A batch of requests that arrived together, and the sink for their replies.
 pub struct Together<M: Message> {
-    /// In the order in which they were made.
+    /// The requests, in the order in which they were made.
     pub requests: Vec<M>,
-    /// Takes the answer to each, by its place in `requests`.
+    /// Takes each reply with the index of its request in `requests`.
     pub answers: Answers<M::Result>,
 }
 
@@ -27,7 +26,7 @@ impl<M: Message> Message for Together<M> {
     type Result = ();
 }
 
-/// Takes answers. Once the last clone is gone, what has not been answered never will be.
+/// A sink for replies. Once its last clone is dropped, the remaining requests get no reply.
 pub struct Answers<R>(Arc<dyn Fn(usize, R) + Send + Sync>);
 
 impl<R> Clone for Answers<R> {
@@ -37,13 +36,13 @@ impl<R> Clone for Answers<R> {
 }
 
 impl<R> Answers<R> {
-    /// `take` is told the place of the request and its answer.
+    /// Creates a sink that calls `take` with the index of a request and its reply.
     pub fn new(take: impl Fn(usize, R) + Send + Sync + 'static) -> Self {
         Self(Arc::new(take))
     }
 
-    /// For one request; its answer arrives at the receiver. An error there means that there will be
-    /// none.
+    /// Creates a sink for one request, and the channel on which its reply arrives. An error from
+    /// the channel means that no reply will come.
     pub fn to_one() -> (Self, oneshot::Receiver<R>)
     where
         R: Send + 'static,
@@ -59,12 +58,12 @@ impl<R> Answers<R> {
         (Self::new(take), answer)
     }
 
-    /// For requests whose answers are not needed.
+    /// Creates a sink that discards all replies.
     pub fn ignored() -> Self {
         Self::new(|_, _| {})
     }
 
-    /// Answers the request at this place.
+    /// Replies to the request at index `at`.
     pub fn give(&self, at: usize, answer: R) {
         (self.0)(at, answer);
     }
@@ -74,15 +73,15 @@ impl<M: Message> Together<M>
 where
     M::Result: Send + 'static,
 {
-    /// A request by itself, and where its answer arrives. An error there means that there will be
-    /// none: the receiver has stopped.
+    /// Wraps a single request, and returns the channel on which its reply arrives. An error from
+    /// the channel means that the receiving actor has stopped.
     pub fn alone(request: M) -> (Self, oneshot::Receiver<M::Result>) {
         let (answers, answer) = Answers::to_one();
         (Self { requests: vec![request], answers }, answer)
     }
 
-    /// Requests whose answers are wanted all at once, in their order. An error there means that
-    /// some of them will never come.
+    /// Wraps requests whose replies arrive all at once, in request order. An error from the channel
+    /// means that some replies will never come.
     pub fn gathered(requests: Vec<M>) -> (Self, oneshot::Receiver<Vec<M::Result>>) {
         let (done, all) = oneshot::channel();
         let gathering = Mutex::new(Gathering::new(requests.len(), done));
@@ -93,7 +92,7 @@ where
     }
 }
 
-/// Answers that wait until they are complete.
+/// Collects replies until all have arrived.
 struct Gathering<R> {
     answers: Vec<Option<R>>,
     missing: usize,

@@ -1,4 +1,4 @@
-//! Changes and reads of several items that are one: all of them happen at one time, or none does.
+//! Atomic writes and reads of several items.
 //!
 //! ```text
 //!   client ── TransactWrite ──▶ TransactionCoordinator of any node
@@ -17,21 +17,21 @@ use super::client::{GetError, Scan, ScanReply};
 use super::{Overloaded, TraceId};
 use crate::item::{Modification, Token};
 
-/// Changes several items of `lww` tables, if each is as its condition says.
+/// Atomically changes several items of `lww` tables, if each meets its condition.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Transacted, TransactError>")]
 pub struct TransactWrite {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
-    /// What is done, no item twice.
+    /// The changes. No item may appear twice.
     pub writes: Vec<TransactedWrite>,
-    /// A name under which the same request is carried out once.
+    /// An idempotency token. A request that is repeated with the same token is applied only once.
     pub token: Option<Token>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
 }
 
-/// One of the changes.
+/// One change in a [`TransactWrite`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TransactedWrite {
     /// The table's name.
@@ -42,104 +42,101 @@ pub struct TransactedWrite {
     pub modification: Modification,
 }
 
-/// All of it is done.
+/// The reply to a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transacted {
     /// The items before and after, as `Item::to_bytes` encodes them, in the order of the request.
-    /// Empty where it had been done before, under its token.
+    /// Empty if the transaction had already been committed under its token.
     pub items: Vec<(Option<Bytes>, Option<Bytes>)>,
 }
 
-/// Why a transaction was not carried out, or is not known to be.
+/// Why a transaction failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum TransactError {
-    /// One of the items is not as it must be, or is in another transaction. Nothing was written.
+    /// An item fails its condition, cannot be changed, or is in another transaction. Nothing was
+    /// written.
     #[error("the transaction was cancelled")]
     Cancelled {
-        /// For each of the changes why it could not be made; `None`: it could.
+        /// For each change, the reason why it failed, or `None` if it did not.
         reasons: Vec<Option<CancelReason>>,
     },
     /// One of the tables does not exist. Nothing was written.
     #[error("there is no table `{table}`")]
     NoSuchTable {
-        /// The name asked for.
         table: String,
     },
-    /// What was asked cannot be. Nothing was written.
+    /// The request is invalid. Nothing was written.
     #[error("{reason}")]
     Invalid {
-        /// Why.
         reason: String,
     },
-    /// A request under the same token is on its way. Ask again later.
+    /// A request with the same token is in progress. Retry later.
     #[error("the transaction with this token is in progress")]
     InProgress,
-    /// Another request was carried out under the same token. Nothing was written now.
+    /// The token was already used for a different request. Nothing was written.
     #[error("another transaction was carried out under this token")]
     TokenOfAnother,
     /// A limit was reached before any work was done. Nothing was written.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// An item could not be read or written. Nothing of the transaction is or will be seen.
+    /// An item could not be read or written. No part of the transaction is or will be visible.
     #[error("the transaction was aborted: {reason}")]
     Aborted {
-        /// What could not be done.
         reason: String,
     },
-    /// It was to be committed, and no answer came: it may be, as a whole or not at all.
+    /// The commit got no reply. The transaction takes effect either completely or not at all.
     #[error("the transaction may be committed or not: {reason}")]
     Unknown {
-        /// What went wrong.
         reason: String,
     },
 }
 
-/// Why one item kept a transaction from being carried out.
+/// Why one item caused a transaction to be cancelled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CancelReason {
-    /// It is not as the condition says.
+    /// The item does not meet the condition.
     ConditionFailed {
-        /// The item as it is, as `Item::to_bytes` encodes it.
+        /// The current item, as `Item::to_bytes` encodes it.
         present: Option<Bytes>,
     },
-    /// Another transaction is changing it.
+    /// Another transaction is changing the item.
     Conflict,
-    /// The change cannot be made of it.
+    /// The change cannot be applied to the item.
     Refused {
-        /// Why, in the words of the DynamoDB API.
+        /// The reason, in the wording of the DynamoDB API.
         reason: String,
     },
-    /// Its turn did not come in time.
+    /// The deadline passed while the change waited in the sequencer's queue.
     Throttled,
 }
 
-/// Reads several items of `lww` tables as they all were at one time.
+/// Reads several items of `lww` tables as of a single point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<Option<Bytes>>, TransactGetError>")]
 pub struct TransactGet {
-    /// Names the request in the logs.
+    /// Identifies the request in the logs.
     pub trace: TraceId,
-    /// Which: the name of the table, and the key as `Key::to_bytes` encodes it.
+    /// The items to read, each as a table name and a key that `Key::to_bytes` has encoded.
     pub keys: Vec<(String, Bytes)>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
 }
 
-/// A slice of a table for an actor of this node. It counts as no client's request.
+/// Reads a slice of a table for a local actor. It is not counted as a client request.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<ScanReply, GetError>")]
 pub struct ReadRecords(pub Scan);
 
-/// Why items were not read.
+/// Why a [`TransactGet`] failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum TransactGetError {
-    /// They went on changing while they were read.
+    /// The items kept changing while they were being read.
     #[error("the items changed while they were read")]
     Conflict {
-        /// For each of the keys whether it was that one.
+        /// For each key, whether its item was changing.
         changing: Vec<bool>,
     },
-    /// One of them could not be read.
+    /// One of the items could not be read.
     #[error(transparent)]
     Get(#[from] GetError),
     /// A limit was reached before any work was done.

@@ -10,77 +10,73 @@ use crate::item::TableSchema;
 /// An export or an import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transfer {
-    /// Names it, and its task.
+    /// Identifies both the transfer and its task.
     pub id: u64,
-    /// The client's name for the request.
+    /// The client's idempotency token.
     pub token: Option<String>,
-    /// Stands for the request, so that a repetition is recognized.
+    /// A hash of the request, by which a repetition is recognized.
     pub request: u64,
-    /// The node that carries it out.
+    /// The node that runs the transfer.
     pub node: NodeId,
     /// When it began, in ms since the Unix epoch.
     pub began_ms: u64,
-    /// The table.
     pub table: TableSchema,
-    /// What the DynamoDB API calls the table.
     pub table_arn: String,
-    /// The bucket.
     pub bucket: String,
-    /// The names of its files begin with this.
+    /// The common prefix of the transfer's files in the bucket.
     pub prefix: String,
-    /// Which way items go.
     pub direction: Direction,
-    /// `None`: it is under way.
+    /// The result, or `None` while the transfer is running.
     pub end: Option<TransferEnd>,
 }
 
-/// Which way items go.
+/// Whether a transfer is an export or an import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Direction {
-    /// Out of an archive.
+    /// An export from the table's archive.
     Export {
-        /// The table is exported as it was then.
+        /// The point in time to export, in ms since the Unix epoch.
         at_ms: u64,
     },
-    /// Into a new table.
+    /// An import into a new table.
     Import(ImportForm),
 }
 
-/// What the files of an import look like.
+/// The format of the files of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportForm {
-    /// They are packed with gzip.
+    /// Whether the files are compressed with gzip.
     pub is_gzip: bool,
-    /// They are CSV with this delimiter; `None`: lines of DynamoDB JSON.
+    /// The delimiter of CSV files. `None` means lines of DynamoDB JSON.
     pub delimiter: Option<u8>,
-    /// The names of the columns; `None`: the first line of each file has them.
+    /// The names of the columns. `None` takes them from the first line of each file.
     pub header: Option<Vec<String>>,
 }
 
-/// What came of a transfer.
+/// The result of a transfer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferEnd {
     /// When it ended, in ms since the Unix epoch.
     pub at_ms: u64,
     /// Items that were transferred.
     pub items: u64,
-    /// Their bytes.
+    /// The size of those items, in bytes.
     pub bytes: u64,
-    /// Records of an import that are no items of its table.
+    /// The number of imported records that are not valid items of the table.
     pub refused: u64,
     /// Why it failed, or why the first record was refused.
     pub failure: Option<String>,
 }
 
-/// A question about transfers. The answer has them, oldest first, or says why they cannot be read.
+/// A request about transfers. The reply lists them, oldest first, or says why they cannot be read.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Result<Vec<Transfer>, String>, AdminError>")]
 pub enum AskTransfers {
-    /// Begin this one. Where one has its id, that one is the answer, and nothing is begun.
+    /// Starts a transfer. If its id is taken, returns the existing transfer and starts nothing.
     Begin(Box<Transfer>),
-    /// The one with this id.
+    /// Returns the transfer with this id.
     Show(u64),
-    /// All of them.
+    /// Returns all transfers.
     List,
 }
 
@@ -91,13 +87,13 @@ impl Transfer {
         matches!(self.direction, Direction::Export { .. })
     }
 
-    /// What the DynamoDB API calls it.
+    /// Returns the name of the transfer in the DynamoDB API.
     #[must_use]
     pub fn arn(&self) -> String {
         format!("{}/{}/{:016x}", self.table_arn, if self.is_export() { "export" } else { "import" }, self.id)
     }
 
-    /// Where in the bucket the files of an export are.
+    /// Returns the folder of an export's files in the bucket.
     #[must_use]
     pub fn export_folder(&self) -> String {
         let folder = format!("{}/AWSDynamoDB/{:016x}", self.prefix.trim_end_matches('/'), self.id);
