@@ -1,6 +1,6 @@
 //! Generators for property tests: numbers, keys, values and items that a table may hold.
 //!
-//! They lean toward what breaks encodings: zero and 0xFF bytes, empty and one-character texts,
+//! They favour inputs that break encodings: zero and 0xFF bytes, empty and one-character texts,
 //! neighbours in the numeric order, and names that look like the tags of plain JSON.
 
 use bytes::Bytes;
@@ -27,7 +27,7 @@ pub(crate) fn number() -> impl Strategy<Value = Number> {
     ]
 }
 
-/// Any text, of few characters that matter or of many, also longer than 127 bytes.
+/// Any text, from a small set of edge-case characters or from all. Some exceed 127 bytes.
 pub(crate) fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         4 => "[\0\u{1}a\u{ff}\u{10ffff}]{0,4}",
@@ -38,7 +38,7 @@ pub(crate) fn text() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Any bytes, of few values that matter or of many.
+/// Any bytes, from a small set of edge-case values or from all.
 pub(crate) fn bytes() -> impl Strategy<Value = Bytes> {
     let few = vec(prop::sample::select([0x00_u8, 0x01, 0x02, 0x80, 0xFE, 0xFF].as_slice()), 0..5);
     prop_oneof![few, any::<Vec<u8>>()].prop_map(Bytes::from)
@@ -56,7 +56,7 @@ pub(crate) fn key() -> impl Strategy<Value = Key> {
     (key_value(), prop::option::of(key_value())).prop_map(|(partition, sort)| Key { partition, sort })
 }
 
-/// Any name of an attribute, also such as look like the tags of JSON.
+/// Any attribute name, including names that look like the tags of JSON.
 pub(crate) fn name() -> impl Strategy<Value = String> {
     const TAGS: [&str; 8] = ["$binary", "$stringSet", "$numberSet", "$binarySet", "$map", "$other", "S", "NULL"];
     let tag = prop::sample::select(TAGS.as_slice()).prop_map(str::to_owned);
@@ -79,13 +79,13 @@ pub(crate) fn value() -> impl Strategy<Value = AttributeValue> {
         prop_oneof![
             2 => vec(value.clone(), 0..4).prop_map(AttributeValue::L),
             1 => btree_map(name(), value.clone(), 0..4).prop_map(AttributeValue::M),
-            // Only maps with a single name can be taken for tags.
+            // Only a map with a single name can be mistaken for a tag.
             2 => (name(), value).prop_map(|entry| AttributeValue::M([entry].into())),
         ]
     })
 }
 
-/// An item that keeps all limits.
+/// An item within all limits.
 pub(crate) fn item() -> impl Strategy<Value = Item> {
     btree_map(name(), value(), 0..5).prop_map(|attributes| attributes.into_iter().collect())
 }

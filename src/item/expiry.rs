@@ -1,4 +1,4 @@
-//! When an item expires by one of its attributes, as the DynamoDB API has it.
+//! Expiry of items by their TTL attribute, as in the DynamoDB API.
 //!
 //! ```text
 //!   TableSettings::ttl_attribute = "until"
@@ -11,18 +11,20 @@ use super::number::Number;
 use super::table_settings::TableSettings;
 use super::value::{AttributeValue, Item};
 
-/// A time that lies further back was hardly meant as one: five years, as the service has it.
+/// As in DynamoDB, a TTL value more than five years in the past is ignored, because it is probably
+/// not meant as a time.
 const TOO_OLD_S: u64 = 5 * 365 * 86_400;
 
-/// The value by which an item has expired at `now_ms` (ms since the Unix epoch); `None`: it has
-/// not.
+/// Returns the value of the TTL attribute if the item has expired at `now_ms` (ms since the Unix
+/// epoch).
 #[must_use]
 pub fn expired_by<'a>(item: &'a Item, attribute: &str, now_ms: u64) -> Option<&'a Number> {
     let now_s = now_ms / 1_000;
     time_of(item, attribute, now_s).filter(|until| **until < Number::from(now_s))
 }
 
-/// When an item is hidden that is written at `now_ms` (both in ms since the Unix epoch).
+/// Returns the time from which an item that is written at `now_ms` is hidden, both in ms since the
+/// Unix epoch. Returns `None` if the table hides no expired items or the item has no valid TTL.
 #[must_use]
 pub fn hidden_from_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
     let attribute = settings.ttl_attribute.as_deref().filter(|_| settings.later.hides_expired)?;
@@ -41,14 +43,14 @@ pub fn is_hidden_by(item: &Item, attribute: &str, at_ms: u64) -> bool {
     matches!(item.get(attribute), Some(AttributeValue::N(until)) if first_ms_after(until) == Some(at_ms))
 }
 
-/// The first instant after a time in seconds, in ms.
+/// Returns the first whole second after `until`, in ms.
 fn first_ms_after(until: &Number) -> Option<u64> {
-    // What is larger is no time that a clock will show.
+    // A value that overflows here is too far in the future to matter.
     let seconds: u64 = until.to_string().split('.').next()?.parse().ok()?;
     seconds.checked_add(1)?.checked_mul(1_000)
 }
 
-/// What an attribute says, if it can be meant as a time.
+/// Returns the attribute's value, if it is a number that is plausible as a time.
 fn time_of<'a>(item: &'a Item, attribute: &str, now_s: u64) -> Option<&'a Number> {
     match item.get(attribute) {
         Some(AttributeValue::N(until)) => (*until > Number::from(now_s.saturating_sub(TOO_OLD_S))).then_some(until),
@@ -56,7 +58,8 @@ fn time_of<'a>(item: &'a Item, attribute: &str, now_s: u64) -> Option<&'a Number
     }
 }
 
-/// Deletes an item that expired by this value, unless it has been renewed meanwhile.
+/// Returns the change that deletes an expired item, provided that its TTL attribute still equals
+/// `until`.
 #[must_use]
 pub fn removal(attribute: &str, until: &Number) -> Modification {
     let left = Operand::Of(Source::Path(DocumentPath::attribute(attribute)));
@@ -105,9 +108,9 @@ mod tests {
     }
 
     proptest! {
-        /// An item is hidden from the millisecond on in which it counts as expired.
+        /// An item is hidden from exactly the millisecond in which it expires.
         #[test]
-        fn what_is_hidden_has_expired(seconds in NOW_S - 1_000..NOW_S + 1_000_000, thousandths in 0..1_000_u32) {
+        fn an_item_is_hidden_exactly_when_it_expires(seconds in NOW_S - 1_000..NOW_S + 1_000_000, thousandths in 0..1_000_u32) {
             let item = until(&format!("{seconds}.{thousandths:03}"));
             let later = LaterSettings { hides_expired: true, ..LaterSettings::default() };
             let shown = TableSettings { ttl_attribute: Some("until".to_owned()), ..TableSettings::default() };
@@ -118,10 +121,10 @@ mod tests {
             prop_assert!(expired_by(&item, "until", from_ms - 1).is_none());
         }
 
-        /// An item that expires once has expired from then on, for five years; and it is deleted if
-        /// and only if its time is still the one that was found.
+        /// An expired item stays expired for five years. It is deleted if and only if its TTL still
+        /// has the value that was found.
         #[test]
-        fn what_is_renewed_stays(time_s in NOW_S - 1_000_000..NOW_S, renewed_s in NOW_S - 1_000_000..NOW_S + 1_000_000) {
+        fn a_renewed_item_is_not_deleted(time_s in NOW_S - 1_000_000..NOW_S, renewed_s in NOW_S - 1_000_000..NOW_S + 1_000_000) {
             let (found, present) = (until(&time_s.to_string()), until(&renewed_s.to_string()));
             let value = expired_by(&found, "until", NOW_S * 1_000).expect("it lies in the past");
             prop_assert!(expired_by(&found, "until", (NOW_S + 86_400) * 1_000).is_some());

@@ -1,4 +1,4 @@
-//! What stands for an item with all its attributes, where the item itself would be too long.
+//! A short hash of a whole item, for use where the item itself would be too large.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::value::Item;
 
-/// Two items with the same one are the same.
+/// A 128-bit hash of an item. Items with the same fingerprint are treated as equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fingerprint([u8; 16]);
 
 impl Fingerprint {
-    /// Reads what `Display` writes.
+    /// Parses the hexadecimal form that `Display` writes.
     #[must_use]
     pub fn from_hex(text: &str) -> Option<Self> {
         let bytes = hex::decode(text).ok()?;
@@ -27,7 +27,7 @@ impl fmt::Display for Fingerprint {
 }
 
 impl Item {
-    /// What stands for it.
+    /// Returns the fingerprint of the item with all its attributes.
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         let digest = Sha256::digest(self.to_bytes());

@@ -9,8 +9,8 @@ use super::key_attribute::KeyAttribute;
 use super::schema::{Conflict, TableSchema};
 use super::value::{AttributeValue, Item};
 
-/// Why a value cannot be the key of an index, in DynamoDB's words. Nothing was written. Correct the
-/// attribute or leave it out.
+/// Why a value cannot be the key of an index, with DynamoDB's message. Nothing was written. Correct
+/// the attribute or leave it out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IndexKeyError {
     /// The value has another type than the index declares.

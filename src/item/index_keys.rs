@@ -1,5 +1,5 @@
-//! The keys of indexes: which attributes they are made of, what that is for an item, and the bytes
-//! by which an index is sorted.
+//! The keys of indexes: their attributes, and their encoding as the bytes by which an index is
+//! sorted.
 //!
 //! ```text
 //!   IndexSchema ── TableSchema::index_keys ──▶ IndexKeys { partition, sort }
@@ -25,8 +25,8 @@ use super::table_settings::IndexSchema;
 use super::transaction::Intent;
 use super::value::Item;
 
-/// Names an index within its table by its keys: two indexes with the same keys have the same
-/// entries, which are kept once.
+/// Identifies an index within its table by its keys. Two indexes with the same keys share one set
+/// of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct IndexId(pub u64);
@@ -34,14 +34,14 @@ pub struct IndexId(pub u64);
 /// The attributes that make up the keys of an index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexKeys {
-    /// Those of the partition key: at least one.
+    /// The attributes of the partition key, at least one.
     pub partition: Vec<KeyAttribute>,
-    /// Those of the sort key, if it has one.
+    /// The attributes of the sort key, if there is one.
     pub sort: Vec<KeyAttribute>,
 }
 
 impl IndexKeys {
-    /// The number that stands for these keys.
+    /// Returns the id of these keys, which is a hash of their names and types.
     #[must_use]
     pub fn id(&self) -> IndexId {
         let mut bytes = Vec::new();
@@ -61,7 +61,7 @@ impl IndexKeys {
         self.partition.iter().chain(&self.sort)
     }
 
-    /// All attributes, each with the most bytes that a valid value of it has.
+    /// Returns all attributes, each with the size limit of its values in bytes.
     pub(super) fn with_limits(&self) -> impl Iterator<Item = (&KeyAttribute, usize)> {
         let partition = self.partition.iter().map(|part| (part, MAX_PARTITION_KEY_BYTES));
         partition.chain(self.sort.iter().map(|part| (part, MAX_SORT_KEY_BYTES)))
@@ -74,8 +74,8 @@ impl IndexKeys {
         self.encode(item, |value, max_bytes| value.fits(max_bytes).then_some(value))
     }
 
-    /// The key of the item's entry; `None` if the item lacks an attribute or has one of another
-    /// type. It equals [`of_item`](Self::of_item) wherever that is a key.
+    /// Returns the key of the item's entry, or `None` if an attribute is missing or has the wrong
+    /// type. The result equals [`of_item`](Self::of_item) whenever that returns a key.
     pub(crate) fn of_entry(&self, item: &Item) -> Option<Bytes> {
         self.encode(item, |value, max_bytes| Some(clipped(value, max_bytes)))
     }
@@ -94,8 +94,8 @@ impl IndexKeys {
         Some(bytes.into())
     }
 
-    /// The keys of what is stored in the place of an item: of one that a transaction has prepared
-    /// those before and after, because either may be shown.
+    /// Returns the index keys of a stored value. For a transaction's intent these are the keys both
+    /// before and after the change, because either may become visible.
     #[must_use]
     pub fn of_stored(&self, stored: &Bytes) -> BTreeSet<Bytes> {
         if Intent::is_one(stored) {
@@ -133,8 +133,8 @@ fn clipped(value: KeyValue, max_bytes: usize) -> KeyValue {
 }
 
 impl TableSchema {
-    /// The attributes of an index's keys with their types; `None` where one is not defined, which
-    /// no table with the index is.
+    /// Returns an index's key attributes with their types. Returns `None` if an attribute is not
+    /// defined, which cannot happen for an index of this table.
     #[must_use]
     pub fn index_keys(&self, index: &IndexSchema) -> Option<IndexKeys> {
         let own = || std::iter::once(&self.partition_key).chain(&self.sort_key);
@@ -144,7 +144,7 @@ impl TableSchema {
         Some(IndexKeys { partition: all(&partition)?, sort: all(&sort)? })
     }
 
-    /// The keys of all its indexes, each once.
+    /// Returns the distinct keys of the table's indexes.
     #[must_use]
     pub fn keys_of_indexes(&self) -> Vec<IndexKeys> {
         let indexes = self.settings.local_indexes.iter().chain(&self.settings.global_indexes);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_transaction_has_prepared_is_found_under_both_values() {
+    fn an_intent_is_indexed_under_its_old_and_new_value() {
         let by_city = keys(&[("city", KeyKind::S)], &[]);
         let [before, after] = ["Oslo", "Rome"].map(|city| item(&[("city", text(city))]));
         let intent = |before: Option<&Item>, after: Option<&Item>| Intent {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     proptest! {
-        /// What is read of the encoded item is what the whole item says.
+        /// Decoding only the key attributes gives the same key as decoding the whole item.
         #[test]
         fn stored_items_have_the_keys_of_their_values(item in arbitrary::item()) {
             let by = keys(&[("a", KeyKind::S)], &[("b", KeyKind::N)]);

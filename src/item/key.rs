@@ -1,8 +1,8 @@
-//! Keys: how an item is named within its table.
+//! Keys, which identify an item within its table.
 //!
 //! A key has a partition key, which places the item on the ring, and in some tables a sort key,
-//! which orders the items of one partition key. The bytes of a key, by which storage sorts, are in
-//! `key_bytes.rs`.
+//! which orders the items of one partition key. `key_bytes.rs` has the order-preserving encoding
+//! that storage uses.
 //!
 //! Limits are those of the DynamoDB developer guide, "Quotas": a partition key has 1 to 2048 bytes,
 //! a sort key 1 to 1024.
@@ -25,8 +25,7 @@ pub const MAX_SORT_KEY_BYTES: usize = 1024;
 
 /// The value of a key attribute: one of the three types that DynamoDB allows in keys.
 ///
-/// The order is that of the values within a type, by bytes for texts (as in UTF-8) and numeric for
-/// numbers.
+/// Within a type, texts are ordered by their UTF-8 bytes and numbers numerically.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyValue {
     /// Text, in UTF-8.
@@ -37,7 +36,7 @@ pub enum KeyValue {
     B(Bytes),
 }
 
-/// The key of an item. The order is by partition key, then by sort key, none before any.
+/// The key of an item. Keys are ordered by partition key, then by sort key, with `None` first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     /// Places the item on the ring.
@@ -46,7 +45,7 @@ pub struct Key {
     pub sort: Option<KeyValue>,
 }
 
-/// One of the two places in a key.
+/// One of the two parts of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyPart {
     /// The partition key.
@@ -55,8 +54,7 @@ pub enum KeyPart {
     Sort,
 }
 
-/// Why something is not a key of a table. Nothing was read or stored; correct the key and ask
-/// again.
+/// Why a key is not valid for a table. Nothing was read or stored. Correct the key and retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The item lacks a key attribute. Add it.
@@ -87,17 +85,17 @@ pub enum KeyError {
     /// A key value has no bytes. Key values cannot be empty.
     #[error("the {part} is empty")]
     Empty {
-        /// Which part of the key.
+        /// The part that is empty.
         part: KeyPart,
     },
     /// A key value is longer than its limit. Shorten it, or hash it.
     #[error("the {part} has {bytes} bytes, more than {limit}")]
     TooLong {
-        /// Which part of the key.
+        /// The part that is too long.
         part: KeyPart,
         /// Its length in bytes.
         bytes: usize,
-        /// The most that it may have.
+        /// The limit, in bytes.
         limit: usize,
     },
     /// Text given for a key attribute of type N is not a number. Correct it.
@@ -128,7 +126,8 @@ impl KeyValue {
         }
     }
 
-    /// The length in bytes that the limits of keys are about; that of a number by [`Number::size`].
+    /// Returns the size in bytes that counts toward the limits of keys. For a number this is
+    /// [`Number::size`].
     #[must_use]
     pub fn size(&self) -> usize {
         match self {
@@ -155,8 +154,8 @@ impl From<KeyValue> for AttributeValue {
 }
 
 impl Key {
-    /// Checks the lengths of both parts. Whether the key fits a table is
-    /// [`TableSchema::check_key`]'s question.
+    /// Checks the lengths of both parts. [`TableSchema::check_key`] also checks that the key fits a
+    /// table.
     ///
     /// [`TableSchema::check_key`]: super::TableSchema::check_key
     ///
@@ -188,7 +187,7 @@ impl fmt::Display for KeyValue {
     }
 }
 
-/// The partition key, and after a slash the sort key: `"user#7" / 42`.
+/// Formats the partition key, then a slash and the sort key: `"user#7" / 42`.
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.partition)?;
@@ -243,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_have_their_lengths() {
+    fn each_part_has_its_length_limits() {
         let check =
             |partition, sort: Option<usize>| Key { partition: text(partition), sort: sort.map(text) }.check_size();
         let too_long = |part, bytes, limit| Err(KeyError::TooLong { part, bytes, limit });

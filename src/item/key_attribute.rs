@@ -17,11 +17,11 @@ pub struct KeyAttribute {
 }
 
 impl KeyAttribute {
-    /// Gives an item this key attribute, which it may have already.
+    /// Sets this key attribute in `item`, unless the item already has the same value.
     ///
     /// # Errors
     ///
-    /// It has another one.
+    /// [`OtherKey`] if the item has a different value for the attribute.
     pub fn fill(&self, item: &mut Item, value: KeyValue) -> Result<(), OtherKey> {
         let given = value.to_string();
         let value = value.into();
@@ -45,7 +45,7 @@ impl KeyAttribute {
         })
     }
 
-    /// A value as that of this key attribute, if it is of its type.
+    /// Converts a value to a key value, if it has this attribute's type.
     pub(super) fn key_value(&self, value: &AttributeValue) -> Option<KeyValue> {
         match (self.kind, value) {
             (KeyKind::S, AttributeValue::S(text)) => Some(KeyValue::S(text.clone())),
@@ -55,11 +55,11 @@ impl KeyAttribute {
         }
     }
 
-    /// A value of this attribute as people type it.
+    /// Parses a value of this attribute from typed text. Bytes are given in base64.
     ///
     /// # Errors
     ///
-    /// The text is no value of its type.
+    /// [`KeyError`] if the text is not a value of the attribute's type.
     pub fn value_from_text(&self, text: &str) -> Result<KeyValue, KeyError> {
         let attribute = || self.name.clone();
         match self.kind {
@@ -84,13 +84,13 @@ impl KeyAttribute {
     }
 }
 
-/// An item has a key attribute, and it is not that of the key that it shall be stored under. Leave
-/// it out, or give the same.
+/// An item's key attribute differs from the key that the item is to be stored under. Leave the
+/// attribute out, or make it match.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the item's {attribute:?} is not {given}, as the key says")]
 pub struct OtherKey {
     /// The key attribute.
     pub attribute: String,
-    /// What the key says, as text.
+    /// The value in the key, as text.
     pub given: String,
 }

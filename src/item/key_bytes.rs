@@ -1,4 +1,4 @@
-//! Keys as bytes that sort like the keys.
+//! An order-preserving encoding of keys.
 //!
 //! ```text
 //!   key        partition part | sort part, if there is one
@@ -8,10 +8,11 @@
 //!   escaped    each 0x00 becomes 0x00 0xFF
 //! ```
 //!
-//! A part ends itself: its end sorts before whatever else may follow a zero or any other byte, so a
-//! text sorts before those it is a prefix of. Hence the bytes of one partition key begin all keys
-//! with that partition key and no others, which makes them the bounds of a scan. (A length in front
-//! would not sort, and a bare zero behind would let a part with a zero in it pass for two.)
+//! Each part is self-delimiting. Its terminator sorts before any continuation, so a text sorts
+//! before the longer texts that begin with it. The encoded partition key is therefore a prefix of
+//! exactly the keys with that partition key, and can bound a scan. A length prefix would not
+//! preserve the order, and a bare zero as terminator would make a part that contains a zero look
+//! like two parts.
 
 use bytes::Bytes;
 
@@ -22,18 +23,18 @@ const TEXT: u8 = 0x01;
 const NUMBER: u8 = 0x02;
 const BYTES: u8 = 0x03;
 
-/// Opens both the escape for a zero and the end of a part.
+/// The first byte of both an escaped zero and a terminator.
 const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xFF;
 const END: u8 = 0x01;
 
-/// Why bytes are not those of a key. They were cut, damaged, or written by something else.
+/// Why bytes do not decode to a key. They are truncated, damaged, or from another source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyBytesError {
     /// The bytes end before the key does.
     #[error("the bytes end within a key")]
     Truncated,
-    /// A part begins with a byte that stands for no type.
+    /// A part begins with an unknown type tag.
     #[error("byte {tag:#04x} stands for no type of key")]
     UnknownType {
         /// The byte found.
@@ -51,20 +52,20 @@ pub enum KeyBytesError {
     /// A number is damaged.
     #[error("the number of a key cannot be read: {reason}")]
     BadNumber {
-        /// What is wrong with it.
+        /// The error from decoding the number.
         reason: NumberBytesError,
     },
     /// More bytes follow the sort key.
     #[error("{bytes} bytes follow the key")]
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
 }
 
 impl Key {
-    /// The bytes of the key, of which the lexicographic order is the order of the keys. They begin
-    /// with [`Key::partition_bytes`].
+    /// Encodes the key so that byte order equals key order. The result begins with
+    /// [`Key::partition_bytes`].
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.encoded_capacity());
@@ -72,7 +73,7 @@ impl Key {
         out.into()
     }
 
-    /// Appends what [`Key::to_bytes`] returns, and says how many of these bytes are
+    /// Appends the result of [`Key::to_bytes`] to `out`, and returns the length of its
     /// [`Key::partition_bytes`].
     pub fn append_to(&self, out: &mut Vec<u8>) -> usize {
         let begin = out.len();
@@ -84,7 +85,7 @@ impl Key {
         partition_bytes
     }
 
-    /// What the bytes of all keys with this partition key begin with, and those of no others.
+    /// Returns the prefix that exactly the encoded keys with this partition key share.
     #[must_use]
     pub fn partition_bytes(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.encoded_capacity());
@@ -92,8 +93,8 @@ impl Key {
         out.into()
     }
 
-    /// What the bytes of all keys begin with that have this partition key, and a sort key that
-    /// begins with this one: a text or bytes.
+    /// Returns the common prefix of the encoded keys that have this partition key and whose sort
+    /// key begins with this one. The sort key should be a text or bytes.
     #[must_use]
     pub fn prefix_bytes(&self) -> Bytes {
         let bytes = self.to_bytes();
@@ -103,12 +104,12 @@ impl Key {
         }
     }
 
-    /// Reads what [`Key::to_bytes`] writes. Lengths are not checked against the limits of keys; a
-    /// caller that does not trust the bytes does so with `check_size`.
+    /// Decodes the output of [`Key::to_bytes`]. It does not check the length limits, so call
+    /// `check_size` on a key from an untrusted source.
     ///
     /// # Errors
     ///
-    /// [`KeyBytesError`] for anything that encoding never yields.
+    /// [`KeyBytesError`] for any bytes that the encoder cannot produce.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyBytesError> {
         let (partition, rest) = decode(bytes)?;
         if rest.is_empty() {
@@ -121,7 +122,8 @@ impl Key {
         }
     }
 
-    /// Enough for the key unless it has zeros to escape: a type and two bytes of end for each part.
+    /// Returns a buffer size that holds the encoded key, unless it has zeros to escape. Each part
+    /// adds a type byte and a two-byte terminator.
     #[must_use]
     pub fn encoded_capacity(&self) -> usize {
         3 + self.partition.size() + self.sort.as_ref().map_or(0, |sort| 3 + sort.size())
@@ -129,7 +131,7 @@ impl Key {
 }
 
 impl KeyValue {
-    /// Appends the part of a key that this value is.
+    /// Appends the value, encoded as one part of a key.
     pub(super) fn append_to(&self, out: &mut Vec<u8>) {
         match self {
             Self::S(text) => {
@@ -147,8 +149,8 @@ impl KeyValue {
         }
     }
 
-    /// The same without its end, so that what follows may go on: nothing of a number, which is no
-    /// beginning of others.
+    /// Appends the value without its terminator, for a prefix match. Appends nothing for a number,
+    /// because numbers have no prefixes.
     pub(super) fn append_beginning_to(&self, out: &mut Vec<u8>) {
         let begin = out.len();
         self.append_to(out);
@@ -227,8 +229,7 @@ mod tests {
         assert!(matches!(Key::from_bytes(b"\x02\x00"), Err(KeyBytesError::BadNumber { .. })));
     }
 
-    /// Two keys, of which the second's partition key often is the first's, or the first's and a bit
-    /// more.
+    /// Two keys whose partition keys are often equal, or differ only by a short suffix.
     fn neighbours() -> impl Strategy<Value = (Key, Key)> {
         let tail = prop::sample::select(['\0', '\u{1}', '\u{2}', 'a', '\u{ff}'].as_slice());
         (arbitrary::key(), arbitrary::key(), 0..3, tail).prop_map(|(a, mut b, relation, tail)| {
@@ -249,7 +250,7 @@ mod tests {
         }
     }
 
-    /// Bytes of any values, or of those that mean something, which are a key now and then.
+    /// Random bytes, or bytes that are significant in the encoding and so sometimes form a key.
     fn any_bytes() -> impl Strategy<Value = Vec<u8>> {
         let meaningful = [0x00, 0x01, 0x02, 0x03, 0x14, 0x80, 0xC0, 0xFF];
         let meaningful = prop::sample::select(meaningful.to_vec());
@@ -262,7 +263,7 @@ mod tests {
             prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b), "{} and {}", a, b);
         }
 
-        /// Of texts, here: bytes are encoded in the same way.
+        /// Only texts are tested, because bytes are encoded in the same way.
         #[test]
         fn a_prefix_finds_what_begins_with_it(begin in "[\0-\u{2}a\u{ff}]{0,3}", other in "[\0-\u{2}a\u{ff}]{0,5}") {
             let key = |sort: &str| Key { partition: KeyValue::S("p".to_owned()), sort: Some(KeyValue::S(sort.to_owned())) };
@@ -289,14 +290,14 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_key_in_its_one_form_or_refused(bytes in any_bytes()) {
+        fn any_bytes_are_a_canonical_key_or_refused(bytes in any_bytes()) {
             if let Ok(key) = Key::from_bytes(&bytes) {
                 prop_assert_eq!(key.to_bytes(), bytes);
             }
         }
 
         #[test]
-        fn damaged_keys_are_keys_in_their_one_form_or_refused(
+        fn damaged_keys_are_canonical_or_refused(
             key in arbitrary::key(), at in any::<prop::sample::Index>(), byte in any::<u8>(),
         ) {
             let mut bytes = key.to_bytes().to_vec();

@@ -1,4 +1,5 @@
-//! The data model as values: what a table holds, how it is named, sized, ordered and written down.
+//! The data model: items, attribute values, keys and table schemas, with their sizes, order and
+//! encodings.
 //!
 //! ```text
 //!   TableSchema ── key_of ──> Key { partition, sort } ── to_bytes ──> bytes in the order of keys
@@ -12,27 +13,27 @@
 //!
 //! | file | idea |
 //! |---|---|
-//! | `number` | decimals, exact, and their bytes that sort |
+//! | `number` | exact decimals, and their order-preserving encoding |
 //! | `value` | the ten types, items and their limits |
-//! | `size` | how many bytes an item counts as |
-//! | `key`, `key_bytes` | keys, and their bytes that sort |
-//! | `schema`, `table_name` | what a table says about its items |
-//! | `table_settings` | what the DynamoDB API says about a table besides |
-//! | `index_keys` | what an index is sorted by |
+//! | `size` | the size of an item by DynamoDB's rules |
+//! | `key`, `key_attribute`, `key_bytes` | keys, and their order-preserving encoding |
+//! | `schema`, `table_name` | a table's name, keys, replication and conflict rule |
+//! | `table_settings` | a table's other settings in the DynamoDB API |
+//! | `table_binding`, `restore` | a stable reference to a table; the restore that fills a table |
+//! | `index_keys` | the keys by which an index is sorted |
 //! | `index_key_rules` | which values a write may give to the keys of indexes |
-//! | `codec` | items as bytes, one encoding each |
+//! | `codec` | the canonical binary encoding of items |
 //! | `json` | items as JSON, in two dialects |
-//! | `modification` | a change that depends on what the item is |
-//! | `transaction` | what a transaction leaves at its items, and its record |
-//! | `expiry` | when an item expires by one of its attributes |
-//! | `turn` | steps of one item, one after the other: changes and what transactions do |
-//! | `path` | where in a document something is |
-//! | `fingerprint` | what stands for a whole item |
-//! | `expression` | what requests ask of items and how they change them, in DynamoDB's language |
+//! | `modification` | a conditional change of an item |
+//! | `transaction` | the intents and the record of a transaction |
+//! | `expiry` | expiry by a TTL attribute |
+//! | `turn` | applies the serialized changes and transaction steps of one item |
+//! | `path` | positions in a document, for error messages |
+//! | `fingerprint` | a hash of a whole item |
+//! | `expression` | DynamoDB's expression language |
 //!
-//! Nothing here waits, reads a clock or draws a random number. Whatever comes from outside is
-//! checked by functions that return errors; none of them panics or recurses beyond the 32 levels of
-//! an item.
+//! Nothing here blocks, reads a clock or draws a random number. Functions that check external input
+//! return errors. None of them panics or recurses beyond the 32 levels of an item.
 
 #[cfg(test)]
 pub(crate) mod arbitrary;

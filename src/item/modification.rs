@@ -1,11 +1,11 @@
-//! One change of one item that depends on what the item is: decided where the item's writes are put
-//! in order.
+//! A change of one item that depends on the item's current value. The item's sequencer evaluates
+//! it.
 //!
 //! ```text
-//!   the item as it is ──▶ condition holds? ──no──▶ ConditionFailed
+//!   the current item ───▶ condition holds? ──no──▶ ConditionFailed
 //!                               │ yes
 //!                               ▼
-//!                          put | delete | update | keep ──▶ the item as it will be
+//!                          put | delete | update | keep ──▶ the new item
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -14,25 +14,25 @@ use super::expression::{Condition, Update, UpdateError};
 use super::index_key_rules::{IndexKeyError, IndexKeyRules};
 use super::value::{Item, ItemError};
 
-/// What shall become of an item.
+/// The action that a [`Modification`] applies to an item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// It is replaced by this one.
+    /// Replaces the item with this one.
     Put(Item),
-    /// It is deleted.
+    /// Deletes the item.
     Delete,
-    /// Some of its attributes change. Where there is no item, one is made that has the key.
+    /// Changes some attributes. A missing item is created from its key.
     Update(Update),
-    /// It stays as it is: only the condition counts.
+    /// Leaves the item unchanged, so that only the condition is checked.
     Keep,
 }
 
-/// A change, and what must hold for it to be made.
+/// A change of an item, with an optional condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Modification {
-    /// Of the item as it is; of one without attributes where there is none.
+    /// The condition on the current item. A missing item counts as one without attributes.
     pub condition: Option<Condition>,
-    /// The change.
+    /// The change to make if the condition holds.
     pub action: Action,
 }
 
@@ -45,7 +45,7 @@ pub enum Refused {
     /// The update cannot be applied to this item.
     #[error(transparent)]
     Update(#[from] UpdateError),
-    /// The item as it would be breaks a limit.
+    /// The new item would break a limit.
     #[error(transparent)]
     Item(#[from] ItemError),
     /// The item would get a value that cannot be the key of an index.
@@ -54,11 +54,12 @@ pub enum Refused {
 }
 
 impl Modification {
-    /// The item as it will be; `None`: none. `key` holds the key attributes.
+    /// Returns the new item, or `None` if no item remains. `key` holds the key attributes.
     ///
     /// # Errors
     ///
-    /// [`Refused`], and nothing shall change.
+    /// [`Refused`] if the condition fails or the result is invalid. The item must then stay
+    /// unchanged.
     pub fn decide(&self, present: Option<&Item>, key: &Item) -> Result<Option<Item>, Refused> {
         let nothing = Item::new();
         if let Some(condition) = &self.condition

@@ -1,17 +1,16 @@
-//! Where in a document something is: `$.a.b[3]`.
+//! Positions in a document for error messages, such as `$.a.b[3]`.
 //!
-//! A walk over a document passes a [`Path`] down by reference, one link per level on the stack, so
-//! that a walk that meets no error builds no text.
+//! A walk over a document passes a [`Path`] down by reference, with one link per level on the
+//! stack. So a walk builds no text unless it finds an error.
 
 use std::fmt;
 
-/// The way from the root of a document to one of its values, as links back to the root.
+/// The path from the root of a document to one of its values, as a list linked toward the root.
 #[derive(Clone, Copy)]
 pub(super) struct Path<'a> {
     parent: Option<&'a Path<'a>>,
     step: Step<'a>,
-    /// The level of nesting that the value here has: 0 for the root of an item, 1 for its
-    /// attributes.
+    /// The nesting level of the value. It is 0 for the root of an item and 1 for its attributes.
     level: usize,
 }
 
@@ -23,10 +22,10 @@ enum Step<'a> {
 }
 
 impl<'a> Path<'a> {
-    /// An item: its attributes are on level 1.
+    /// The root of an item, whose attributes are on level 1.
     pub(super) const ITEM: Path<'static> = Path { parent: None, step: Step::Root, level: 0 };
 
-    /// A value on its own, which counts as the attribute that it may become.
+    /// The root of a standalone value, which has the level of an attribute.
     pub(super) const VALUE: Path<'static> = Path { parent: None, step: Step::Root, level: 1 };
 
     /// The value called `name` within the map or item here.
@@ -39,8 +38,7 @@ impl<'a> Path<'a> {
         Path { parent: Some(self), step: Step::Index(index), level: self.level + 1 }
     }
 
-    /// What stands under `name` within the value here, where the name is spelling and not a level:
-    /// the tag of a type, say.
+    /// The value under a name that adds no nesting level, such as a type tag.
     pub(super) fn tag(&'a self, name: &'a str) -> Path<'a> {
         Path { level: self.level, ..self.name(name) }
     }
@@ -65,7 +63,7 @@ impl fmt::Display for Path<'_> {
     }
 }
 
-/// Whether a name can stand after a dot without being mistaken for anything else.
+/// Returns whether a name can be printed after a dot without ambiguity.
 fn is_plain(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '$' | '#'))
 }

@@ -12,7 +12,7 @@ use super::table_name::TableName;
 /// The restore that fills a table, or has filled it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
-    /// Tables that were asked for together share this number.
+    /// Tables that are restored by the same request share this id.
     pub id: u64,
     /// The number of the only task that may write to the table. Each resumption changes it.
     pub run: u64,
@@ -20,7 +20,7 @@ pub struct Restore {
     pub node: String,
     /// What the table is filled with.
     pub origin: RestoreOrigin,
-    /// The attribute by which the original's items expired. A restore turns expiry off.
+    /// The TTL attribute of the original table. A restore turns expiry off.
     pub ttl_attribute: Option<String>,
     /// Why the last try has failed, while the restore is unfinished.
     pub last_error: Option<String>,

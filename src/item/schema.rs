@@ -1,5 +1,4 @@
-//! What a table says about its items: its name, its key, how it is replicated and how conflicts
-//! end.
+//! A table's schema: its name, key, replication and conflict rule.
 //!
 //! ```text
 //!   TableSchema  name            TableName
@@ -9,8 +8,8 @@
 //!                conflict        Siblings | Lww
 //! ```
 //!
-//! A schema turns an item, or texts typed by a person, into a [`Key`], and says whether a key made
-//! elsewhere fits. Whether N, R and W go together is not decided here: `Quorum::new` does.
+//! A schema derives a [`Key`] from an item or from typed text, and checks that a given key fits the
+//! table. It does not validate N, R and W. `Quorum::new` does that.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -28,30 +27,31 @@ use super::value::{AttributeValue, Item};
 /// names.
 pub const MAX_KEY_NAME_BYTES: usize = 255;
 
-/// Stands between a table's name and its id where its items are stored. No name holds it.
+/// Separates a table's name from its id in the storage name. No table name contains it.
 const ID_MARK: char = '#';
 
-/// What becomes of writes that did not know of each other.
+/// How a table resolves concurrent writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Conflict {
-    /// All are kept as siblings, and a client that has read them writes their merge.
+    /// All concurrent writes are kept as siblings, until a client reads them and writes their
+    /// merge.
     Siblings,
     /// Last write wins: the one with the greatest hybrid time is kept and the others are dropped.
     /// The only choice that the DynamoDB API can express.
     Lww,
 }
 
-/// Tells a table from all others that ever had, or will have, its name.
+/// Distinguishes a table from all past and future tables with the same name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TableId(pub u32);
 
 impl TableId {
-    /// Of the built-in table `kv`.
+    /// The id of the built-in table `kv`.
     pub const BUILT_IN: Self = Self(0);
 
-    /// Of the table of transactions.
+    /// The id of the table of transactions.
     pub const TRANSACTIONS: Self = Self(u32::MAX);
 }
 
@@ -60,7 +60,7 @@ impl TableId {
 pub struct TableSchema {
     /// The table's name, unique in the cluster.
     pub name: TableName,
-    /// Given when it is created.
+    /// The id, which is assigned when the table is created.
     #[serde(default)]
     pub id: TableId,
     /// The attribute that places an item on the ring.
@@ -73,20 +73,20 @@ pub struct TableSchema {
     pub r: Option<u8>,
     /// How many replicas a write waits for; `None` for the cluster's default.
     pub w: Option<u8>,
-    /// What becomes of concurrent writes.
+    /// How concurrent writes are resolved.
     pub conflict: Conflict,
-    /// What the DynamoDB API says of it.
+    /// The table's settings in the DynamoDB API.
     #[serde(default)]
     pub settings: TableSettings,
 }
 
-/// Why a schema cannot be that of a table. No table was created; correct the schema.
+/// Why a schema is invalid. No table was created. Correct the schema.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
     /// The name of a key attribute is empty or longer than [`MAX_KEY_NAME_BYTES`].
     #[error("the key attribute name {name:?} must have 1 to {MAX_KEY_NAME_BYTES} bytes")]
     KeyNameLength {
-        /// The name.
+        /// The invalid name.
         name: String,
     },
     /// Partition key and sort key are the same attribute. Leave the sort key out, or name another.
@@ -98,23 +98,24 @@ pub enum SchemaError {
 }
 
 impl TableSchema {
-    /// The restore that is still filling the table, unless a released version has begun it.
+    /// Returns the restore that is still filling the table. Returns `None` for a restore that a
+    /// released version began, because such a restore has no record.
     #[must_use]
     pub fn unfinished_restore(&self) -> Option<&Restore> {
         self.settings.later.restore.as_deref().filter(|_| self.settings.later.is_restoring)
     }
 
-    /// The archive that its changes go into.
+    /// Returns the id of the archive that receives the table's changes, if archiving is on.
     #[must_use]
     pub fn archive_id(&self) -> Option<u64> {
         self.settings.later.archive.map(|archive| archive.id)
     }
 
-    /// Its settings after all of these changes; none is made where one cannot be.
+    /// Returns the table's settings with all of `changes` applied.
     ///
     /// # Errors
     ///
-    /// [`SettingError`] of the first that cannot be made.
+    /// The [`SettingError`] of the first change that fails. No change is then applied.
     pub fn configured(&self, changes: &[SettingChange]) -> Result<TableSettings, SettingError> {
         let own: Vec<&str> =
             std::iter::once(&self.partition_key).chain(&self.sort_key).map(|part| part.name.as_str()).collect();
@@ -138,8 +139,8 @@ impl TableSchema {
         }
     }
 
-    /// The table in which transactions are decided: a partition key `id` of type S, and the
-    /// cluster's N, R and W. Every cluster has it, and no list shows it.
+    /// The table that holds the records of transactions. It has a partition key `id` of type S, and
+    /// the cluster's N, R and W. Every cluster has it, but it is never listed.
     #[must_use]
     pub fn transactions() -> &'static Self {
         static TRANSACTIONS: LazyLock<TableSchema> = LazyLock::new(|| TableSchema {
@@ -152,8 +153,8 @@ impl TableSchema {
         &TRANSACTIONS
     }
 
-    /// The name under which its items are stored: none of a table that was dropped must come back
-    /// when another of its name is created.
+    /// Returns the name under which the table's items are stored. It includes the id, so that a
+    /// dropped table's items do not reappear in a new table of the same name.
     #[must_use]
     pub fn storage_name(&self) -> Cow<'_, str> {
         match self.id {
@@ -162,13 +163,13 @@ impl TableSchema {
         }
     }
 
-    /// The name of the table whose items are stored under this name, now or before it was dropped.
+    /// Returns the table name in a storage name. The table may have been dropped.
     #[must_use]
     pub fn shown_name(storage_name: &str) -> &str {
         storage_name.rsplit_once(ID_MARK).map_or(storage_name, |(name, _)| name)
     }
 
-    /// The id of the table whose items are stored under this name; `None` where no table's are.
+    /// Returns the table id in a storage name, or `None` if the id is malformed.
     #[must_use]
     pub fn stored_id(storage_name: &str) -> Option<TableId> {
         match storage_name.rsplit_once(ID_MARK) {
@@ -215,13 +216,13 @@ impl TableSchema {
         parts.map(|(attribute, value)| (attribute.name.clone(), AttributeValue::from(value.clone()))).collect()
     }
 
-    /// The key that a person typed: text for an S as it is, for an N as a decimal number, for a B
-    /// in base64.
+    /// Parses a key from typed text. An S is taken as it is, an N is a decimal number, and a B is
+    /// base64.
     ///
     /// # Errors
     ///
-    /// [`KeyError`] when a text is not of its type, a length is out of its limits, or there is a
-    /// sort key where the table has none or none where it has one.
+    /// [`KeyError`] if a text does not parse as its type, a length is out of range, or the sort key
+    /// is missing or unexpected.
     pub fn key_from_text(&self, partition: &str, sort: Option<&str>) -> Result<Key, KeyError> {
         let partition = self.partition_key.value_from_text(partition)?;
         let sort = match (&self.sort_key, sort) {
@@ -236,12 +237,12 @@ impl TableSchema {
         key.check_size().map(|()| key)
     }
 
-    /// Makes of key attributes that are texts what the table says that they are, as
+    /// Converts key attributes that are texts to their declared types, as
     /// [`key_from_text`](Self::key_from_text) does.
     ///
     /// # Errors
     ///
-    /// [`KeyError`] when a text is not of its type.
+    /// [`KeyError`] if a text does not parse as its type.
     pub fn type_keys(&self, item: &mut Item) -> Result<(), KeyError> {
         for attribute in std::iter::once(&self.partition_key).chain(&self.sort_key) {
             if let Some(AttributeValue::S(text)) = item.get(&attribute.name) {
@@ -252,11 +253,11 @@ impl TableSchema {
         Ok(())
     }
 
-    /// Checks that a key made elsewhere is one of this table: parts, types and lengths.
+    /// Checks that a key has the parts, types and lengths that this table requires.
     ///
     /// # Errors
     ///
-    /// [`KeyError`] when it is not.
+    /// [`KeyError`] for the first mismatch.
     pub fn check_key(&self, key: &Key) -> Result<(), KeyError> {
         self.partition_key.check_kind(&key.partition)?;
         match (&self.sort_key, &key.sort) {

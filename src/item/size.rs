@@ -1,28 +1,28 @@
-//! How many bytes an item counts as, for the 400 KB limit, for pages of results and for capacity.
+//! The size of an item, as used for the 400 KB limit, for result pages and for capacity.
 //!
 //! The rules are those of the DynamoDB developer guide, "DynamoDB item sizes and formats":
 //!
 //! | value | bytes |
 //! |---|---|
 //! | S | its UTF-8 bytes |
-//! | N | 1, 1 for a minus, 1 for each begun pair of significant digits on each side of the dot |
-//! | B | its bytes, not those of their base64 |
+//! | N | 1, plus 1 for a minus, plus 1 per started pair of significant digits per side of the dot |
+//! | B | its raw bytes, not their base64 |
 //! | BOOL, NULL | 1 |
 //! | SS, NS, BS | the sum of the members |
-//! | L, M | 3, and for each element 1 and its own size, in a map with the name |
+//! | L, M | 3, plus for each element 1 and its own size, which in a map includes the name |
 //!
-//! and an attribute counts its name's UTF-8 bytes too. The guide calls the size of a number
-//! approximate and gives no rule for sets, which have no overhead here; DynamoDB itself may count a
-//! few bytes more or less. The 100 bytes that the guide adds for billing are no part of an item's
-//! size.
+//! An attribute also counts the UTF-8 bytes of its name. The guide calls the size of a number
+//! approximate and gives no rule for sets, which have no overhead here. So DynamoDB itself may
+//! count a few bytes more or less. The 100 bytes that the guide adds for billing are not part of an
+//! item's size.
 
 use super::number::Number;
 use super::value::{AttributeValue, Item};
 
-/// Bytes that a list or map counts besides what is in it.
+/// The overhead of a list or map, in bytes.
 const DOCUMENT_BYTES: usize = 3;
 
-/// Bytes that each element of a list or map counts besides its name and value.
+/// The overhead of each element of a list or map, in bytes.
 const ELEMENT_BYTES: usize = 1;
 
 impl Item {

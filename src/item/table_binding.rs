@@ -1,4 +1,4 @@
-//! Names one table for a task that takes long.
+//! Identifies one table for the duration of a long task.
 //!
 //! A name alone is not enough, because the table may be dropped and created again meanwhile. A
 //! request can carry the text of a binding in place of a table's name:
@@ -6,7 +6,7 @@
 //! ```text
 //!   orders        whichever table has that name now
 //!   orders#7      the table with the id 7
-//!   orders#7#42   the same, while the task 42 restores it
+//!   orders#7#42   the table with the id 7, while the task 42 restores it
 //! ```
 
 use std::fmt;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name of a table: 1 to 255 of the characters `a-z A-Z 0-9 _ . -`.
 ///
-/// The rule is DynamoDB's (developer guide, "Naming rules") but for the least length, which is 3
-/// there: the built-in table is called `kv`.
+/// The rule is DynamoDB's (developer guide, "Naming rules"), except that DynamoDB requires at least
+/// 3 characters. The minimum is lower here because the built-in table is called `kv`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TableName(String);

@@ -1,8 +1,8 @@
-//! What the DynamoDB API says of a table beside its keys. Part of the table's schema, and kept with
-//! it.
+//! The settings of a table in the DynamoDB API, other than its keys. They are stored as part of the
+//! table's schema.
 //!
-//! Nothing of it changes where an item is or who may write it: indexes are described here, and what
-//! describes cost is echoed.
+//! They do not affect where an item is stored. Indexes are only described here, and the settings
+//! about cost are only echoed back to clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,47 +12,48 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::key_attribute::KeyAttribute;
 use super::restore::Restore;
 
-/// The most global secondary indexes of a table: quota of the developer guide.
+/// The maximum number of global secondary indexes of a table (a quota in the developer guide).
 pub const MAX_GLOBAL_INDEXES: usize = 20;
 
-/// The most attributes of the partition key, and of the sort key, of a global index.
+/// The maximum number of attributes in each of a global index's partition key and sort key.
 pub const MAX_KEY_ATTRIBUTES: usize = 4;
 
-/// The most tags of a table: quota of the developer guide.
+/// The maximum number of tags of a table (a quota in the developer guide).
 pub const MAX_TAGS: usize = 50;
 
-/// What a table is besides its keys.
+/// The settings of a table, other than its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct TableSettings {
-    /// When it was created, in ms since the Unix epoch; 0: not over the API.
+    /// The creation time in ms since the Unix epoch, or 0 if the table was not created through the
+    /// DynamoDB API.
     pub created_ms: u64,
-    /// Drawn when it is created: `TableId` of the API.
+    /// The `TableId` of the DynamoDB API, drawn at random when the table is created.
     pub uuid: u128,
     /// The attributes that are part of any key: the table's own and those of its indexes.
     pub attributes: Vec<KeyAttribute>,
-    /// How it is paid for.
+    /// The billing mode.
     pub billing: Billing,
-    /// `STANDARD_INFREQUENT_ACCESS` was asked for.
+    /// Whether the table class is `STANDARD_INFREQUENT_ACCESS`.
     pub is_infrequent: bool,
-    /// The table cannot be deleted before this is changed.
+    /// Whether the table is protected against deletion.
     pub deletion_protected: bool,
     /// Indexes that share the table's partition key.
     pub local_indexes: Vec<IndexSchema>,
     /// Indexes with keys of their own.
     pub global_indexes: Vec<IndexSchema>,
-    /// Labels.
+    /// The table's tags, by name.
     pub tags: BTreeMap<String, String>,
     /// The attribute that says when an item expires, in seconds since the Unix epoch.
     pub ttl_attribute: Option<String>,
-    /// What clients want to see again.
+    /// Settings that have no effect and are only reported back.
     #[serde(default)]
     pub echoed: Echoed,
-    /// What no earlier version knows.
+    /// Settings that earlier versions do not know.
     #[serde(default)]
     pub later: LaterSettings,
 }
 
-/// The last parts are left out where they say nothing, because earlier versions do not know them.
+/// The last two fields are omitted while they are empty, because earlier versions do not know them.
 impl Serialize for TableSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let has_later = self.later != LaterSettings::default();
@@ -79,20 +80,21 @@ impl Serialize for TableSettings {
     }
 }
 
-/// Settings that came after the others. A node of an earlier version cannot read a table that has
-/// any.
+/// Settings that were added after the others. A node of an earlier version cannot read a table that
+/// has any of them set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LaterSettings {
-    /// By the names of indexes whose keys have several attributes in one part.
+    /// The additional key attributes of indexes with multi-attribute keys, by index name.
     pub further_keys: BTreeMap<String, FurtherKeys>,
-    /// Items are hidden once the time in their TTL attribute is over, and not only deleted later.
+    /// Whether items are hidden as soon as they expire, instead of staying visible until they are
+    /// deleted.
     pub hides_expired: bool,
-    /// By the names of indexes: what may be used of them.
+    /// The throughput settings of indexes, by index name.
     pub limits: BTreeMap<String, IndexLimits>,
-    /// It is being restored from a backup, and does not have all its items yet.
+    /// Whether the table is being restored and does not have all its items yet.
     #[serde(default)]
     pub is_restoring: bool,
-    /// Its changes are archived, so that it can be restored as it was at any time.
+    /// Set while the table's changes are archived for point-in-time recovery.
     #[serde(default)]
     pub archive: Option<Archiving>,
     /// The restore or import that fills the table, or has filled it.
@@ -121,49 +123,48 @@ impl Serialize for LaterSettings {
     }
 }
 
-/// Where the changes of a table go.
+/// The archive that receives the changes of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archiving {
-    /// Names the archive. It is drawn each time that archiving is turned on.
+    /// The id of the archive. A new one is drawn each time archiving is turned on.
     pub id: u64,
-    /// For so many days a time can be restored.
+    /// The retention period for point-in-time recovery, in days.
     pub days: u16,
 }
 
 impl Archiving {
-    /// As in DynamoDB.
+    /// The default retention period, as in DynamoDB.
     pub const DEFAULT_DAYS: u16 = 35;
 }
 
-/// How much may be read from and written to an index, per second. It is shown, and limits nothing.
+/// The throughput settings of an index. They are reported back, but not enforced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexLimits {
-    /// At most, where it is paid for by request.
+    /// The maximum reads and writes per second in on-demand mode.
     pub on_demand: Option<[Option<i64>; 2]>,
-    /// At once.
+    /// The reads and writes per second of the index's `WarmThroughput`.
     pub warm: Option<[Option<i64>; 2]>,
 }
 
-/// The attributes of an index's key behind the first one of each part.
+/// The attributes of an index's key after the first one of each part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FurtherKeys {
-    /// Of the partition key.
+    /// The additional attributes of the partition key.
     pub partition: Vec<String>,
-    /// Of the sort key.
+    /// The additional attributes of the sort key.
     pub sort: Vec<String>,
 }
 
-/// What was asked for and changes nothing here. It is shown, because tools that describe tables in
-/// a file would otherwise ask for it again and again.
+/// Settings that have no effect here. They are reported back, because infrastructure-as-code tools
+/// would otherwise try to apply them again and again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Echoed {
-    /// The most reads and writes per second that are to be used where the table is paid for by
-    /// request.
+    /// The maximum reads and writes per second in on-demand mode.
     pub on_demand: Option<[Option<i64>; 2]>,
-    /// It is to be encrypted with this key; an empty name: with one of the service's.
+    /// The requested encryption key. An empty name means a key that the service manages.
     pub encrypted_with: Option<String>,
-    /// Since when it is paid for by request, in ms since the Unix epoch, if that is not how it
-    /// began.
+    /// When the table switched to on-demand mode, in ms since the Unix epoch. `None` if it never
+    /// switched.
     pub by_request_since_ms: Option<u64>,
     /// The reads and writes per second of the table's `WarmThroughput`. It is left out while unset,
     /// because earlier versions cannot read it.
@@ -177,102 +178,102 @@ impl Echoed {
     }
 }
 
-/// How a table, or an index, is paid for. Nothing is limited by it.
+/// The billing mode of a table or an index. It limits nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Billing {
-    /// By request.
+    /// On-demand mode.
     #[default]
     PayPerRequest,
-    /// By what was provisioned, in units per second.
+    /// Provisioned capacity, in units per second.
     Provisioned {
-        /// Reads.
+        /// The read capacity units.
         read: u64,
-        /// Writes.
+        /// The write capacity units.
         write: u64,
     },
 }
 
-/// An index.
+/// The definition of a secondary index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexSchema {
-    /// Its name.
+    /// The name of the index.
     pub name: String,
-    /// Its partition key.
+    /// The name of the first attribute of its partition key.
     pub partition_key: String,
-    /// Its sort key.
+    /// The name of the first attribute of its sort key, if it has one.
     pub sort_key: Option<String>,
     /// Which attributes it holds.
     pub projection: Projected,
-    /// How it is paid for.
+    /// The billing mode of the index.
     pub billing: Billing,
 }
 
 /// Which attributes an index holds besides the keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Projected {
-    /// All.
+    /// All attributes.
     All,
-    /// None.
+    /// No other attributes.
     KeysOnly,
-    /// These.
+    /// The attributes with these names.
     Include(Vec<String>),
 }
 
 /// One change of the settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingChange {
-    /// It is paid for in another way.
+    /// Sets the billing mode.
     Billing(Billing),
-    /// It may be deleted, or not.
+    /// Turns deletion protection on or off.
     DeletionProtected(bool),
-    /// It is of another class.
+    /// Sets whether the table class is `STANDARD_INFREQUENT_ACCESS`.
     Infrequent(bool),
-    /// It has this label from now on.
+    /// Adds or replaces a tag.
     Tag {
-        /// The label.
+        /// The name of the tag.
         name: String,
-        /// What it says.
+        /// The value of the tag.
         value: String,
     },
-    /// It has this label no more.
+    /// Removes the tag with this name.
     Untag(String),
-    /// Items expire by this attribute; none: they do not.
+    /// Sets the TTL attribute. `None` turns expiry off.
     TtlAttribute(Option<String>),
-    /// It has one index more, whose keys are among these attributes.
+    /// Adds a global index, with the definitions of its key attributes.
     AddIndex(IndexSchema, Vec<KeyAttribute>),
-    /// An index is paid for in another way.
+    /// Sets the billing mode of a global index.
     IndexBilling(String, Billing),
-    /// It has this index no more.
+    /// Drops the global index with this name.
     DropIndex(String),
-    /// This is to be shown.
+    /// Replaces the settings that are only reported back.
     Echo(Echoed),
-    /// The key of this index has these attributes, too.
+    /// Sets the additional key attributes of a global index.
     FurtherKeys(String, FurtherKeys),
-    /// Expired items are hidden at once, or not.
+    /// Sets whether expired items are hidden at once.
     HideExpired(bool),
-    /// This may be used of a global index.
+    /// Sets the throughput settings of a global index.
     IndexLimits(String, IndexLimits),
-    /// It has all its items again.
+    /// Marks the table's restore as finished.
     Restored,
-    /// Its changes are archived, or not.
+    /// Turns archiving on, or off with `None`.
     Archive(Option<Archiving>),
-    /// This restore fills the table. `None` ends a restore without finishing it.
+    /// Sets the restore that fills the table. `None` ends a restore without finishing it.
     Restoring(Option<Box<Restore>>),
 }
 
-/// Why the settings stay as they are.
+/// Why a change of the settings was refused. The settings are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum SettingError {
     /// There is an index of that name.
     #[error("there is an index `{index}` already")]
     IndexExists {
-        /// The name.
+        /// The name of the index.
         index: String,
     },
     /// There is no index of that name.
     #[error("there is no index `{index}`")]
     NoSuchIndex {
-        /// The name.
+        /// The name of the index.
         index: String,
     },
     /// There would be more than [`MAX_GLOBAL_INDEXES`].
@@ -284,8 +285,8 @@ pub enum SettingError {
 }
 
 impl TableSettings {
-    /// Makes all of these changes, or none. `own` are the names of the table's key: what is a key
-    /// neither of it nor of an index is defined no more.
+    /// Applies all of these changes, or none. `own` names the table's own key attributes. Dropping
+    /// an index also drops the definitions of attributes that no remaining key uses.
     pub(super) fn with(&self, changes: &[SettingChange], own: &[&str]) -> Result<Self, SettingError> {
         let mut next = self.clone();
         changes.iter().try_for_each(|change| next.change(change))?;
@@ -295,7 +296,8 @@ impl TableSettings {
         Ok(next)
     }
 
-    /// Forgets the attributes that are keys neither of an index nor, by `own`, of the table.
+    /// Drops the definitions of attributes that are neither index keys nor listed in `own`, the
+    /// table's own key attributes.
     pub fn define_keys_only(&mut self, own: &[&str]) {
         let indexes = self.local_indexes.iter().chain(&self.global_indexes);
         let of_indexes = indexes.flat_map(|index| self.key_names(index).concat()).map(str::to_owned);
@@ -303,7 +305,7 @@ impl TableSettings {
         self.attributes.retain(|known| used.contains(&known.name));
     }
 
-    /// An index by its name, of either kind.
+    /// Returns the local or global index with this name.
     #[must_use]
     pub fn index(&self, name: &str) -> Option<&IndexSchema> {
         self.local_indexes.iter().chain(&self.global_indexes).find(|index| index.name == name)
@@ -422,9 +424,9 @@ mod tests {
         assert_eq!(TableSettings::default().with(&tags, &[]), Err(SettingError::TooManyTags));
     }
 
-    /// Or the next index by that name would have the type of the one before.
+    /// Otherwise a later index on that attribute would inherit the old type.
     #[test]
-    fn what_is_a_key_of_nothing_is_defined_no_more() {
+    fn an_attribute_that_no_key_uses_loses_its_definition() {
         let attribute = |name: &str, kind| KeyAttribute { name: name.to_owned(), kind };
         let before = TableSettings { attributes: vec![attribute("id", KeyKind::S)], ..TableSettings::default() };
         let add = |name: &str, kind| SettingChange::AddIndex(index(name), vec![attribute("by", kind)]);

@@ -1,20 +1,20 @@
-//! Transactions as values: what one leaves at an item until it is decided, and the record by which
-//! it is decided.
+//! The stored state of transactions: the intent that a transaction leaves at each item until it is
+//! decided, and the record that holds the decision.
 //!
 //! ```text
-//!   the item as it is ── prepare ──▶ Intent { before, after } ──┬─ committed ──▶ after
+//!   the current item ─── prepare ──▶ Intent { before, after } ──┬─ committed ──▶ after
 //!                                                               └─ aborted ────▶ before
 //!
 //!   record    none ── begin ──▶ pending ──┬─ commit ──▶ committed
 //!                └──────────── abort ─────┴─ abort ───▶ aborted
 //!
-//!   What the record says holds for all its items at once.
+//!   The decision in the record applies to all items of the transaction at once.
 //!   An abort also closes a transaction that never began.
 //! ```
 //!
-//! An intent is stored in the place of the item's bytes, and its first byte tells them apart. The
-//! record is an item of the table [`TableSchema::transactions`](super::TableSchema::transactions);
-//! it changes only by the modifications of this module, so that what is decided stays.
+//! An intent is stored in place of the encoded item, and the first byte distinguishes the two. The
+//! record is an item of the table [`TableSchema::transactions`](super::TableSchema::transactions).
+//! Only the modifications of this module change a record, so a decision is final.
 
 use std::fmt;
 
@@ -33,7 +33,7 @@ use super::value::{AttributeValue, Item};
 /// The first byte of an encoded intent. That of an item is 1.
 const INTENT_VERSION: u8 = 2;
 
-/// In the place of a length: there is no item.
+/// The length that marks an absent item.
 const NONE: u32 = u32::MAX;
 
 const ID: &str = "id";
@@ -45,30 +45,31 @@ const KEY: &str = "key";
 const FINGERPRINT: &str = "fingerprint";
 const EXPIRES: &str = "expires_ms";
 
-/// Before the number of a transaction in the key of its record.
+/// The prefix of the key of a transaction's record.
 const RECORD_PREFIX: &str = "transaction/";
 
-/// Before a client's token in the key of what is remembered of it.
+/// The prefix of the key under which a client's token is stored.
 const TOKEN_PREFIX: &str = "token/";
 
-/// A transaction that begins further ahead than this, in ms, was begun by a clock that was wrong.
+/// A transaction that starts further in the future than this, in ms, came from a wrong clock.
 const BEGINS_AHEAD_MAX_MS: u64 = 5_000;
 
-/// Names a transaction: when it began, and a number drawn at random, so no two have the same. The
-/// smaller one is the older one.
+/// The unique id of a transaction, made of its start time and a random number. Older transactions
+/// have smaller ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransactionId(pub u128);
 
 impl TransactionId {
-    /// Of a transaction that begins now, in ms since the Unix epoch. `drawn` is random.
+    /// Creates the id of a transaction that begins at `now_ms` (ms since the Unix epoch). `drawn`
+    /// is a random number.
     #[must_use]
     pub fn new(now_ms: u64, drawn: u64) -> Self {
         Self((u128::from(now_ms) << 64) | u128::from(drawn))
     }
 
-    /// Whether a transaction with this deadline may be aborted by a request that it blocks. So may
-    /// one that seems to begin in the future: its deadline says nothing, and the items would be
-    /// blocked until it has come.
+    /// Returns whether a request that this transaction blocks may abort it. That is so after the
+    /// deadline, and also if the transaction seems to begin in the future. Its deadline is then
+    /// unreliable, and would block the items for too long.
     #[must_use]
     pub fn is_overdue(self, deadline_ms: u64, now_ms: u64) -> bool {
         let began_ms = u64::try_from(self.0 >> 64).unwrap_or(u64::MAX);
@@ -82,26 +83,26 @@ impl fmt::Display for TransactionId {
     }
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Decision {
-    /// All that it was to write is written.
+    /// All writes of the transaction take effect.
     Committed,
-    /// Nothing of it is.
+    /// No write of the transaction takes effect.
     Aborted,
 }
 
 /// An item that a transaction is about to change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
-    /// Which transaction.
+    /// The transaction that has prepared the item.
     pub transaction: TransactionId,
-    /// From this instant on (ms since the Unix epoch) a request that it blocks may abort it, if it
-    /// has not been decided.
+    /// The time from which a blocked request may abort the transaction if it is still undecided, in
+    /// ms since the Unix epoch.
     pub deadline_ms: u64,
-    /// The encoded item as it is; `None`: there is none.
+    /// The encoded item before the transaction, or `None` if it does not exist.
     pub before: Option<Bytes>,
-    /// The encoded item as it will be; `None`: there will be none.
+    /// The encoded item after the transaction, or `None` if it will not exist.
     pub after: Option<Bytes>,
 }
 
@@ -112,8 +113,8 @@ impl Intent {
         bytes.first() == Some(&INTENT_VERSION)
     }
 
-    /// What is stored in the place of the item: version, transaction (16 bytes), deadline (8), then
-    /// either item with its length (4) before it.
+    /// Encodes the intent for storage in place of the item. The layout is the version, the
+    /// transaction (16 bytes), the deadline (8), then both items, each after its length (4).
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let length = |item: &Option<Bytes>| item.as_ref().map_or(0, Bytes::len);
@@ -134,7 +135,7 @@ impl Intent {
         out.freeze()
     }
 
-    /// Reads what [`Intent::to_bytes`] writes.
+    /// Decodes the output of [`Intent::to_bytes`].
     ///
     /// # Errors
     ///
@@ -179,7 +180,7 @@ fn take_item(rest: &mut Bytes) -> Result<Option<Bytes>, CodecError> {
     }
 }
 
-/// One item that a transaction is about.
+/// One item that takes part in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Part {
     /// The table's name.
@@ -188,25 +189,25 @@ pub struct Part {
     pub key: Bytes,
 }
 
-/// How a transaction stands.
+/// The state of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is being prepared.
+    /// The transaction is preparing its items.
     Pending,
-    /// It is over, but for what its items say.
+    /// The transaction is decided, but its items may still hold intents.
     Decided(Decision),
 }
 
-/// What decides a transaction.
+/// The record that holds the decision of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionRecord {
-    /// Which transaction.
+    /// The id of the transaction.
     pub id: TransactionId,
-    /// How it stands.
+    /// Whether the transaction is pending, committed or aborted.
     pub standing: Standing,
-    /// Until when it may be pending, in ms since the Unix epoch.
+    /// The time until which the transaction may stay pending, in ms since the Unix epoch.
     pub deadline_ms: u64,
-    /// The items that it is about. None where it was aborted before they were written down.
+    /// The items of the transaction. Empty if it was aborted before they were recorded.
     pub parts: Vec<Part>,
 }
 
@@ -217,7 +218,7 @@ impl TransactionRecord {
         Key { partition: KeyValue::S(format!("{RECORD_PREFIX}{id}")), sort: None }
     }
 
-    /// What an item of the table of transactions says, if it is a record.
+    /// Decodes an item of the table of transactions. Returns `None` if it is not a record.
     #[must_use]
     pub fn of_item(item: &Item) -> Option<Self> {
         let Some(AttributeValue::S(id)) = item.get(ID) else { return None };
@@ -238,7 +239,7 @@ impl TransactionRecord {
         Some(Self { id, standing, deadline_ms: milliseconds(item, DEADLINE), parts })
     }
 
-    /// Writes down that a transaction is pending, unless it has been aborted already.
+    /// Records a transaction as pending, unless it has been aborted already.
     #[must_use]
     pub fn begin(id: TransactionId, deadline_ms: u64, parts: &[Part]) -> Modification {
         let parts = parts.iter().map(|part| {
@@ -261,14 +262,14 @@ impl TransactionRecord {
         Modification { condition: Some(is(Standing::Pending)), action: decide(Decision::Committed) }
     }
 
-    /// Aborts a transaction that is pending, or of which nothing is written down.
+    /// Aborts a transaction that is pending or has no record yet.
     #[must_use]
     pub fn abort() -> Modification {
         let condition = Condition::Any(vec![is_absent(), is(Standing::Pending)]);
         Modification { condition: Some(condition), action: decide(Decision::Aborted) }
     }
 
-    /// Forgets a transaction when all its items say what was decided.
+    /// Deletes the record of a decided transaction. Use it once all its intents are settled.
     #[must_use]
     pub fn forget() -> Modification {
         let pending = Condition::Not(Box::new(is(Standing::Pending)));
@@ -321,25 +322,25 @@ fn decide(decision: Decision) -> Action {
     Action::Update(Update { sets, ..Update::nothing(UpdateStyle::Expression) })
 }
 
-/// A client's name for what it asks, and what that was: the same request under the same name is
-/// done once.
+/// A client's idempotency token, with a hash of its request. The same request with the same token
+/// is applied only once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// The name.
+    /// The token as the client sent it.
     pub name: String,
-    /// Stands for the request.
+    /// A hash of the request.
     pub fingerprint: Bytes,
 }
 
 impl Token {
-    /// The key of what is remembered of it.
+    /// Returns the key under which the token is stored.
     #[must_use]
     pub fn key(&self) -> Key {
         Key { partition: KeyValue::S(format!("{TOKEN_PREFIX}{}", self.name)), sort: None }
     }
 
-    /// Remembers it until `expires_ms`, unless it is remembered already. Part of the transaction
-    /// that it names.
+    /// Stores the token until `expires_ms`, unless an unexpired one has the same name. This write
+    /// is part of the token's transaction.
     #[must_use]
     pub fn remember(&self, now_ms: u64, expires_ms: u64) -> Modification {
         let item = Item::from_iter([
@@ -351,28 +352,27 @@ impl Token {
         Modification { condition: Some(Condition::Any(vec![is_absent(), is_over])), action: Action::Put(item) }
     }
 
-    /// Forgets one that is over by now.
+    /// Deletes a stored token if it has expired.
     #[must_use]
     pub fn forget(now_ms: u64) -> Modification {
         let is_over = compare(EXPIRES, Comparator::LessOrEqual, AttributeValue::N(Number::from(now_ms)));
         Modification { condition: Some(is_over), action: Action::Delete }
     }
 
-    /// Whether what is remembered under its name is the same request.
+    /// Returns whether the stored token belongs to the same request.
     #[must_use]
     pub fn is_of(&self, remembered: &Item) -> bool {
         remembered.get(FINGERPRINT) == Some(&AttributeValue::B(self.fingerprint.clone()))
     }
 
-    /// Until when an item of the table of transactions is to be kept, in ms since the Unix epoch,
-    /// if it is what is remembered of a token.
+    /// Returns the expiry time in ms since the Unix epoch, if `item` is a stored token.
     #[must_use]
     pub fn expiry_in(item: &Item) -> Option<u64> {
         item.get(FINGERPRINT).map(|_| milliseconds(item, EXPIRES))
     }
 }
 
-/// Intents and records as bytes and items, and that what is decided stays decided.
+/// Tests the encodings of intents and records, and that a decision is final.
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -402,10 +402,9 @@ mod tests {
             let now_ms = 1_700_000_000_000_u64;
             let began_ms = now_ms.saturating_add_signed(ahead_ms);
             let (id, deadline_ms) = (TransactionId::new(began_ms, drawn), began_ms + life_ms);
-            // A request that finds it in its way now, and another one seconds later: one of them
-            // may abort it.
+            // A blocked request may abort the transaction either now or a few seconds later.
             prop_assert!(id.is_overdue(deadline_ms, now_ms) || id.is_overdue(deadline_ms, now_ms + life_ms + 5_000));
-            // By clocks that agree it has all of its time.
+            // If the clocks agree, the transaction gets its full time.
             prop_assert!(!id.is_overdue(deadline_ms, began_ms) && !id.is_overdue(deadline_ms, deadline_ms - 1));
             prop_assert!(id.is_overdue(deadline_ms, deadline_ms));
         }
@@ -425,9 +424,9 @@ mod tests {
             prop_assert!(Intent::from_bytes(&longer).is_err());
         }
 
-        /// Whatever is asked of a record, in whatever order: the first decision stays.
+        /// The first decision survives any sequence of modifications of the record.
         #[test]
-        fn what_is_decided_stays(wishes in proptest::collection::vec(0..4_u8, 1..12)) {
+        fn a_decision_is_final(wishes in proptest::collection::vec(0..4_u8, 1..12)) {
             let id = TransactionId(7);
             let parts = [Part { table: "t".to_owned(), key: Bytes::from_static(b"k") }];
             let mut record: Option<Item> = None;
@@ -447,22 +446,22 @@ mod tests {
                         prop_assert_eq!(*decided.get_or_insert(decision), decision);
                     }
                     Some(Standing::Pending) => prop_assert_eq!(decided, None),
-                    // It was forgotten, or never there: it may begin anew under the same name,
-                    // which is not drawn twice.
+                    // The record was deleted or never existed, so the id may begin again. Real ids
+                    // are never reused.
                     None => decided = None,
                 }
             }
         }
     }
 
-    /// What becomes of the record; `None`: the wish is refused.
+    /// Returns the new record, or `None` if the modification is refused.
     fn taken(record: Option<&Item>, id: TransactionId, modification: &Modification) -> Option<Option<Item>> {
         let key = TableSchema::transactions().key_attributes(&TransactionRecord::key(id));
         modification.decide(record, &key).ok()
     }
 
     #[test]
-    fn a_record_tells_what_was_written_down() {
+    fn a_record_is_read_back_as_it_was_written() {
         let (id, key) = (TransactionId(0xAB), Bytes::from_static(b"k"));
         let parts = vec![Part { table: "t".to_owned(), key: key.clone() }, Part { table: "u".to_owned(), key }];
         let begun = taken(None, id, &TransactionRecord::begin(id, 9, &parts)).flatten();
@@ -483,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_remembered_until_its_time_is_over() {
+    fn a_token_is_remembered_until_it_expires() {
         let token = Token { name: "x".to_owned(), fingerprint: Bytes::from_static(b"f") };
         let key = TableSchema::transactions().key_attributes(&token.key());
         let remembered = token.remember(0, 10).decide(None, &key).expect("it is new");

@@ -1,5 +1,5 @@
-//! Steps of one item, taken one after the other: what each comes to, and what is to be stored after
-//! the last.
+//! Applies a batch of serialized steps to one item. A turn yields the outcome of each step, and the
+//! value to store after the last one.
 //!
 //! ```text
 //!   stored bytes ──▶ Turn ── take(step) ──▶ Done | ConditionFailed | Refused
@@ -17,81 +17,83 @@ use super::modification::{Action, Modification, Refused};
 use super::transaction::{Decision, Intent, TransactionId};
 use super::value::Item;
 
-/// What is done to an item when it is its turn.
+/// One operation that the sequencer applies to an item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// It changes.
+    /// Changes the item.
     Change(Modification),
-    /// It gets ready to change: what a transaction will make of it is stored beside it. It stays as
-    /// it is until that is decided.
+    /// Prepares the item for a transaction, by storing the new value beside the current one. The
+    /// item keeps its current value until the transaction is decided.
     Prepare {
-        /// For which transaction.
+        /// The transaction that prepares the item.
         transaction: TransactionId,
-        /// From this instant on (ms since the Unix epoch) a request that it blocks may abort it.
-        /// Later than that nothing is prepared.
+        /// The transaction's deadline, in ms since the Unix epoch. From then on the item is not
+        /// prepared, and a blocked request may abort the transaction.
         deadline_ms: u64,
-        /// The change.
+        /// The change that takes effect if the transaction commits.
         modification: Modification,
     },
-    /// A transaction is decided: an item that was prepared for it becomes what that says.
+    /// Resolves the item's intent, if it belongs to this decided transaction.
     Settle {
-        /// Which transaction.
+        /// The transaction that was decided.
         transaction: TransactionId,
-        /// What became of it.
+        /// Whether the transaction was committed or aborted.
         decision: Decision,
     },
-    /// It changes, and gets a new time to live.
+    /// Changes the item and gives it a new time to live.
     ChangeWithTtl {
-        /// The change.
+        /// The change to apply.
         modification: Modification,
-        /// The item is hidden so many milliseconds after the change.
+        /// The time from the change until the item is hidden, in ms.
         ttl_ms: u64,
     },
-    /// Expiry deletes it. Unlike a client's delete, this one does not supersede a write that
-    /// bypasses the sequencer at the same time.
+    /// Deletes an expired item. Unlike a client's delete, this one does not supersede a concurrent
+    /// write that bypasses the sequencer.
     Expire(Modification),
 }
 
-/// What a step comes to. Whatever it is, it counts only once what the turn has to write is written.
+/// The outcome of a step. No outcome is final until the result of the turn has been written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// The step is taken.
+    /// The step was applied.
     Done {
-        /// The encoded item before; `None`: there was none.
+        /// The encoded item before the step, or `None` if it did not exist.
         old: Option<Bytes>,
-        /// The encoded item after it, or once the transaction is committed; `None`: there is none.
+        /// The encoded item after the step, or after the commit for a prepare. `None` if no item
+        /// remains.
         new: Option<Bytes>,
     },
-    /// The item is not as the condition says.
+    /// The item does not meet the condition.
     ConditionFailed {
-        /// The encoded item as it is.
+        /// The current item, encoded.
         present: Option<Bytes>,
     },
-    /// The change cannot be made of the item.
+    /// The change cannot be applied to the item.
     Refused(Refused),
-    /// An older transaction has prepared the item.
+    /// Another transaction has prepared the item, and this one may not wait for it.
     InTransaction,
-    /// It is too late to prepare for this transaction.
+    /// The transaction's deadline has passed.
     TooLate,
-    /// A transaction has prepared the item: the step can be taken once that is decided.
+    /// A transaction has prepared the item. The step can be retried once that transaction is
+    /// decided.
     Waits,
 }
 
-/// What is stored under a key.
+/// The value that is stored under a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Held {
-    /// An item, encoded, or none.
+    /// An encoded item, or `None` if there is no item.
     Item(Option<Bytes>),
-    /// One that a transaction has prepared.
+    /// An item that a transaction has prepared.
     Intent(Intent),
 }
 
 impl Held {
-    /// What these bytes are.
+    /// Classifies stored bytes as an item or an intent.
     ///
     /// # Errors
     ///
-    /// [`CodecError`] for a damaged intent. Items are not looked into.
+    /// [`CodecError`] for a damaged intent. Items are not decoded.
     pub fn of(stored: Option<Bytes>) -> Result<Self, CodecError> {
         match stored {
             Some(bytes) if Intent::is_one(&bytes) => Intent::from_bytes(&bytes).map(Self::Intent),
@@ -107,7 +109,7 @@ impl Held {
     }
 }
 
-/// One item while steps are taken.
+/// The state of one item while a batch of steps is applied to it.
 #[derive(Clone, Debug)]
 pub struct Turn {
     held: Held,
@@ -131,11 +133,12 @@ enum Changed {
 }
 
 impl Turn {
-    /// Of an item as it is stored. `key` holds the key attributes, `now_ms` is the wall clock.
+    /// Starts a turn on the stored bytes of an item. `key` holds the key attributes, and `now_ms`
+    /// is the wall clock.
     ///
     /// # Errors
     ///
-    /// [`CodecError`]: it is damaged.
+    /// [`CodecError`] if the stored value is damaged.
     pub fn new(stored: Option<Bytes>, key: Item, now_ms: u64) -> Result<Self, CodecError> {
         let held = Held::of(stored)?;
         let item = match &held {
@@ -158,17 +161,17 @@ impl Turn {
         self.index_keys = index_keys;
     }
 
-    /// The same turn, of an item that is stored as hidden from this instant on.
+    /// Records that the stored item is hidden from `at_ms` on.
     ///
-    /// Updates and conditional puts keep a time to live that the item was given with a put. An
-    /// instant that follows from a TTL attribute is not kept, because the attribute may change.
+    /// Updates and conditional puts keep a time to live that a put gave the item. A time that comes
+    /// from a TTL attribute is not kept, because the attribute may change.
     #[must_use]
     pub fn hidden_from(self, at_ms: Option<u64>) -> Self {
         let is_own = |at_ms: &u64| self.item.as_ref().is_some_and(|item| !follows_from_an_attribute(item, *at_ms));
         Self { expires_at_ms: at_ms.filter(is_own), ..self }
     }
 
-    /// The intent that is in the way, if there is one.
+    /// Returns the item's intent, if a transaction has prepared it.
     #[must_use]
     pub fn intent(&self) -> Option<&Intent> {
         match &self.held {
@@ -177,7 +180,7 @@ impl Turn {
         }
     }
 
-    /// Whether this step cannot be decided before the transaction is that has prepared the item.
+    /// Returns whether the item's intent blocks `step` until its transaction is decided.
     #[must_use]
     pub fn is_in_the_way_of(&self, step: &Step) -> bool {
         let Held::Intent(intent) = &self.held else { return false };
@@ -188,11 +191,11 @@ impl Turn {
         }
     }
 
-    /// The transaction that has prepared the item is decided.
+    /// Resolves the item's intent, if it has one, with the decision of its transaction.
     ///
     /// # Errors
     ///
-    /// [`CodecError`]: what it makes of the item is damaged.
+    /// [`CodecError`] if the resulting item is damaged.
     pub fn settle(&mut self, decision: Decision) -> Result<(), CodecError> {
         if let Held::Intent(intent) = &self.held {
             let settled = intent.clone().settled(decision);
@@ -203,11 +206,11 @@ impl Turn {
         Ok(())
     }
 
-    /// Takes a step.
+    /// Applies a step.
     ///
     /// # Errors
     ///
-    /// [`CodecError`]: what is stored is damaged.
+    /// [`CodecError`] if the stored value is damaged.
     pub fn take(&mut self, step: &Step) -> Result<StepOutcome, CodecError> {
         Ok(match step {
             Step::Change(modification) => self.change(modification),
@@ -268,8 +271,8 @@ impl Turn {
             Held::Intent(intent) if intent.transaction == transaction => {
                 return StepOutcome::Done { old: intent.before.clone(), new: intent.after.clone() };
             }
-            // The older one waits for the younger one, and never the other way round. So there is
-            // no circle, and the oldest of all gets through.
+            // An older transaction waits for a younger one, never the reverse (wait-die). So there
+            // is no deadlock, and the oldest transaction always makes progress.
             Held::Intent(intent) if transaction < intent.transaction && self.now_ms < deadline_ms => {
                 return StepOutcome::Waits;
             }
@@ -283,7 +286,8 @@ impl Turn {
                 let after = next.as_ref().map(Item::to_bytes);
                 self.held =
                     Held::Intent(Intent { transaction, deadline_ms, before: before.clone(), after: after.clone() });
-                // A hidden intent would lose what its transaction commits.
+                // Clear the time to live, because hiding the intent would lose the value that its
+                // transaction commits.
                 self.expires_at_ms = None;
                 self.changed = Changed::Yes;
                 StepOutcome::Done { old: before, new: after }
@@ -293,7 +297,8 @@ impl Turn {
         }
     }
 
-    /// What is to be stored, if a step has changed it; `Some(None)`: the item is deleted.
+    /// Returns the value to store, if a step has changed it. `Some(None)` means that the item is
+    /// deleted.
     #[must_use]
     pub fn to_write(&self) -> Option<Option<Bytes>> {
         self.is_changed().then(|| self.held.to_bytes())
@@ -305,7 +310,7 @@ impl Turn {
         self.changed != Changed::No
     }
 
-    /// Whether all that is to be written is the delete of an item that has expired.
+    /// Returns whether the only change is the deletion of an expired item.
     #[must_use]
     pub fn only_expires(&self) -> bool {
         self.changed == Changed::OnlyByExpiry
@@ -318,8 +323,8 @@ impl Turn {
     }
 }
 
-/// A turn against a model: whatever steps come, an item changes only by what is not in a
-/// transaction, or by what one decided.
+/// Tests turns against a model, in which an item changes only by a plain change or by a committed
+/// transaction.
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -362,7 +367,7 @@ mod tests {
         ]
     }
 
-    /// What a turn should do, said in another way: a value and at most one value beside it.
+    /// A reference model of a turn, with a current value and at most one prepared value.
     #[derive(Clone, Debug, Default)]
     struct Model {
         value: Option<Bytes>,
@@ -379,7 +384,7 @@ mod tests {
             next.ok().map(|next| next.as_ref().map(Item::to_bytes))
         }
 
-        /// Whether the step is taken.
+        /// Applies the step, and returns whether it succeeded.
         fn take(&mut self, step: &Step) -> bool {
             match step {
                 Step::Change(_) | Step::Expire(_) | Step::ChangeWithTtl { .. } if self.beside.is_some() => false,
@@ -410,7 +415,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_turn_is_as_its_model(turns in proptest::collection::vec(proptest::collection::vec(step(), 0..6), 1..6)) {
+        fn a_turn_agrees_with_the_model(turns in proptest::collection::vec(proptest::collection::vec(step(), 0..6), 1..6)) {
             let key = Item::from_iter([("key", AttributeValue::S("k".to_owned()))]);
             let (mut stored, mut model) = (None, Model::default());
             for steps in turns {
@@ -464,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn expiry_counts_as_such_only_where_no_client_has_changed_the_item() {
+    fn only_expires_is_false_if_a_client_has_changed_the_item() {
         let only_expires = |steps: &[Step]| after(turn_of(Some(item(1))), steps).only_expires();
         let (expire, failing) = (Step::Expire(DELETE), Step::Change(put(2, true)));
         assert!(only_expires(&[failing, expire.clone()]));

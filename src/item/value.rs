@@ -9,7 +9,7 @@
 //!
 //! The ten types are those of the DynamoDB developer guide, "Supported data types and naming
 //! rules". Values are ordered and hashable, so that siblings can be compared and kept in sorted
-//! collections; the order between different types means nothing.
+//! collections. The order between different types is arbitrary.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
@@ -18,9 +18,8 @@ use bytes::Bytes;
 use super::number::Number;
 use super::path::Path;
 
-/// The deepest level of nesting: an attribute of an item is on level 1, an element of a list there
-/// on level
-/// 2. Quota "nested attribute depth" of the developer guide; the service itself counts this way.
+/// The maximum nesting depth (the quota "nested attribute depth" of the developer guide). As in
+/// DynamoDB, an attribute of an item is on level 1, and an element inside it is on level 2.
 pub const MAX_DEPTH: usize = 32;
 
 /// The most bytes that an item may have by [`Item::size`]: 400 KB, names included.
@@ -42,15 +41,15 @@ pub enum AttributeValue {
     Bool(bool),
     /// The attribute exists and has no value.
     Null,
-    /// Values of any types in order.
+    /// A list of values of any types.
     L(Vec<AttributeValue>),
-    /// Values of any types by name.
+    /// A map from names to values of any types.
     M(BTreeMap<String, AttributeValue>),
-    /// Different texts.
+    /// A set of texts.
     Ss(BTreeSet<String>),
-    /// Different numbers.
+    /// A set of numbers.
     Ns(BTreeSet<Number>),
-    /// Different byte strings.
+    /// A set of byte strings.
     Bs(BTreeSet<Bytes>),
 }
 
@@ -72,7 +71,8 @@ impl AttributeValue {
         }
     }
 
-    /// What it is, if it is too short for the attribute of a key.
+    /// Returns `string` or `binary` if the value is an empty text or byte string, which is not
+    /// valid as a key.
     #[must_use]
     pub fn empty_key(&self) -> Option<&'static str> {
         match self {
@@ -92,8 +92,7 @@ impl AttributeValue {
     }
 }
 
-/// A set of named attributes: what a table stores under a key, with the key's own attributes among
-/// them.
+/// A set of named attributes that a table stores under a key. It includes the key attributes.
 ///
 /// An item built in memory may break a limit; code that accepts one from outside calls
 /// [`Item::validate`].
@@ -107,7 +106,7 @@ pub enum ItemError {
     /// text.
     #[error("{path} is nested deeper than {MAX_DEPTH} levels")]
     TooDeep {
-        /// Where the first value below the limit is.
+        /// The path of the first value that is too deep.
         path: String,
     },
     /// The item is larger than [`MAX_ITEM_BYTES`]. Split it, or keep large values elsewhere.
@@ -119,19 +118,19 @@ pub enum ItemError {
     /// A set has no members. Remove the attribute instead.
     #[error("{path} is an empty set")]
     EmptySet {
-        /// Where the set is.
+        /// The path of the set.
         path: String,
     },
     /// An attribute name, or a name within a map, is empty. Name it.
     #[error("an attribute name in {path} is empty")]
     EmptyName {
-        /// Where the item or map with that name is.
+        /// The path of the item or map that has the name.
         path: String,
     },
     /// An attribute name, or a name within a map, is longer than [`MAX_NAME_BYTES`]. Shorten it.
     #[error("an attribute name in {path} has {bytes} bytes, more than {MAX_NAME_BYTES}")]
     NameTooLong {
-        /// Where the item or map with that name is.
+        /// The path of the item or map that has the name.
         path: String,
         /// The length of the name in bytes of UTF-8.
         bytes: usize,
@@ -182,15 +181,15 @@ impl Item {
         self.0.is_empty()
     }
 
-    /// Checks the limits that every stored item keeps: nesting, size, names, and sets that are not
-    /// empty.
+    /// Checks the limits of a stored item: nesting depth, size, length of names, and non-empty
+    /// sets.
     ///
     /// # Errors
     ///
     /// [`ItemError`] for the first limit found broken.
     pub fn validate(&self) -> Result<(), ItemError> {
         validate_names(self, &Path::ITEM)?;
-        // The depth is checked first: `size` walks as deep as the item goes.
+        // The depth must be checked first, because `size` recurses without a bound.
         match self.size() {
             bytes if bytes > MAX_ITEM_BYTES => Err(ItemError::TooLarge { bytes }),
             _ => Ok(()),
@@ -254,7 +253,7 @@ impl<'a> IntoIterator for &'a Item {
     }
 }
 
-/// The limits of items, each at its last good value and one past it.
+/// Tests each limit of items at its last valid value and one past it.
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -268,7 +267,7 @@ mod tests {
         Item::from_iter([("a", value)])
     }
 
-    /// A value below `wraps` lists and maps in turn.
+    /// A value inside `wraps` alternating lists and maps.
     fn nested(wraps: usize) -> AttributeValue {
         (0..wraps).fold(AttributeValue::Null, |value, wrap| match wrap % 2 {
             0 => AttributeValue::L(vec![value]),

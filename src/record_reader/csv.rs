@@ -37,7 +37,7 @@ pub(crate) struct CsvReader<R> {
     read_bytes: u64,
 }
 
-/// Where in a cell the reader is.
+/// The reader's position within a cell.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Start,
@@ -50,7 +50,7 @@ enum State {
 }
 
 impl<R: Read> CsvReader<R> {
-    /// A first line `sep=X` replaces `delimiter`.
+    /// Creates a reader. A first line `sep=X` overrides `delimiter`.
     pub(crate) fn new(input: R, delimiter: u8) -> Self {
         let input = BufReader::new(input).bytes();
         Self { input, delimiter, skips_leading_spaces: false, is_first_row: true, line: 1, previous: 0, read_bytes: 0 }
@@ -69,7 +69,7 @@ impl<R: Read> CsvReader<R> {
         self.read_bytes
     }
 
-    /// The next row that has a value. After an error the rest of the file has no meaning.
+    /// Returns the next row that has a value. After an error, the rest of the file cannot be read.
     pub(crate) fn next_row(&mut self) -> io::Result<Option<Row>> {
         while let Some(row) = self.read_row()? {
             if row.is_blank() {
@@ -147,7 +147,7 @@ impl Row {
         self
     }
 
-    /// Quoted white space is a value, because its writer has asked to keep it.
+    /// Quoted white space counts as a value, because the quotes show that it is intended.
     fn is_blank(&self) -> bool {
         self.cells.iter().all(|cell| cell.text.is_empty() || (!cell.is_quoted && cell.is_blank()))
     }

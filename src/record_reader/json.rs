@@ -8,16 +8,16 @@ use std::io::{self, BufRead};
 
 use super::limits::{RECORD_MAX_BYTES, RECORD_MAX_VALUES, Unreadable};
 
-/// A place in a file.
+/// A position in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
-    /// Counted from 1.
+    /// The line, counted from 1.
     pub(crate) line: u64,
-    /// The characters before it in its line.
+    /// The number of characters before the position in its line.
     pub(crate) column: usize,
-    /// The bytes before it in its line.
+    /// The number of bytes before the position in its line.
     pub(crate) column_bytes: usize,
-    /// The bytes before it in the file.
+    /// The number of bytes before the position in the file.
     pub(crate) offset: u64,
 }
 
@@ -109,8 +109,8 @@ impl<R: BufRead> JsonScanner<R> {
         })
     }
 
-    /// The next object or array, or the rest of the line if none ends in it. So a damaged line does
-    /// not affect the next one.
+    /// Returns the next object or array, or the rest of the line if none ends in that line. So a
+    /// damaged line does not affect the next one.
     pub(crate) fn value_within_line(&mut self) -> io::Result<JsonText> {
         let mut nesting = Nesting::default();
         self.scan(|byte| {
@@ -199,14 +199,14 @@ impl Nesting {
         self.depth == 0 && !self.in_string
     }
 
-    /// Whether `byte`, which was followed last, has closed the outermost bracket.
+    /// Returns whether `byte`, the last one passed to `follow`, has closed the outermost bracket.
     fn has_closed(&self, byte: u8) -> bool {
         self.is_outside() && matches!(byte, b'}' | b']')
     }
 }
 
-/// Whether a JSON text has more values than any item. Ask this before parsing it, because a parsed
-/// value can take a hundred times the memory of its text.
+/// Returns whether a JSON text has more values than any item can. Call this before parsing, because
+/// a parsed value can take a hundred times the memory of its text.
 pub(crate) fn has_too_many_values(text: &[u8]) -> bool {
     if text.len() <= RECORD_MAX_VALUES {
         return false;

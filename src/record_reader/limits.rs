@@ -6,11 +6,12 @@ use thiserror::Error;
 
 use crate::item::MAX_ITEM_BYTES;
 
-/// The most text of one record. It leaves room for the escapes and type names of a 400 KB item.
+/// The maximum size of one record's text. It leaves room for the escapes and type names of a 400 KB
+/// item.
 pub(crate) const RECORD_MAX_BYTES: usize = 16 << 20;
 
-/// The most cells or JSON values of one record. Each value adds at least a byte to an item, and a
-/// few more may enclose the item.
+/// The maximum number of cells or JSON values in one record. Each value adds at least a byte to an
+/// item, and a few more values may enclose the item.
 pub(super) const RECORD_MAX_VALUES: usize = MAX_ITEM_BYTES + 16;
 
 /// Editors on Windows put these bytes before the first line of UTF-8.

@@ -1,4 +1,4 @@
-//! LAYER 0. Splits a stream of text into records, and bounds each record while it reads.
+//! Splits a stream of text into records, and limits the size of each record while reading it.
 //!
 //! `slipring-admin import` and `ImportTable` both read through this module. A few kilobytes of gzip
 //! can unpack to gigabytes, so the size of a file says nothing about the memory that it needs.

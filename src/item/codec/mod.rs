@@ -17,12 +17,12 @@
 //!                        last
 //! ```
 //!
-//! An item has one encoding and an encoding one item: reading refuses varints with needless bytes,
-//! members out of order and bytes left over. So equal items have equal bytes, and hashes of the
-//! bytes compare items.
+//! The encoding is canonical. The decoder refuses overlong varints, members out of order and
+//! trailing bytes. So equal items have equal bytes, and items can be compared by the hashes of
+//! their bytes.
 //!
-//! Tags and version are kept in files and sent between versions of the program: a change of meaning
-//! takes a new number, and no number is used twice.
+//! The tags and the version are stored in files and sent between versions of the program. A change
+//! of meaning needs a new number, and no number is ever reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,8 +55,8 @@ const TAG_SS: u8 = 9;
 const TAG_NS: u8 = 10;
 const TAG_BS: u8 = 11;
 
-/// Why bytes are not those of an item. They were cut, damaged, or written by another version; a
-/// node that holds another replica of the item reads it there.
+/// Why bytes do not decode to an item. They are truncated, damaged, or written by another version.
+/// Another replica may hold a readable copy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The first byte names a version that this program does not know. Upgrade it.
@@ -65,10 +65,10 @@ pub enum CodecError {
         /// The version found.
         found: u8,
     },
-    /// The bytes end before the item does, or a length or count is more than what is left of them.
+    /// The bytes end inside the item, or a length or count exceeds the remaining bytes.
     #[error("the bytes end within the item")]
     Truncated,
-    /// A value begins with a byte that stands for no type.
+    /// A value begins with an unknown type tag.
     #[error("byte {tag:#04x} stands for no type of value")]
     UnknownTag {
         /// The byte found.
@@ -77,13 +77,13 @@ pub enum CodecError {
     /// A text or a name is not UTF-8.
     #[error("a text or name is not UTF-8")]
     NotUtf8,
-    /// A length or count has needless bytes or is too large for this machine.
+    /// A length or count is an overlong varint, or is too large for this machine.
     #[error("a length or count is malformed")]
     BadVarint,
     /// A number is damaged.
     #[error("a number cannot be read: {reason}")]
     BadNumber {
-        /// What is wrong with it.
+        /// The error from decoding the number.
         reason: NumberBytesError,
     },
     /// The names of a map or the members of a set are not strictly ascending.
@@ -95,31 +95,31 @@ pub enum CodecError {
     /// More bytes follow the item.
     #[error("{bytes} bytes follow the item")]
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
 }
 
 impl Item {
-    /// The encoded item: equal items have equal bytes.
+    /// Encodes the item. Equal items have equal bytes.
     ///
-    /// An item that [`Item::validate`] accepts is read back by [`Item::from_bytes`]; one nested too
-    /// deeply is not.
+    /// [`Item::from_bytes`] can decode every item that [`Item::validate`] accepts. It cannot decode
+    /// an item that is nested too deeply.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        // The size by DynamoDB's rules is near that of the encoding, which has lengths where it has
-        // overheads.
+        // DynamoDB's item size is close to the encoded size, because its overhead bytes roughly
+        // match the length prefixes here.
         let mut out = Vec::with_capacity(2 + self.size() + 4 * self.len());
         out.push(VERSION);
         put_entries(self.len(), self, &mut out);
         out.into()
     }
 
-    /// Reads what [`Item::to_bytes`] writes. Of the limits of items only the depth is checked.
+    /// Decodes the output of [`Item::to_bytes`]. The only item limit that it checks is the depth.
     ///
     /// # Errors
     ///
-    /// [`CodecError`] for anything that encoding never yields.
+    /// [`CodecError`] for any bytes that the encoder cannot produce.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
         match reader.byte()? {
@@ -237,8 +237,8 @@ fn take_value(reader: &mut Reader<'_>, level: usize) -> Result<AttributeValue, C
     })
 }
 
-/// Reads the elements of a list. The list grows as they are read: room for a count taken on trust,
-/// at each of 32 levels, would be a thousand times the input.
+/// Reads the elements of a list. The list is not preallocated, because trusting the count at each
+/// of 32 levels could allocate a thousand times the size of the input.
 fn take_list(reader: &mut Reader<'_>, level: usize) -> Result<Vec<AttributeValue>, CodecError> {
     let mut values = Vec::new();
     for _ in 0..reader.count()? {

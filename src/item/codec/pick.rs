@@ -1,4 +1,4 @@
-//! Some attributes of an encoded item. The others are passed over where they lie.
+//! Decodes selected attributes of an encoded item, and skips the others without copying them.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use super::walk::{Compound, Listener, Scalar, walk_value};
 use super::{CodecError, VERSION, take_value};
 use crate::item::value::Item;
 
-/// Hears nothing.
-struct Deaf;
+/// A listener that ignores everything.
+struct IgnoringListener;
 
-impl Listener for Deaf {
+impl Listener for IgnoringListener {
     fn name(&mut self, _: &str) {}
     fn scalar(&mut self, _: Scalar<'_>) {}
     fn member(&mut self, _: Scalar<'_>) {}
@@ -18,12 +18,8 @@ impl Listener for Deaf {
     fn end(&mut self, _: Compound) {}
 }
 
-/// The attributes of an encoded item that have these names. What lies behind the last of them is
-/// not looked at.
-///
-/// # Errors
-///
-/// [`CodecError`] for what encoding never yields, as far as it was read.
+/// Decodes the attributes with these names. Bytes after the last of them are neither read nor
+/// validated.
 pub(crate) fn pick(bytes: &[u8], names: &BTreeSet<&str>) -> Result<Item, CodecError> {
     let mut reader = Reader::new(bytes);
     match reader.byte()? {
@@ -38,7 +34,7 @@ pub(crate) fn pick(bytes: &[u8], names: &BTreeSet<&str>) -> Result<Item, CodecEr
         } else if names.last().is_none_or(|last| *last < name) {
             break;
         } else {
-            walk_value(&mut reader, 1, &mut Deaf)?;
+            walk_value(&mut reader, 1, &mut IgnoringListener)?;
         }
     }
     Ok(picked.into_iter().collect())
@@ -53,14 +49,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_picked_is_what_the_item_has(item in arbitrary::item(), names in prop::collection::btree_set("[a-d]{1,2}", 0..4)) {
+        fn picked_attributes_equal_those_of_the_item(item in arbitrary::item(), names in prop::collection::btree_set("[a-d]{1,2}", 0..4)) {
             let wanted = names.iter().map(String::as_str).collect();
             let expected: Item = item.iter().filter(|(name, _)| names.contains(*name)).map(|(name, value)| (name.clone(), value.clone())).collect();
             prop_assert_eq!(pick(&item.to_bytes(), &wanted), Ok(expected));
         }
 
         #[test]
-        fn cut_items_are_refused_or_the_rest_was_not_needed(item in arbitrary::item(), cut: prop::sample::Index) {
+        fn a_truncated_item_is_refused_or_yields_correct_attributes(item in arbitrary::item(), cut: prop::sample::Index) {
             let bytes = item.to_bytes();
             let cut = cut.index(bytes.len());
             if let Ok(found) = pick(&bytes[..cut], &["a", "b"].into()) {

@@ -1,12 +1,12 @@
-//! Takes the parts of an encoded item from the front of its bytes.
+//! A cursor that reads the parts of an encoded item.
 
 use bytes::Bytes;
 
 use super::CodecError;
 use crate::item::number::Number;
 
-/// What is left of the bytes. Nothing is allocated for a length or count before it is known to fit
-/// in them.
+/// The unread bytes. The reader allocates nothing for a length or count before it has checked that
+/// they fit.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
 }
@@ -26,8 +26,8 @@ impl<'a> Reader<'a> {
         Ok(*byte)
     }
 
-    /// How many elements follow. Each takes at least one byte, so more than the bytes left cannot
-    /// be.
+    /// Reads a count of elements. Each element takes at least one byte, so a count above the
+    /// remaining bytes is an error.
     pub(super) fn count(&mut self) -> Result<usize, CodecError> {
         match self.varint()? {
             count if count > self.rest.len() => Err(CodecError::Truncated),
@@ -39,7 +39,7 @@ impl<'a> Reader<'a> {
         self.str().map(str::to_owned)
     }
 
-    /// A text where it lies.
+    /// Reads a text without copying it.
     pub(super) fn str(&mut self) -> Result<&'a str, CodecError> {
         std::str::from_utf8(self.slice()?).map_err(|_| CodecError::NotUtf8)
     }
@@ -55,7 +55,7 @@ impl<'a> Reader<'a> {
         Ok(number)
     }
 
-    /// Bytes where they lie.
+    /// Reads a byte string without copying it.
     pub(super) fn slice(&mut self) -> Result<&'a [u8], CodecError> {
         let length = self.varint()?;
         let (slice, rest) = self.rest.split_at_checked(length).ok_or(CodecError::Truncated)?;
@@ -70,7 +70,7 @@ impl<'a> Reader<'a> {
             let byte = self.byte()?;
             value |= u64::from(byte & 0x7F) << shift;
             if byte & 0x80 == 0 {
-                // A last byte of zero adds nothing: the same value has a shorter form.
+                // A final zero byte is an overlong form, because the same value has a shorter one.
                 let needless = byte == 0 && shift > 0;
                 return usize::try_from(value).ok().filter(|_| !needless).ok_or(CodecError::BadVarint);
             }

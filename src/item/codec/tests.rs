@@ -1,4 +1,4 @@
-//! Laws of the encoding: one per item, strict, and safe on any bytes.
+//! Laws of the encoding: it is canonical, and decoding is strict and safe on any input.
 
 use proptest::prelude::*;
 use serde_json::json;
@@ -6,14 +6,14 @@ use serde_json::json;
 use super::{CodecError, Item};
 use crate::item::{AttributeValue, arbitrary, item_from_dynamodb_json};
 
-/// An item with one attribute `a`, of which these bytes are the value.
+/// Encodes an item with one attribute `a`, whose encoded value is `value`.
 fn with_value(value: &[u8]) -> Vec<u8> {
     [&[1, 1, 1, b'a'], value].concat()
 }
 
-/// The bytes are in files by now: this test fails when the format changes without a new version.
+/// This format is stored on disk. The test fails if it changes without a new version.
 #[test]
-fn the_format_is_this_one() {
+fn the_stored_format_is_stable() {
     let document = json!({
         "b": {"B": "AP8="},
         "l": {"L": [{"BOOL": true}, {"BOOL": false}, {"NULL": true}]},
@@ -102,13 +102,13 @@ proptest! {
     }
 
     #[test]
-    fn every_cut_is_noticed(item in arbitrary::item(), at in any::<prop::sample::Index>()) {
+    fn every_truncation_is_detected(item in arbitrary::item(), at in any::<prop::sample::Index>()) {
         let bytes = item.to_bytes();
         prop_assert!(Item::from_bytes(&bytes[..at.index(bytes.len())]).is_err());
     }
 
     #[test]
-    fn any_bytes_are_an_item_in_its_one_form_or_refused(tail in any::<Vec<u8>>()) {
+    fn any_bytes_are_a_canonical_item_or_refused(tail in any::<Vec<u8>>()) {
         let bytes = [vec![1], tail].concat();
         if let Ok(item) = Item::from_bytes(&bytes) {
             prop_assert_eq!(item.to_bytes(), bytes);
@@ -116,7 +116,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_items_are_items_in_their_one_form_or_refused(
+    fn damaged_items_are_canonical_or_refused(
         item in arbitrary::item(), at in any::<prop::sample::Index>(), byte in 0_u8..16,
     ) {
         let mut bytes = item.to_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! Values and numbers on their own: bytes, and serde by those bytes, for messages that carry them.
+//! The encoding of single values and numbers, and the serde implementations that messages use.
 //!
 //! ```text
 //!   value    version (0x01) | tag | content       as within an item
@@ -14,7 +14,7 @@ use crate::item::number::{Number, NumberBytesError};
 use crate::item::value::{AttributeValue, Item};
 
 impl AttributeValue {
-    /// The encoded value: equal values have equal bytes.
+    /// Encodes the value. Equal values have equal bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::with_capacity(8 + self.size());
@@ -23,12 +23,12 @@ impl AttributeValue {
         out.into()
     }
 
-    /// Reads what [`AttributeValue::to_bytes`] writes. Of the limits of items only the depth is
-    /// checked.
+    /// Decodes the output of [`AttributeValue::to_bytes`]. The only item limit that it checks is
+    /// the depth.
     ///
     /// # Errors
     ///
-    /// [`CodecError`] for anything that encoding never yields.
+    /// [`CodecError`] for any bytes that the encoder cannot produce.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
         match reader.byte()? {
@@ -110,7 +110,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_value_in_its_one_form_or_refused(tail in any::<Vec<u8>>()) {
+        fn any_bytes_are_a_canonical_value_or_refused(tail in any::<Vec<u8>>()) {
             let bytes = [vec![1], tail].concat();
             if let Ok(value) = AttributeValue::from_bytes(&bytes) {
                 prop_assert_eq!(value.to_bytes(), bytes);
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!(AttributeValue::from_bytes(&[1, 6, 6]), Err(CodecError::TrailingBytes { bytes: 1 }));
         let deep = [vec![1], [7, 1].repeat(32), vec![6]].concat();
         assert_eq!(AttributeValue::from_bytes(&deep), Err(CodecError::TooDeep));
-        // The bytes of two numbers are not one.
+        // Two concatenated numbers are not a valid number.
         let two = rmp_serde::to_vec(&bytes::Bytes::from_static(&[0x80, 0x80])).unwrap();
         assert!(rmp_serde::from_slice::<Number>(&two).is_err());
     }

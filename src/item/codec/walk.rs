@@ -1,13 +1,13 @@
-//! An encoded item told part by part, to be written down in another form: no item is made in
-//! memory.
+//! Streams an encoded item as events, so that it can be converted to another format without
+//! building an item in memory.
 //!
 //! ```text
 //!   {"a": {"L": [{"S": "x"}]}, "b": {"SS": ["y"]}}
 //!   name a, begin list, scalar x, end list, name b, begin texts, member y, end texts
 //! ```
 //!
-//! What is refused is what [`Item::from_bytes`](crate::item::Item::from_bytes) refuses, but parts
-//! of it may have been told before.
+//! The walk refuses the same input as [`Item::from_bytes`](crate::item::Item::from_bytes), but may
+//! have emitted some events before it finds the error.
 
 use super::reader::Reader;
 use super::{
@@ -34,41 +34,41 @@ pub enum Scalar<'a> {
 /// A value that has parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compound {
-    /// Values in order.
+    /// A list of values.
     List,
-    /// Names, each followed by its value.
+    /// A map. Each name is followed by its value.
     Map,
-    /// Members that are texts.
+    /// A set of texts.
     Texts,
-    /// Members that are numbers.
+    /// A set of numbers.
     Numbers,
-    /// Members that are bytes.
+    /// A set of byte strings.
     ByteStrings,
 }
 
-/// Is told what an item consists of.
+/// Receives the events of a [`walk`].
 pub trait Listener {
-    /// The name of an attribute, or of an entry of a map. Its value follows.
+    /// Receives the name of an attribute or of a map entry. Its value follows.
     fn name(&mut self, name: &str);
 
-    /// A value.
+    /// Receives a scalar value.
     fn scalar(&mut self, scalar: Scalar<'_>);
 
-    /// A member of a set.
+    /// Receives a member of a set.
     fn member(&mut self, member: Scalar<'_>);
 
-    /// What follows are the parts of one value.
+    /// Marks the start of a list, map or set.
     fn begin(&mut self, compound: Compound);
 
-    /// Those were all.
+    /// Marks the end of a list, map or set.
     fn end(&mut self, compound: Compound);
 }
 
-/// Tells the attributes of an encoded item.
+/// Passes the attributes of an encoded item to `listener`.
 ///
 /// # Errors
 ///
-/// [`CodecError`] for anything that encoding never yields.
+/// [`CodecError`] for any bytes that the encoder cannot produce.
 pub fn walk(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
     let mut reader = Reader::new(bytes);
     match reader.byte()? {

@@ -1,8 +1,8 @@
-//! Generators of expressions for property tests, and of items that they find something in.
+//! Generators of expressions for property tests, and of items that those expressions match.
 //!
-//! Operands on the left look at other attributes than those on the right: an expression that
-//! compares something with itself is refused. Generators are boxed, because nested ones overflow
-//! the stack of a build without optimization.
+//! Left and right operands use different attributes, because an expression that compares a path
+//! with itself is refused. Generators are boxed, because nested ones overflow the stack in an
+//! unoptimized build.
 
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
@@ -34,7 +34,7 @@ pub(super) fn path() -> impl Strategy<Value = DocumentPath> {
     prop_oneof![path_from(&LEFT), path_from(&RIGHT)].boxed()
 }
 
-/// A value of the types that are ordered, of few values so that they meet.
+/// A value of an ordered type, often from a small domain so that values collide.
 fn scalar() -> impl Strategy<Value = AttributeValue> {
     prop_oneof![
         (-2_i64..6).prop_map(|number| AttributeValue::N(number.into())),
@@ -46,7 +46,7 @@ fn scalar() -> impl Strategy<Value = AttributeValue> {
     .boxed()
 }
 
-/// A value of any type, often one that is met in items.
+/// A value of any type, often one that also occurs in generated items.
 pub(super) fn value() -> impl Strategy<Value = AttributeValue> {
     prop_oneof![
         2 => scalar(),
@@ -57,7 +57,7 @@ pub(super) fn value() -> impl Strategy<Value = AttributeValue> {
     .boxed()
 }
 
-/// An item with the attributes that paths begin with, nested as paths go on.
+/// An item whose attribute names and nesting match the generated paths.
 pub(super) fn item() -> impl Strategy<Value = Item> {
     let name = || prop::sample::select(INNER.as_slice()).prop_map(str::to_owned);
     let nested = value().prop_recursive(3, 24, 4, move |inner| {
@@ -132,7 +132,7 @@ fn test() -> impl Strategy<Value = Test> {
     ]
 }
 
-/// Any condition that the language can say.
+/// Any condition that an expression can express.
 pub(super) fn condition() -> impl Strategy<Value = Condition> {
     test().prop_map(Condition::from).prop_recursive(5, 24, 4, |condition| {
         prop_oneof![
@@ -143,7 +143,7 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
     })
 }
 
-/// Paths of which each means a place of its own.
+/// Paths that neither overlap nor conflict.
 fn places(count: std::ops::Range<usize>) -> impl Strategy<Value = Vec<DocumentPath>> {
     vec(path(), count).prop_map(|paths| {
         let mut places: Vec<DocumentPath> = Vec::new();
@@ -195,7 +195,7 @@ enum Action {
     Delete(Members),
 }
 
-/// Any update that an expression can say.
+/// Any update that an expression can express.
 pub(super) fn update() -> impl Strategy<Value = Update> {
     let action = prop_oneof![
         3 => set_value().prop_map(Action::Set),

@@ -1,4 +1,4 @@
-//! Expressions as values: names and values themselves, no placeholders.
+//! The syntax tree of expressions, after placeholders have been resolved.
 //!
 //! ```text
 //!   Condition   Test | Not | All | Any
@@ -6,12 +6,12 @@
 //!     Operand   Of a Source | the SizeOf one
 //!     Source    a DocumentPath | an AttributeValue
 //!
-//!   Update      sets, removes, adds, deletes: a DocumentPath each, and what happens there
+//!   Update      sets, removes, adds, deletes: each with a DocumentPath and its change
 //!   Projection  DocumentPaths
 //! ```
 //!
-//! Only a [`Condition`] is recursive, at most [`MAX_CONDITION_DEPTH`] levels: nothing that walks
-//! one can exhaust the stack.
+//! Only a [`Condition`] is recursive, and it has at most [`MAX_CONDITION_DEPTH`] levels. So walking
+//! an expression cannot exhaust the stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,24 +26,24 @@ use crate::item::key::KeyKind;
 use crate::item::number::Number;
 use crate::item::value::AttributeValue;
 
-/// The deepest nesting of a condition: each level has an operator of its own.
+/// The deepest possible nesting of a condition. Each level needs an operator of its own.
 pub const MAX_CONDITION_DEPTH: usize = MAX_OPERATORS + 1;
 
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Source {
-    /// The item.
+    /// The value at this path in the item.
     Path(DocumentPath),
-    /// The expression.
+    /// A literal value from the request.
     Value(AttributeValue),
 }
 
-/// What an operator or function of a condition is applied to.
+/// An operand of an operator or function in a condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operand {
     /// The value itself.
     Of(Source),
-    /// Its size.
+    /// The size of the value, as `size(…)` returns it.
     SizeOf(Source),
 }
 
@@ -72,45 +72,45 @@ pub enum AttributeType {
     Bs,
 }
 
-/// What is asked of an item.
+/// A predicate on an item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// One thing.
+    /// A single comparison or function call.
     Test(Box<Test>),
-    /// That something is not so.
+    /// Holds if the inner condition does not.
     Not(Box<Condition>),
-    /// That each of these is so.
+    /// Holds if all of the conditions hold.
     All(Vec<Condition>),
-    /// That one of these is so.
+    /// Holds if at least one of the conditions holds.
     Any(Vec<Condition>),
 }
 
-/// The smallest condition.
+/// A single comparison or function call in a condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Test {
     /// `left = right`, and so on.
     Compare {
-        /// What stands on the left.
+        /// The left operand.
         left: Operand,
-        /// How they are compared.
+        /// The comparison operator.
         comparator: Comparator,
-        /// What stands on the right.
+        /// The right operand.
         right: Operand,
     },
     /// `operand BETWEEN lower AND upper`, both included.
     Between {
-        /// What is asked about.
+        /// The value to test.
         operand: Operand,
-        /// The least that it may be.
+        /// The inclusive lower bound.
         lower: Operand,
-        /// The greatest that it may be.
+        /// The inclusive upper bound.
         upper: Operand,
     },
     /// `operand IN (alternatives)`
     In {
-        /// What is asked about.
+        /// The value to test.
         operand: Operand,
-        /// What it may be.
+        /// The values that `operand` may equal.
         alternatives: Vec<Operand>,
     },
     /// `attribute_exists(path)`
@@ -119,44 +119,44 @@ pub enum Test {
     NotExists(DocumentPath),
     /// `attribute_type(operand, expected)`
     HasType {
-        /// What is asked about.
+        /// The value to test.
         operand: Operand,
         /// The type that it must have.
         expected: AttributeType,
     },
     /// `begins_with(operand, prefix)`
     BeginsWith {
-        /// A text or bytes.
+        /// The text or bytes to test.
         operand: Operand,
-        /// What they must begin with.
+        /// The prefix that `operand` must have.
         prefix: Operand,
     },
     /// `contains(container, element)`
     Contains {
         /// A text, bytes, set or list.
         container: Operand,
-        /// What must be within it.
+        /// The substring, member or element to look for.
         element: Operand,
     },
-    /// The item is this one, with all its attributes and no other. No expression can say so.
+    /// The whole item has this fingerprint. The expression language has no syntax for this test.
     Is(Fingerprint),
 }
 
-/// How an item changes. An expression has at least one change; the old `AttributeUpdates` may have
-/// none.
+/// A set of changes to an item. An expression has at least one change, but the legacy
+/// `AttributeUpdates` may have none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// Attributes that get a value.
+    /// The SET actions.
     pub sets: Vec<(DocumentPath, SetValue)>,
-    /// Attributes that go.
+    /// The paths of the REMOVE actions.
     pub removes: Vec<DocumentPath>,
-    /// Numbers and sets that something is added to.
+    /// The ADD actions, on numbers and sets.
     pub adds: Vec<(DocumentPath, Addend)>,
-    /// Sets that members are taken from.
+    /// The DELETE actions, which take members out of sets.
     pub deletes: Vec<(DocumentPath, Members)>,
-    /// What the update was written as, which decides how errors are worded.
+    /// The parameter that the update came in, which determines the wording of errors.
     pub style: UpdateStyle,
-    /// Attributes that are keys of indexes, and what they may become.
+    /// The attributes that are index keys, each with the type that it must have.
     pub index_keys: BTreeMap<String, KeyKind>,
 }
 
@@ -165,20 +165,20 @@ pub struct Update {
 pub enum UpdateStyle {
     /// `UpdateExpression`.
     Expression,
-    /// `AttributeUpdates`, which it replaced.
+    /// The legacy `AttributeUpdates`.
     AttributeUpdates,
 }
 
-/// What a SET gives to its path. Everything is read from the item as it was.
+/// The right-hand side of a SET. All operands are read from the item before the update.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetValue {
-    /// A value.
+    /// A single operand.
     Of(SetOperand),
     /// The sum of two numbers.
     Sum(SetOperand, SetOperand),
     /// The difference of two numbers.
     Difference(SetOperand, SetOperand),
-    /// One list and then another: `list_append`.
+    /// The concatenation of two lists (`list_append`).
     Appended(SetOperand, SetOperand),
 }
 
@@ -186,18 +186,18 @@ pub enum SetValue {
 /// otherwise c.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetOperand {
-    /// Where to look first.
+    /// The paths to try, in order.
     pub first_of: Vec<DocumentPath>,
-    /// What it is when nothing is there.
+    /// The value to use if none of the paths exists.
     pub otherwise: Source,
 }
 
-/// What an ADD adds.
+/// The operand of an ADD.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Addend {
-    /// A number, to a number.
+    /// A number to add to a number.
     Number(Number),
-    /// Members, to a set.
+    /// Members to add to a set.
     Members(Members),
 }
 
@@ -213,7 +213,7 @@ pub enum Members {
     Bytes(BTreeSet<Bytes>),
 }
 
-/// A value is not a set.
+/// The error for a value that should be a set and is not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a value of type {found} is not a set")]
 pub struct NotASet {
@@ -254,7 +254,7 @@ impl From<Addend> for AttributeValue {
 }
 
 impl Condition {
-    /// That all of these are so. Of several joined that way before, each is one of them.
+    /// Joins conditions with AND, and flattens those that are conjunctions themselves.
     #[must_use]
     pub fn all(conditions: Vec<Self>) -> Self {
         let mut parts = Vec::with_capacity(conditions.len());
@@ -267,7 +267,7 @@ impl Condition {
         if parts.len() == 1 { parts.remove(0) } else { Self::All(parts) }
     }
 
-    /// That one of these is so. Of several joined that way before, each is one of them.
+    /// Joins conditions with OR, and flattens those that are disjunctions themselves.
     #[must_use]
     pub fn any(conditions: Vec<Self>) -> Self {
         let mut parts = Vec::with_capacity(conditions.len());
@@ -280,7 +280,7 @@ impl Condition {
         if parts.len() == 1 { parts.remove(0) } else { Self::Any(parts) }
     }
 
-    /// The paths that the condition looks at, in the order in which it is written.
+    /// Returns the paths that the condition reads, in the order in which they are written.
     #[must_use]
     pub fn paths(&self) -> Vec<&DocumentPath> {
         let mut paths = Vec::new();
@@ -372,7 +372,7 @@ impl AttributeType {
         }
     }
 
-    /// The type of this name.
+    /// Returns the type with this DynamoDB name.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)

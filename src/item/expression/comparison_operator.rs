@@ -1,11 +1,11 @@
-//! The operators of the parameters that expressions have replaced.
+//! The comparison operators of the legacy parameters.
 
 /// How an attribute is compared with values: `ComparisonOperator`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ComparisonOperator {
     /// Equal to the value.
     Eq,
-    /// Not equal to the value, or not there.
+    /// Not equal to the value, or absent.
     Ne,
     /// One of the values.
     In,
@@ -17,15 +17,15 @@ pub enum ComparisonOperator {
     Ge,
     /// More than the value.
     Gt,
-    /// From the first value to the second.
+    /// Between the two values, inclusive.
     Between,
-    /// There.
+    /// The attribute exists.
     NotNull,
-    /// Not there.
+    /// The attribute does not exist.
     Null,
     /// A text, bytes, set or list with the value in it.
     Contains,
-    /// There, and without the value in it.
+    /// The attribute exists and does not contain the value.
     NotContains,
     /// A text or bytes that begin with the value.
     BeginsWith,
@@ -48,7 +48,7 @@ impl ComparisonOperator {
         Self::BeginsWith,
     ];
 
-    /// Its name in requests.
+    /// Returns the operator's name in requests.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -68,7 +68,7 @@ impl ComparisonOperator {
         }
     }
 
-    /// The operator of this name.
+    /// Returns the operator with this name.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|operator| operator.name() == name)

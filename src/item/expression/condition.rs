@@ -1,10 +1,10 @@
-//! Whether a condition holds for an item.
+//! Evaluates conditions on items.
 //!
-//! Values of different types are never equal, and only texts, numbers and bytes are ordered.
-//! Nothing equals what does not exist, not even what does not exist either: then only `<>` holds. A
-//! size is a number; what has none has no size, which is as if it did not exist.
+//! Values of different types are never equal, and only texts, numbers and bytes are ordered. A
+//! missing value equals nothing, not even another missing value, so only `<>` holds for it. The
+//! size of a value that has no size counts as missing.
 //!
-//! Nothing of the item is copied.
+//! Evaluation copies nothing from the item.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -14,7 +14,7 @@ use crate::item::number::Number;
 use crate::item::value::{AttributeValue, Item};
 
 impl Condition {
-    /// Whether the condition holds. An item that does not exist is one without attributes.
+    /// Returns whether the condition holds. Pass an empty item for one that does not exist.
     #[must_use]
     pub fn holds(&self, item: &Item) -> bool {
         match self {
@@ -51,8 +51,7 @@ impl Test {
     }
 }
 
-/// What an operand is. Of the item it is borrowed, and of a size it is a number, which needs no
-/// memory.
+/// The value of an operand. It is borrowed, except for a size, which needs no allocation.
 type Found<'a> = Option<Cow<'a, AttributeValue>>;
 
 fn both(one: &Operand, other: &Operand, item: &Item, relation: fn(&AttributeValue, &AttributeValue) -> bool) -> bool {
@@ -93,7 +92,8 @@ impl Comparator {
     }
 }
 
-/// How two values are ordered: texts by their UTF-8, numbers as such, bytes without sign.
+/// Compares texts by their UTF-8 bytes, numbers numerically, and bytes as unsigned. Returns `None`
+/// for any other pair.
 pub(super) fn order(left: &AttributeValue, right: &AttributeValue) -> Option<Ordering> {
     match (left, right) {
         (AttributeValue::S(left), AttributeValue::S(right)) => Some(left.cmp(right)),
@@ -103,8 +103,8 @@ pub(super) fn order(left: &AttributeValue, right: &AttributeValue) -> Option<Ord
     }
 }
 
-/// The size that the function `size` gives: of a text in units of UTF-16, as Java counts them, of
-/// bytes their number, of the rest how many are in it.
+/// Implements the function `size`. It counts the UTF-16 code units of a text, as Java does, the
+/// bytes of a binary value, and the elements of a list, map or set.
 fn size(value: &AttributeValue) -> Option<Number> {
     let size = match value {
         AttributeValue::S(text) => text.encode_utf16().count(),
@@ -139,8 +139,7 @@ fn contains(container: &AttributeValue, element: &AttributeValue) -> bool {
     }
 }
 
-/// Whether bytes contain others, in time linear in both: the item and the expression may have 400
-/// KB each.
+/// Searches for `part` in linear time, because the item and the operand may each have 400 KB.
 fn contains_bytes(bytes: &[u8], part: &[u8]) -> bool {
     // The table of Knuth, Morris and Pratt: how much of the part is still matched after a mismatch.
     let mut fallback = vec![0_usize; part.len()];
@@ -164,8 +163,7 @@ fn advance(part: &[u8], fallback: &[usize], mut matched: usize, byte: u8) -> usi
     matched + usize::from(part[matched] == byte)
 }
 
-/// What conditions say of items: by a table, and against a model that works on JSON and knows
-/// nothing of types.
+/// Tests conditions with a table of examples, and against an independent model that works on JSON.
 #[cfg(test)]
 mod tests {
     use std::cmp::Ordering;
@@ -193,7 +191,7 @@ mod tests {
         condition.unwrap_or_else(|error| panic!("{text}: {error}")).holds(&item_from_dynamodb_json(item).unwrap())
     }
 
-    /// Of the item in the test below.
+    /// Conditions that hold for the item in `conditions_hold_or_not`.
     const HOLD: &[&str] = &[
         "n = m",
         "n = :five",
@@ -247,7 +245,7 @@ mod tests {
         "(n = :four OR n = :five) AND s > :ell",
     ];
 
-    /// Of the same item.
+    /// Conditions that do not hold for that item.
     const DO_NOT_HOLD: &[&str] = &[
         "n = :text5",
         "absent = gone",

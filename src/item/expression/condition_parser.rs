@@ -1,5 +1,5 @@
-//! The parser of conditions, which keeps what is open in a stack of its own and not on the
-//! thread's: parentheses may be as deep as an expression is long.
+//! The parser of conditions. It uses an explicit stack instead of recursion, because parentheses
+//! can nest as deep as an expression is long.
 //!
 //! ```text
 //!   condition   conjunction (OR conjunction)*
@@ -13,9 +13,8 @@
 //!                                     Level {}                                 and c is read
 //! ```
 //!
-//! `(` may begin a condition or a term. The parser does not try one and then the other, which would
-//! double the work with each parenthesis: it reads either, and what follows the `)` tells which it
-//! was.
+//! A `(` may begin a condition or a term. Backtracking would double the work with each parenthesis.
+//! So the parser accepts either, and decides from the token after the `)`.
 
 use super::error::Problem;
 use super::lexer::{Keyword, Kind};
@@ -30,14 +29,14 @@ pub(super) fn parse_condition(text: &str) -> Result<RawCondition<'_>, Problem> {
     Ok(condition)
 }
 
-/// What has been read of a condition, in one pair of parentheses or none.
+/// The partly parsed condition at one level of parentheses.
 #[derive(Default)]
 struct Level<'a> {
-    /// What stood before the last OR.
+    /// The operands before the last OR.
     alternatives: Vec<RawCondition<'a>>,
-    /// What stood before the last AND, after the last OR.
+    /// The operands of AND since the last OR.
     parts: Vec<RawCondition<'a>>,
-    /// How many NOT stand before what is read next.
+    /// The number of NOTs that apply to the next operand.
     negations: usize,
 }
 
@@ -47,8 +46,8 @@ enum Node<'a> {
     Term(RawTerm<'a>),
 }
 
-/// What was read, and whether it was in parentheses.
-struct Read<'a> {
+/// A parsed node, and whether it was in parentheses.
+struct ParsedNode<'a> {
     node: Node<'a>,
     grouped: bool,
 }
@@ -58,13 +57,13 @@ impl<'a> Level<'a> {
         self.alternatives.is_empty() && self.parts.is_empty() && self.negations == 0
     }
 
-    /// Adds what was read last.
+    /// Adds an operand, with the pending negations applied.
     fn add(&mut self, condition: RawCondition<'a>) {
         let negations = std::mem::take(&mut self.negations);
         self.parts.push((0..negations).fold(condition, |condition, _| RawCondition::Not(Box::new(condition))));
     }
 
-    /// What was added since the last OR is one alternative.
+    /// Turns the operands since the last OR into one alternative.
     fn close_alternative(&mut self) {
         self.alternatives.push(one_or(std::mem::take(&mut self.parts), RawCondition::All));
     }
@@ -109,7 +108,7 @@ impl<'a> Parser<'a> {
             }
             let term = self.term()?;
             let mut read = self.compared(term, false)?;
-            // Each parenthesis that closes makes one thing of what was read within it.
+            // Each closing parenthesis reduces its level to a single node.
             while self.tokens.peek() == CLOSE
                 && let Some(around) = outer.pop()
             {
@@ -124,24 +123,24 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads a `)` and what makes a comparison of a term in it.
-    fn close(&mut self, mut level: Level<'a>, last: Read<'a>) -> Result<Read<'a>, Problem> {
+    /// Reads a `)`. If the parentheses held only a term, also reads the comparison that follows.
+    fn close(&mut self, mut level: Level<'a>, last: ParsedNode<'a>) -> Result<ParsedNode<'a>, Problem> {
         let inner = if level.is_untouched() {
             last
         } else {
             level.add(self.as_condition(last.node)?);
-            Read { node: Node::Condition(level.finish()), grouped: false }
+            ParsedNode { node: Node::Condition(level.finish()), grouped: false }
         };
         self.tokens.expect(CLOSE)?;
         match inner {
-            Read { grouped: true, .. } => Err(Problem::RedundantParentheses),
-            Read { node: Node::Term(term), .. } => self.compared(term, true),
-            Read { node, .. } => Ok(Read { node, grouped: true }),
+            ParsedNode { grouped: true, .. } => Err(Problem::RedundantParentheses),
+            ParsedNode { node: Node::Term(term), .. } => self.compared(term, true),
+            ParsedNode { node, .. } => Ok(ParsedNode { node, grouped: true }),
         }
     }
 
-    /// Reads what makes a comparison of a term, if that follows.
-    fn compared(&mut self, operand: RawTerm<'a>, grouped: bool) -> Result<Read<'a>, Problem> {
+    /// Reads the rest of a comparison that starts with `operand`, if one follows.
+    fn compared(&mut self, operand: RawTerm<'a>, grouped: bool) -> Result<ParsedNode<'a>, Problem> {
         let test = match self.tokens.peek() {
             Kind::Symbol(symbol) if let Some(comparator) = Comparator::of_symbol(symbol) => {
                 self.take_operator();
@@ -160,12 +159,12 @@ impl<'a> Parser<'a> {
                 self.tokens.expect(CLOSE)?;
                 RawTest::In { operand, alternatives }
             }
-            _ => return Ok(Read { node: Node::Term(operand), grouped }),
+            _ => return Ok(ParsedNode { node: Node::Term(operand), grouped }),
         };
-        Ok(Read { node: Node::Condition(test.into()), grouped: false })
+        Ok(ParsedNode { node: Node::Condition(test.into()), grouped: false })
     }
 
-    /// A term that stands for a condition is a function; another lacks what would make it one.
+    /// Converts a node to a condition. A function call is the only term that is valid as one.
     fn as_condition(&self, node: Node<'a>) -> Result<RawCondition<'a>, Problem> {
         match node {
             Node::Condition(condition) => Ok(condition),

@@ -1,10 +1,10 @@
-//! Document paths: where in an item an expression points.
+//! Document paths, which point to a value inside an item.
 //!
 //! ```text
 //!   a.b[3]    attribute "a", steps [Name "b", Index 3]
 //! ```
 //!
-//! Names are those of the attributes: placeholders are resolved before.
+//! Placeholders are already resolved, so a path holds real attribute names.
 
 use std::fmt;
 
@@ -12,16 +12,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::item::value::{AttributeValue, Item};
 
-/// The most elements that a path may have, the attribute among them.
+/// The maximum number of elements in a path, including the attribute name.
 pub const MAX_PATH_ELEMENTS: usize = 32;
 
-/// The greatest index that an expression may name: that of a Java list.
+/// The greatest list index in an expression, which is the greatest index of a Java list.
 pub const MAX_LIST_INDEX: u32 = i32::MAX.unsigned_abs();
 
-/// A way from an item to one of its values.
+/// A path from an item to one of its values.
 ///
-/// The order is by attribute and then step by step, so that a path stands right before those within
-/// it.
+/// Paths are ordered by attribute and then step by step, so a path sorts directly before the paths
+/// inside it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "(String, Vec<PathStep>)", into = "(String, Vec<PathStep>)")]
 pub struct DocumentPath {
@@ -42,7 +42,7 @@ pub enum PathStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a document path has {elements} elements, more than {MAX_PATH_ELEMENTS}, or an index too large")]
 pub struct PathOutOfBounds {
-    /// How many elements it has.
+    /// The number of elements in the path.
     pub elements: usize,
 }
 
@@ -53,11 +53,11 @@ impl DocumentPath {
         Self { attribute: name.into(), steps: Vec::new() }
     }
 
-    /// The path that goes these steps on from an attribute.
+    /// Creates the path that follows `steps` from an attribute.
     ///
     /// # Errors
     ///
-    /// [`PathOutOfBounds`] when there are too many, or an index is too large.
+    /// [`PathOutOfBounds`] if there are too many steps, or an index is too large.
     pub fn new(attribute: impl Into<String>, steps: Vec<PathStep>) -> Result<Self, PathOutOfBounds> {
         let elements = steps.len() + 1;
         let beyond = |step: &PathStep| matches!(step, PathStep::Index(index) if *index > MAX_LIST_INDEX);
@@ -67,31 +67,31 @@ impl DocumentPath {
         Ok(Self { attribute: attribute.into(), steps })
     }
 
-    /// The name of the attribute in which the path ends or goes on.
+    /// Returns the name of the top-level attribute.
     #[must_use]
     pub fn root(&self) -> &str {
         &self.attribute
     }
 
-    /// The steps from the attribute on.
+    /// Returns the steps after the top-level attribute.
     #[must_use]
     pub fn steps(&self) -> &[PathStep] {
         &self.steps
     }
 
-    /// What is there in an item.
+    /// Returns the value at this path in `item`, if there is one.
     #[must_use]
     pub fn find<'a>(&self, item: &'a Item) -> Option<&'a AttributeValue> {
         self.steps.iter().try_fold(item.get(&self.attribute)?, |value, step| step.from(value))
     }
 
-    /// Whether the other is the same path or within it.
+    /// Returns whether `other` is this path or lies inside it.
     #[must_use]
     pub fn contains(&self, other: &Self) -> bool {
         self.attribute == other.attribute && other.steps.starts_with(&self.steps)
     }
 
-    /// Whether one uses as a list what the other uses as a map.
+    /// Returns whether one path treats a value as a list and the other treats it as a map.
     #[must_use]
     pub fn conflicts_with(&self, other: &Self) -> bool {
         let first_difference = self.steps.iter().zip(&other.steps).find(|(ours, theirs)| ours != theirs);
@@ -102,7 +102,8 @@ impl DocumentPath {
 }
 
 impl PathStep {
-    /// Where the step leads from a value, which must be of the type that the step is for.
+    /// Follows the step from `value`. Returns `None` if the target is missing or `value` has the
+    /// wrong type.
     pub(super) fn from<'a>(&self, value: &'a AttributeValue) -> Option<&'a AttributeValue> {
         match (self, value) {
             (Self::Name(name), AttributeValue::M(entries)) => entries.get(name),
@@ -126,7 +127,7 @@ impl From<DocumentPath> for (String, Vec<PathStep>) {
     }
 }
 
-/// As DynamoDB's errors have it: `[a, b, [3]]`.
+/// Formats the path as DynamoDB's errors do: `[a, b, [3]]`.
 impl fmt::Display for DocumentPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "[{}", self.attribute)?;

@@ -1,5 +1,4 @@
-//! Why an expression, or what a request says beside it, is refused. Each text is the one that
-//! DynamoDB answers with.
+//! Errors in expressions and their placeholders. Each message matches DynamoDB's.
 //!
 //! ```text
 //!   ExpressionError   Invalid { kind, problem }   "Invalid UpdateExpression: Syntax error; …"
@@ -7,8 +6,8 @@
 //!                                                 which parameters may stand together
 //! ```
 //!
-//! All of them are found before any item is read: nothing was read or stored. Correct the request
-//! and send it again.
+//! All these errors are detected before any item is read or stored. Correct the request and send it
+//! again.
 
 use std::fmt;
 
@@ -18,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::document_path::DocumentPath;
 use crate::item::value::AttributeValue;
 
-/// Which of a request's expressions is meant: the name of its parameter.
+/// The request parameter that holds an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ExpressionKind {
     /// Decides whether a write happens.
@@ -58,46 +57,46 @@ pub enum Section {
 /// Why a request's expressions are refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExpressionError {
-    /// An expression is not well formed, or refers to what the request does not define.
+    /// An expression is malformed, or uses a placeholder that the request does not define.
     #[error("Invalid {kind}: {problem}")]
     Invalid {
-        /// Which expression.
+        /// The parameter that holds the expression.
         kind: ExpressionKind,
-        /// What is wrong with it.
+        /// The fault in the expression.
         problem: Box<Problem>,
     },
-    /// A map of placeholders is there and empty. Leave it out.
+    /// A map of placeholders is present but empty. Leave it out.
     #[error("{map} must not be empty")]
     EmptyMap {
-        /// Which map.
+        /// The map that is empty.
         map: PlaceholderMap,
     },
-    /// A placeholder is not its mark (`#` or `:`) followed by letters, digits and underscores.
+    /// A placeholder is not a `#` or `:` followed by letters, digits and underscores.
     #[error("{map} contains invalid key: Syntax error; key: \"{key}\"")]
     BadPlaceholder {
-        /// Which map.
+        /// The map that has the placeholder.
         map: PlaceholderMap,
-        /// The placeholder.
+        /// The malformed placeholder.
         key: String,
     },
-    /// A placeholder has more than 255 bytes with its mark.
+    /// A placeholder has more than 255 bytes, including its `#` or `:`.
     #[error(
         "{map} contains invalid key: The expression attribute map contains a key that is too long;{}",
         size_of_key(*.map, *.bytes)
     )]
     PlaceholderTooLong {
-        /// Which map.
+        /// The map that has the placeholder.
         map: PlaceholderMap,
-        /// How many bytes it has.
+        /// The length of the placeholder, in bytes.
         bytes: usize,
     },
-    /// A placeholder stands for an attribute name without any characters.
+    /// A placeholder stands for an empty attribute name.
     #[error("ExpressionAttributeNames contains invalid value: Empty attribute name for key {key}")]
     EmptyAttributeName {
         /// The placeholder.
         key: String,
     },
-    /// A placeholder stands for an attribute name longer than any attribute's.
+    /// A placeholder stands for an attribute name that exceeds the length limit.
     #[error(
         "ExpressionAttributeNames contains invalid value: Attribute name is too large, must be less than \
          65536 bytes for key {key}"
@@ -106,40 +105,40 @@ pub enum ExpressionError {
         /// The placeholder.
         key: String,
     },
-    /// What a map of placeholders stands for has more than 2 MB.
+    /// A map of placeholders is larger than 2 MB.
     #[error("{map} exceeds max size")]
     MapTooLarge {
-        /// Which map.
+        /// The map that is too large.
         map: PlaceholderMap,
     },
-    /// No expression uses some of the placeholders. Leave them out.
+    /// Some placeholders are not used by any expression. Leave them out.
     #[error("Value provided in {map} unused in expressions: keys: {{{}}}", .keys.join(", "))]
     Unused {
-        /// Which map.
+        /// The map that has the placeholders.
         map: PlaceholderMap,
-        /// The placeholders.
+        /// The unused placeholders.
         keys: Vec<String>,
     },
-    /// Placeholders are given and no expression could use them.
+    /// The request has placeholders, but no expression that could use them.
     #[error("{map} can only be specified when using expressions")]
     WithoutExpressions {
-        /// Which map.
+        /// The map that is not allowed.
         map: PlaceholderMap,
     },
-    /// Expressions and the parameters that they replaced are in one request. Use one or the other.
+    /// The request mixes expressions with legacy parameters. Use one kind only.
     #[error(
         "Can not use both expression and non-expression parameters in the same request: \
          Non-expression parameters: {{{}}} Expression parameters: {{{}}}", .legacy.join(", "), .expressions.join(", ")
     )]
     Mixed {
-        /// The names of the old parameters.
+        /// The names of the legacy parameters.
         legacy: Vec<&'static str>,
         /// The names of the expressions.
         expressions: Vec<&'static str>,
     },
 }
 
-/// DynamoDB names the size of a name that is too long, and not that of a value.
+/// DynamoDB reports the size of an overlong `#name` placeholder, but not that of a `:value`.
 fn size_of_key(map: PlaceholderMap, bytes: usize) -> String {
     match map {
         PlaceholderMap::Names => format!(" size of key: {bytes}"),
@@ -150,7 +149,7 @@ fn size_of_key(map: PlaceholderMap, bytes: usize) -> String {
 /// What is wrong with one expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// There is no expression in the text.
+    /// The expression is empty.
     #[error("The expression can not be empty;")]
     Empty,
     /// An update expression has more than 4 KB.
@@ -159,33 +158,33 @@ pub enum Problem {
     /// An expression has more than 4 KB.
     #[error("Expression size has exceeded the maximum allowed size; expression size: {bytes}")]
     TooLong {
-        /// How many bytes it has.
+        /// The size of the expression, in bytes.
         bytes: usize,
     },
-    /// The text is not of the language from this token on.
+    /// The expression has a syntax error.
     #[error("Syntax error; token: \"{token}\", near: \"{near}\"")]
     Syntax {
-        /// The token that cannot stand where it does; `<EOF>` for the end of the text.
+        /// The unexpected token, or `<EOF>` at the end of the text.
         token: String,
-        /// The text from the token before to the one after.
+        /// The text from the previous token to the next one.
         near: String,
     },
-    /// Two parentheses stand around the same thing.
+    /// Two pairs of parentheses enclose the same part.
     #[error("The expression has redundant parentheses;")]
     RedundantParentheses,
-    /// There are more operators and functions than 300.
+    /// The expression has more than 300 operators and functions.
     #[error("The expression contains too many operators; operator count: {count}")]
     TooManyOperators {
-        /// At which of them the count stopped.
+        /// The count at which the limit was exceeded.
         count: usize,
     },
-    /// A reserved word stands for an attribute. Use a `#name`.
+    /// A reserved word is used as an attribute name. Use a `#name` instead.
     #[error("Attribute name is a reserved keyword; reserved keyword: {word}")]
     ReservedWord {
         /// The word as written.
         word: String,
     },
-    /// No list can have so many elements.
+    /// A list index is too large.
     #[error("List index is not within the allowable range; index: [{index}]")]
     IndexOutOfRange {
         /// The index as written.
@@ -200,34 +199,34 @@ pub enum Problem {
     /// The function belongs in update expressions.
     #[error("The function is not allowed in a condition expression; function: {name}")]
     NotInConditions {
-        /// Its name.
+        /// The name of the function.
         name: String,
     },
     /// The function belongs in conditions.
     #[error("The function is not allowed in an update expression; function: {name}")]
     NotInUpdates {
-        /// Its name.
+        /// The name of the function.
         name: String,
     },
-    /// The function stands where its result cannot.
+    /// The function is used where its result is not allowed.
     #[error("The function is not allowed to be used this way in an expression; function: {name}")]
     MisusedFunction {
-        /// Its name.
+        /// The name of the function.
         name: String,
     },
-    /// A section is there twice.
+    /// A section appears twice in an update.
     #[error("The \"{section}\" section can only be used once in an update expression;")]
     RepeatedSection {
-        /// Which section.
+        /// The repeated section.
         section: Section,
     },
     /// A path has more than 32 elements.
     #[error("The document path has too many nesting levels; nesting levels: {levels}")]
     PathTooDeep {
-        /// How many it has.
+        /// The number of elements in the path.
         levels: usize,
     },
-    /// One path uses as a list what another uses as a map.
+    /// One path treats a value as a list, and another treats it as a map.
     #[error("Two document paths conflict with each other; must remove or rewrite one of these paths; {0}")]
     PathsConflict(Box<Paths>),
     /// Two paths are the same, or one is within the other.
@@ -253,11 +252,10 @@ pub enum Problem {
     OperandCount {
         /// The function.
         function: String,
-        /// How many operands it has.
+        /// The number of operands given.
         count: usize,
     },
-    /// The type of a value, or of the size of something, is one that the operator or function does
-    /// not take.
+    /// An operand has a type that the operator or function does not accept.
     #[error("Incorrect operand type for operator or function; operator or function: {operator}, operand type: {found}")]
     OperandType {
         /// The operator or function.
@@ -265,7 +263,7 @@ pub enum Problem {
         /// The name of the type.
         found: &'static str,
     },
-    /// The value of an ADD is no number or set, or that of a DELETE no set.
+    /// The value of an ADD is not a number or set, or the value of a DELETE is not a set.
     #[error(
         "Incorrect operand type for operator or function; operator: {section}, operand type: {found}, \
          typeSet: ALLOWED_FOR_{section}_OPERAND"
@@ -276,13 +274,13 @@ pub enum Problem {
         /// The long name of the type.
         found: &'static str,
     },
-    /// The function is about an attribute, and its operand is none.
+    /// The function needs a document path as its operand.
     #[error("Operator or function requires a document path; operator or function: {function}")]
     NeedsPath {
         /// The function.
         function: &'static str,
     },
-    /// Something is compared with itself.
+    /// A path is compared with itself.
     #[error(
         "The first operand must be distinct from the remaining operands for this operator or function; \
          operator: {operator}, first operand: {path}"
@@ -302,41 +300,41 @@ pub enum Problem {
     /// An IN has more than 100 alternatives.
     #[error("The IN operator is provided with too many operands; number of operands: {count}")]
     TooManyAlternatives {
-        /// How many it has.
+        /// The number of alternatives given.
         count: usize,
     },
-    /// An `attribute_type` asks for a type that does not exist.
+    /// An `attribute_type` names a type that does not exist.
     #[error("Invalid attribute type name found; type: {name}, valid types: {{B,NULL,SS,BOOL,L,BS,N,NS,S,M}}")]
     UnknownType {
-        /// What it asks for.
+        /// The unknown type name.
         name: String,
     },
 }
 
 impl Problem {
-    /// The error of an expression of this kind.
+    /// Wraps the problem in the error for an expression of this kind.
     #[must_use]
     pub fn in_expression(self, kind: ExpressionKind) -> ExpressionError {
         ExpressionError::Invalid { kind, problem: Box::new(self) }
     }
 }
 
-/// Two paths that do not go together.
+/// Two paths that overlap or conflict.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("path one: {one}, path two: {two}")]
 pub struct Paths {
-    /// The one that is written first.
+    /// The path that is written first.
     pub one: DocumentPath,
-    /// The other.
+    /// The path that is written second.
     pub two: DocumentPath,
 }
 
 /// Both bounds of a BETWEEN.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// The lower one.
+    /// The lower bound.
     pub lower: AttributeValue,
-    /// The upper one.
+    /// The upper bound.
     pub upper: AttributeValue,
 }
 
@@ -349,7 +347,7 @@ impl fmt::Display for Bounds {
     }
 }
 
-/// Bounds are texts, numbers or bytes: others are refused for their type before.
+/// Formats a bound. Types other than texts, numbers and bytes have been refused earlier.
 fn bound(value: &AttributeValue, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     write!(f, "{{{}:", value.type_name())?;
     match value {
@@ -401,7 +399,7 @@ impl fmt::Display for Section {
     }
 }
 
-/// Every way in which an expression is refused, and the words for it.
+/// Tests every way in which an expression is refused, with its exact message.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -835,7 +833,7 @@ mod tests {
             assert_eq!(refused(format!("ADD a {value}")), expect(set || short == "N", section("ADD", long)));
             assert_eq!(refused(format!("DELETE a.b {value}")), expect(set, section("DELETE", long)));
         }
-        // The last action counts first.
+        // The error of the last action takes precedence.
         assert_eq!(
             refused("SET b = list_append(:s, a), c = if_not_exists(a) ADD a.b :s".to_owned()),
             invalid(section("ADD", "STRING"))
@@ -886,7 +884,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_value_is_not_used_without_end() {
+    fn repeated_use_of_a_large_value_is_bounded() {
         let large = AttributeValue::S("x".repeat(1024 * 1024));
         let mut placeholders = Placeholders::new(None, Some(map(&[(":v", large)]))).unwrap();
         let mut parse = |uses: usize| {
@@ -902,7 +900,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_expression_uses() {
+    fn unused_placeholders_are_refused() {
         let names = map(&[("#a", "a".to_owned()), ("#b", "b".to_owned())]);
         let values = map(&[(":a", AttributeValue::Null), (":b", AttributeValue::Null), (":c", AttributeValue::Null)]);
         let mut placeholders = Placeholders::new(Some(names), Some(values)).unwrap();

@@ -1,6 +1,6 @@
-//! Which entries of an index a query reads: every attribute of the partition key is compared for
-//! equality, then those of the sort key in their order, of which only the last may be compared
-//! otherwise.
+//! Selects the index entries that a query reads. The query must test every attribute of the
+//! partition key for equality. It may then test a prefix of the sort key's attributes, and only the
+//! last of those tests may be a range.
 
 use super::key_condition::{KeyConditionError, KeyTerm, KeyTerms, KeyTest, SortTest, key_value};
 use super::key_span::KeySpan;
@@ -11,9 +11,9 @@ use crate::item::key_attribute::KeyAttribute;
 /// The keys of an index that a query reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexCondition {
-    /// What the first attributes are: at least all of the partition key.
+    /// The values of the leading key attributes, which cover at least the partition key.
     pub equal: Vec<KeyValue>,
-    /// What the next one must be.
+    /// The test of the next key attribute, if any.
     pub next: Option<SortTest<KeyValue>>,
 }
 
@@ -22,7 +22,7 @@ impl KeyTerms {
     ///
     /// # Errors
     ///
-    /// [`KeyConditionError`] when the conditions are not those that this index can be asked with.
+    /// [`KeyConditionError`] if the conditions do not fit the keys of this index.
     pub fn for_index(self, keys: &IndexKeys) -> Result<IndexCondition, KeyConditionError> {
         if let ([partition], [] | [_]) = (&keys.partition[..], &keys.sort[..]) {
             let condition = self.for_keys(partition, keys.sort.first())?;
@@ -68,7 +68,7 @@ fn take(terms: &mut Vec<KeyTerm>, attribute: &KeyAttribute) -> Option<KeyTest<cr
 }
 
 impl IndexCondition {
-    /// The same as a stretch of the index.
+    /// Returns the range of encoded index keys that meet the condition.
     #[must_use]
     pub fn span(&self) -> KeySpan {
         KeySpan::new(&self.equal, self.next.as_ref())

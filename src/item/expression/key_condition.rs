@@ -1,4 +1,4 @@
-//! Which items a query reads.
+//! Key conditions, which select the items that a query reads.
 //!
 //! ```text
 //!   KeyConditionExpression ── KeyTerms::parse ──┐
@@ -7,9 +7,9 @@
 //!                                                                            range of sort keys
 //! ```
 //!
-//! The expression is parsed as a condition, and only then found to be of another shape than a key
-//! condition: so are its errors. What depends on the table is checked last, by
-//! [`KeyTerms::for_keys`].
+//! The expression is first parsed as a general condition, and then checked for the shape of a key
+//! condition. Errors are reported in that order. [`KeyTerms::for_keys`] runs last, with the checks
+//! that depend on the table.
 
 use super::ast::{Comparator, Condition, Operand, Source, Test};
 use super::document_path::DocumentPath;
@@ -22,25 +22,25 @@ use crate::item::value::AttributeValue;
 /// The key of a table has a partition key and at most one sort key.
 pub(super) const TABLE_KEY_ATTRIBUTES_MAX: usize = 2;
 
-/// Why a query cannot say which items it reads. Nothing was read; correct the key condition.
+/// Why a key condition is invalid. Nothing was read. Correct the key condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyConditionError {
-    /// The expression is no condition at all.
+    /// The expression is not a valid condition.
     #[error(transparent)]
     Expression(#[from] ExpressionError),
-    /// An operator or function of conditions that keys cannot be asked with.
+    /// The operator or function is not allowed in a key condition.
     #[error("Invalid operator used in KeyConditionExpression: {operator}")]
     Operator {
-        /// Which one.
+        /// The name of the operator or function.
         operator: &'static str,
     },
-    /// A BETWEEN or `begins_with` is about something else than an attribute.
+    /// The first operand of a BETWEEN or `begins_with` is not an attribute.
     #[error(
         "Invalid condition in KeyConditionExpression: {operator} operator must have the key attribute as its \
          first operand"
     )]
     FirstOperand {
-        /// Which of them.
+        /// The name of the operator or function.
         operator: &'static str,
     },
     /// Two attributes are compared.
@@ -52,16 +52,16 @@ pub enum KeyConditionError {
     /// No attribute is compared.
     #[error("Invalid condition in KeyConditionExpression: No key attribute specified")]
     NoAttribute,
-    /// What is compared is within an attribute.
+    /// A condition tests a nested attribute.
     #[error("KeyConditionExpressions cannot have conditions on nested attributes")]
     NestedAttribute,
-    /// The size of something is compared.
+    /// A condition uses `size`.
     #[error("KeyConditionExpressions cannot contain nested operations")]
     NestedOperation,
     /// An attribute is compared twice.
     #[error("Invalid KeyConditionExpression: KeyConditionExpressions must only contain one condition per key")]
     TwoPerAttribute,
-    /// The old `KeyConditions` are empty, or more than the key of any table has attributes.
+    /// The legacy `KeyConditions` are empty, or have more than two conditions.
     #[error("Conditions can be of length 1 or 2 only")]
     Count,
     /// There are more conditions than this key has attributes.
@@ -86,19 +86,19 @@ pub enum KeyConditionError {
         /// The name of the attribute that has the condition.
         later: String,
     },
-    /// A part of the key is not compared.
+    /// A required key attribute has no condition.
     #[error("Query condition missed key schema element: {attribute}")]
     Missed {
         /// The name of the key attribute.
         attribute: String,
     },
-    /// A comparison operator of the old parameters that keys cannot be asked with.
+    /// A legacy comparison operator is not allowed in a key condition.
     #[error("Attempted conditional constraint is not an indexable operation")]
     NotIndexable,
     /// The partition key is not compared for equality, or there is no sort key to compare.
     #[error("Query key condition not supported")]
     NotSupported,
-    /// A value is of another type than the key.
+    /// A value's type differs from that of the key attribute.
     #[error("One or more parameter values were invalid: Condition parameter type does not match schema type")]
     ValueType,
     /// A value is an empty text.
@@ -110,7 +110,7 @@ pub enum KeyConditionError {
         /// The name of the key attribute.
         attribute: String,
     },
-    /// A value has no bytes.
+    /// A value is an empty byte string.
     #[error(
         "One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an \
          empty binary value. Key: {attribute}"
@@ -119,19 +119,19 @@ pub enum KeyConditionError {
         /// The name of the key attribute.
         attribute: String,
     },
-    /// A filter of a query is about an attribute of the key. Ask in the key condition.
+    /// A query's filter tests a key attribute. Move the test into the key condition.
     #[error("Filter Expression can only contain non-primary key attributes: Primary key attribute: {attribute}")]
     FilterOnKey {
         /// The name of the key attribute.
         attribute: String,
     },
-    /// The same for the old parameter.
+    /// The legacy `QueryFilter` tests a key attribute.
     #[error("QueryFilter can only contain non-primary key attributes: Primary key attribute: {attribute}")]
     OldFilterOnKey {
         /// The name of the key attribute.
         attribute: String,
     },
-    /// An expression looks within an attribute of the key, which is a text, a number or bytes.
+    /// A path leads into a key attribute, which is always a scalar.
     #[error(
         "Key attributes must be scalars; list random access '[]' and map lookup '.' are not allowed: Key: {attribute}"
     )]
@@ -141,7 +141,7 @@ pub enum KeyConditionError {
     },
 }
 
-/// The conditions of a query by attribute: what can be said without the table.
+/// The conditions of a query by attribute, before they are checked against a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyTerms(pub(super) Vec<KeyTerm>);
 
@@ -151,41 +151,41 @@ pub(super) struct KeyTerm {
     pub(super) test: KeyTest<AttributeValue>,
 }
 
-/// What is asked of one attribute.
+/// The test of one key attribute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum KeyTest<V> {
     Range(SortTest<V>),
-    /// What no order of keys can answer.
+    /// A test that cannot be expressed as a range of keys.
     NotIndexable,
 }
 
-/// What a sort key must be. The values are of the type of the key.
+/// A test of a sort key. The values have the type of the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SortTest<V> {
-    /// This.
+    /// Equal to the value.
     Equal(V),
-    /// Less than this.
+    /// Less than the value.
     Less(V),
-    /// At most this.
+    /// Less than or equal to the value.
     LessOrEqual(V),
-    /// More than this.
+    /// Greater than the value.
     Greater(V),
-    /// At least this.
+    /// Greater than or equal to the value.
     GreaterOrEqual(V),
-    /// From the first to the second, both included.
+    /// Between the two values, inclusive.
     Between(V, V),
-    /// Something that begins with this.
+    /// Begins with the value.
     BeginsWith(V),
 }
 
-/// Which items a query reads: those of one partition key, and of a range of sort keys.
+/// Selects the items of one partition key and a range of sort keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyCondition {
     /// The name of the partition key.
     pub partition_name: String,
-    /// The partition key.
+    /// The value of the partition key.
     pub partition: KeyValue,
-    /// The name of the sort key and what it must be; `None` for all.
+    /// The name of the sort key and its test. `None` selects all sort keys.
     pub sort: Option<(String, SortTest<KeyValue>)>,
 }
 
@@ -194,7 +194,7 @@ impl KeyTerms {
     ///
     /// # Errors
     ///
-    /// [`KeyConditionError`] with what DynamoDB would say before it looks at the table.
+    /// [`KeyConditionError`] for the faults that DynamoDB reports before it looks at the table.
     pub fn parse(text: &str, placeholders: &mut Placeholders) -> Result<Self, KeyConditionError> {
         let condition = Condition::parse(ExpressionKind::KeyCondition, text, placeholders)?;
         let mut terms = Vec::new();
@@ -211,8 +211,8 @@ impl KeyTerms {
         Self::parse(text, placeholders)
     }
 
-    /// Refuses more conditions than the key has attributes. DynamoDB has other words for a second
-    /// condition on a key of one attribute.
+    /// Refuses more conditions than the key has attributes. Two conditions on a key of one
+    /// attribute pass here, because DynamoDB reports them with a different error.
     pub(super) fn check_count(&self, attributes: usize) -> Result<(), KeyConditionError> {
         match self.0.len() {
             conditions if conditions > attributes.max(TABLE_KEY_ATTRIBUTES_MAX) => {
@@ -226,7 +226,7 @@ impl KeyTerms {
     ///
     /// # Errors
     ///
-    /// [`KeyConditionError`] when the conditions are not those that this key can be asked with.
+    /// [`KeyConditionError`] if the conditions do not fit this key.
     pub fn for_keys(
         self,
         partition: &KeyAttribute,
@@ -273,7 +273,7 @@ fn sort_test(
 }
 
 impl<V> SortTest<V> {
-    /// What is compared with.
+    /// Returns the values that the sort key is compared with.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         let (first, second) = match self {
             Self::Between(from, to) => (from, Some(to)),
@@ -300,8 +300,8 @@ impl<V> SortTest<V> {
     }
 }
 
-/// A value as that of a key attribute. Only a prefix may be empty, and DynamoDB refuses that one as
-/// well.
+/// Converts a value to the type of a key attribute. Empty values are refused, even as a prefix, as
+/// in DynamoDB.
 pub(super) fn key_value(attribute: &KeyAttribute, value: AttributeValue) -> Result<KeyValue, KeyConditionError> {
     let name = || attribute.name.clone();
     let value = match value {
@@ -383,7 +383,7 @@ fn compared(left: Operand, comparator: Comparator, right: Operand) -> Result<Key
     Ok(KeyTerm { attribute, test: KeyTest::Range(test) })
 }
 
-/// The one attribute among operands, and the values that the others are.
+/// Splits operands into their single attribute and the values.
 fn split<const ALL: usize, const VALUES: usize>(
     operands: [Operand; ALL],
 ) -> Result<(String, [AttributeValue; VALUES]), KeyConditionError> {
@@ -404,11 +404,11 @@ fn split<const ALL: usize, const VALUES: usize>(
     Ok((path.root().to_owned(), values))
 }
 
-/// Checks that the filter of a query is not about the key.
+/// Checks that the filter of a query uses no key attribute.
 ///
 /// # Errors
 ///
-/// [`KeyConditionError::FilterOnKey`] with the first key attribute that it is about.
+/// [`KeyConditionError::FilterOnKey`] with the first key attribute that the filter uses.
 pub fn check_query_filter<'a>(
     filter: &Condition,
     key_names: impl IntoIterator<Item = &'a str>,
@@ -419,11 +419,11 @@ pub fn check_query_filter<'a>(
     }
 }
 
-/// Checks the same of the old `QueryFilter`.
+/// Checks that the legacy `QueryFilter` uses no key attribute.
 ///
 /// # Errors
 ///
-/// [`KeyConditionError::OldFilterOnKey`] with the first key attribute that it is about.
+/// [`KeyConditionError::OldFilterOnKey`] with the first key attribute that the filter uses.
 pub fn check_old_query_filter<'a>(
     filter: &Condition,
     key_names: impl IntoIterator<Item = &'a str>,
@@ -444,7 +444,7 @@ fn key_in<'a>(filter: &Condition, key_names: impl IntoIterator<Item = &'a str>) 
 ///
 /// # Errors
 ///
-/// [`KeyConditionError::WithinKey`] with the first key attribute that one goes into.
+/// [`KeyConditionError::WithinKey`] with the first key attribute that a path goes into.
 pub fn check_not_within_key<'a, 'b>(
     paths: impl IntoIterator<Item = &'b DocumentPath> + Clone,
     key_names: impl IntoIterator<Item = &'a str>,
@@ -456,7 +456,7 @@ pub fn check_not_within_key<'a, 'b>(
     }
 }
 
-/// Key conditions: what they come to for a key, and every way in which they are refused.
+/// Tests how key conditions resolve against a key, and every way in which they are refused.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -504,7 +504,7 @@ mod tests {
         KeyTerms::parse(text, &mut placeholders())
     }
 
-    /// For a table with the key (pk S, sk N).
+    /// Resolves a condition for a table with the key (pk S, sk N).
     fn composite(text: &str) -> Result<KeyCondition, String> {
         let sort = key("sk", KeyKind::N);
         let condition = parse(text).and_then(|terms| terms.for_keys(&key("pk", KeyKind::S), Some(&sort)));
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_are_those_of_one_partition_and_a_range() {
+    fn a_condition_selects_one_partition_and_a_range() {
         let (three, five) = (KeyValue::N(3_i64.into()), KeyValue::N(5_i64.into()));
         let table = [
             ("pk = :p", None),
@@ -661,7 +661,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_and_paths_keep_off_the_key() {
+    fn filters_on_the_key_and_paths_into_it_are_refused() {
         let filter = |text: &str| Condition::parse(ExpressionKind::Filter, text, &mut placeholders()).unwrap();
         let on_key = filter("a = :a AND (b = :b OR NOT begins_with(sk, :a))");
         assert_eq!(check_query_filter(&filter("a.pk = :a"), ["pk", "sk"]), Ok(()));

@@ -1,7 +1,8 @@
-//! A stretch of keys by their bytes, of which each may be followed by more.
+//! A range of encoded keys, each of which may be followed by more bytes.
 //!
-//! An entry of an index begins with the bytes of its key, and what tells it from others of the same
-//! key comes behind them. So the bounds lie before a key, or behind all that begins with it.
+//! An index entry begins with its encoded key, followed by bytes that distinguish it from other
+//! entries with that key. So each bound lies either before a key, or after everything that begins
+//! with that key.
 
 use std::ops::Bound;
 
@@ -10,19 +11,20 @@ use bytes::Bytes;
 use super::key_condition::SortTest;
 use crate::item::key::KeyValue;
 
-/// What keys begin with, and bounds within.
+/// A range of encoded keys, given as a common prefix and two bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySpan {
-    /// What all of them begin with.
+    /// The prefix of all keys in the range.
     pub prefix: Bytes,
-    /// The least of them.
+    /// The lower bound.
     pub from: Bound<Bytes>,
-    /// The first that is behind them.
+    /// The upper bound.
     pub to: Bound<Bytes>,
 }
 
 impl KeySpan {
-    /// The keys whose first parts are these, and whose next part passes the test, if there is one.
+    /// Creates the range of keys whose leading parts are `equal`, and whose next part passes
+    /// `next`.
     #[must_use]
     pub fn new<'a>(equal: impl IntoIterator<Item = &'a KeyValue>, next: Option<&SortTest<KeyValue>>) -> Self {
         let mut prefix = Vec::new();
@@ -34,7 +36,7 @@ impl KeySpan {
         };
         let at = |value: &KeyValue| Bound::Included(Bytes::from(with(value)));
         let before = |value: &KeyValue| Bound::Excluded(Bytes::from(with(value)));
-        let behind = |value: &KeyValue| Bytes::from(behind_all_of(with(value)));
+        let behind = |value: &KeyValue| Bytes::from(prefix_successor(with(value)));
         let (from, to) = match next {
             None | Some(SortTest::Equal(_) | SortTest::BeginsWith(_)) => (Bound::Unbounded, Bound::Unbounded),
             Some(SortTest::Less(value)) => (Bound::Unbounded, before(value)),
@@ -51,7 +53,7 @@ impl KeySpan {
         Self { prefix: prefix.into(), from, to }
     }
 
-    /// Whether these bytes are within.
+    /// Returns whether `bytes` lie in the range.
     #[must_use]
     pub fn holds(&self, bytes: &[u8]) -> bool {
         let after = match &self.from {
@@ -68,8 +70,9 @@ impl KeySpan {
     }
 }
 
-/// The first bytes behind all that begin with these. No part of a key ends with the greatest byte.
-fn behind_all_of(mut bytes: Vec<u8>) -> Vec<u8> {
+/// Returns the smallest byte string after all that begin with `bytes`. It exists, because no key
+/// part consists only of 0xFF bytes.
+fn prefix_successor(mut bytes: Vec<u8>) -> Vec<u8> {
     while let Some(last) = bytes.pop() {
         if last < u8::MAX {
             bytes.push(last + 1);
@@ -110,7 +113,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever follows the key in an entry.
+        /// The result does not depend on the bytes that follow the key in an entry.
         #[test]
         fn a_span_holds_what_its_test_admits(
             [value, one, other] in of_one_type(), first in arbitrary::key_value(), rest in prop::collection::vec(any::<u8>(), 0..4),

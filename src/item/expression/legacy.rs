@@ -1,5 +1,5 @@
-//! The parameters that expressions replaced, turned into the same values: `Expected`,
-//! `QueryFilter`, `ScanFilter`, `KeyConditions`, `AttributeUpdates` and `AttributesToGet`.
+//! Converts the legacy parameters into expressions. They are `Expected`, `QueryFilter`,
+//! `ScanFilter`, `KeyConditions`, `AttributeUpdates` and `AttributesToGet`.
 //!
 //! ```text
 //!   attribute -> operator, values ── condition_of ──> Test, Not …   EQ NE LE LT GE GT BETWEEN IN
@@ -8,7 +8,7 @@
 //!   attribute -> action, value    ── update_of ─────> Update        PUT ADD DELETE
 //! ```
 //!
-//! They name attributes, never what is within them. DynamoDB developer guide, "Legacy conditional
+//! They can name only top-level attributes. See the DynamoDB developer guide, "Legacy conditional
 //! parameters".
 
 pub use super::comparison_operator::ComparisonOperator;
@@ -24,7 +24,7 @@ use super::legacy_error::LegacyError;
 use super::projection::Projection;
 use crate::item::value::AttributeValue;
 
-/// How the conditions of several attributes go together: `ConditionalOperator`.
+/// How the conditions of several attributes are combined (`ConditionalOperator`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ConditionalOperator {
     /// Each must hold.
@@ -34,46 +34,46 @@ pub enum ConditionalOperator {
     Or,
 }
 
-/// What a filter or key condition says of one attribute.
+/// The condition on one attribute in a legacy filter or key condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyCondition {
-    /// How it is compared.
+    /// The comparison to apply.
     pub operator: ComparisonOperator,
-    /// What with: `AttributeValueList`.
+    /// The values to compare with (`AttributeValueList`).
     pub values: Vec<AttributeValue>,
 }
 
-/// What `Expected` says of one attribute. Each field is there if the request has it.
+/// The entry of `Expected` for one attribute. Fields that the request omits are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExpectedAttribute {
     /// Whether the attribute must exist.
     pub exists: Option<bool>,
     /// The value that it must have, or is compared with.
     pub value: Option<AttributeValue>,
-    /// How it is compared.
+    /// The comparison to apply.
     pub operator: Option<ComparisonOperator>,
-    /// What with.
+    /// The values to compare with (`AttributeValueList`).
     pub values: Option<Vec<AttributeValue>>,
 }
 
 /// What `AttributeUpdates` does to one attribute: `Action`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum UpdateAction {
-    /// Give it the value.
+    /// Sets the attribute to the value.
     #[default]
     Put,
-    /// Add the value to it.
+    /// Adds the value to the attribute.
     Add,
-    /// Remove it, or take the value's members from it.
+    /// Removes the attribute, or removes the value's members from it.
     Delete,
 }
 
 /// A change of one attribute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttributeUpdate {
-    /// What is done. Without an action it is PUT.
+    /// The action, which defaults to PUT.
     pub action: UpdateAction,
-    /// With what.
+    /// The operand of the action.
     pub value: Option<AttributeValue>,
 }
 
@@ -115,7 +115,7 @@ impl LegacyCondition {
             ComparisonOperator::BeginsWith => Test::BeginsWith { operand: path.into(), prefix: next()? },
             ComparisonOperator::Contains => Test::Contains { container: path.into(), element: next()? },
             ComparisonOperator::NotContains => {
-                // Unlike NE, it does not hold for an attribute that is not there.
+                // Unlike NE, NOT_CONTAINS does not hold for a missing attribute.
                 let contains = Test::Contains { container: path.clone().into(), element: next()? };
                 let not = Condition::Not(Box::new(contains.into()));
                 return Ok(Condition::All(vec![Test::Exists(path).into(), not]));
@@ -152,11 +152,11 @@ fn compared(path: DocumentPath, comparator: Comparator, right: Operand) -> Test 
 }
 
 impl Condition {
-    /// The condition that `QueryFilter` or `ScanFilter` is; `None` when it says nothing.
+    /// Converts a `QueryFilter` or `ScanFilter`. Returns `None` if it is empty.
     ///
     /// # Errors
     ///
-    /// [`LegacyError`] with what DynamoDB would say.
+    /// [`LegacyError`] with DynamoDB's message.
     pub fn of_filter(
         filter: BTreeMap<String, LegacyCondition>,
         operator: Option<ConditionalOperator>,
@@ -165,11 +165,11 @@ impl Condition {
         joined(conditions.collect::<Result<_, _>>()?, operator)
     }
 
-    /// The condition that `Expected` is; `None` when it says nothing.
+    /// Converts `Expected`. Returns `None` if it is empty.
     ///
     /// # Errors
     ///
-    /// [`LegacyError`] with what DynamoDB would say.
+    /// [`LegacyError`] with DynamoDB's message.
     pub fn of_expected(
         expected: BTreeMap<String, ExpectedAttribute>,
         operator: Option<ConditionalOperator>,
@@ -227,11 +227,11 @@ impl ExpectedAttribute {
 }
 
 impl KeyTerms {
-    /// The terms that `KeyConditions` are.
+    /// Converts `KeyConditions`.
     ///
     /// # Errors
     ///
-    /// [`LegacyError`] with what DynamoDB would say before it looks at the table.
+    /// [`LegacyError`] for the faults that DynamoDB reports before it looks at the table.
     pub fn of_key_conditions(conditions: BTreeMap<String, LegacyCondition>) -> Result<Self, LegacyError> {
         let terms = Self::of_index_key_conditions(conditions)?;
         if terms.0.len() > TABLE_KEY_ATTRIBUTES_MAX { Err(KeyConditionError::Count.into()) } else { Ok(terms) }
@@ -252,11 +252,11 @@ impl KeyTerms {
 }
 
 impl Update {
-    /// The update that `AttributeUpdates` are.
+    /// Converts `AttributeUpdates`.
     ///
     /// # Errors
     ///
-    /// [`LegacyError`] with what DynamoDB would say before it looks at the item.
+    /// [`LegacyError`] for the faults that DynamoDB reports before it looks at the item.
     pub fn of_attribute_updates(updates: BTreeMap<String, AttributeUpdate>) -> Result<Self, LegacyError> {
         let style = UpdateStyle::AttributeUpdates;
         let mut update = Self::nothing(style);
@@ -277,7 +277,7 @@ impl Update {
         Ok(update)
     }
 
-    /// Unlike an expression's, this ADD takes lists too: it appends them.
+    /// Unlike the ADD of an expression, the legacy ADD also accepts a list, which it appends.
     fn add(&mut self, path: DocumentPath, value: AttributeValue) -> Result<(), LegacyError> {
         match value {
             AttributeValue::N(number) => self.adds.push((path, Addend::Number(number))),
@@ -297,7 +297,7 @@ impl Update {
 }
 
 impl Projection {
-    /// The projection that `AttributesToGet` are.
+    /// Converts `AttributesToGet`.
     ///
     /// # Errors
     ///
@@ -311,7 +311,7 @@ impl Projection {
     }
 }
 
-/// The old parameters: what they come to, and every way in which they are refused.
+/// Tests the conversion of the legacy parameters, and every way in which they are refused.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn each_operator_says_what_it_says() {
+    fn each_operator_matches_the_expected_items() {
         let items = [
             item(json!({"a": {"N": "2"}})),
             item(json!({"a": {"S": "cat"}})),

@@ -1,9 +1,9 @@
-//! Why the parameters that expressions replaced are refused, in DynamoDB's words.
+//! Errors in the legacy parameters. Each message matches DynamoDB's.
 
 use super::comparison_operator::ComparisonOperator;
 use super::key_condition::KeyConditionError;
 
-/// Why an old parameter is refused. Nothing was read or stored. Correct the request, or use an
+/// Why a legacy parameter is refused. Nothing was read or stored. Correct the request, or use an
 /// expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LegacyError {
@@ -35,7 +35,7 @@ pub enum LegacyError {
     /// The lower bound of a BETWEEN is above the upper one.
     #[error("The BETWEEN condition was provided a range where the lower bound is greater than the upper bound")]
     BoundOrder,
-    /// Both ways of giving values are used.
+    /// Both `Value` and `AttributeValueList` are given.
     #[error(
         "One or more parameter values were invalid: Value and AttributeValueList cannot be used together for \
          Attribute: {attribute}"
@@ -44,7 +44,7 @@ pub enum LegacyError {
         /// The attribute.
         attribute: String,
     },
-    /// Both ways of saying what is expected are used.
+    /// Both `Exists` and `ComparisonOperator` are given.
     #[error(
         "One or more parameter values were invalid: Exists and ComparisonOperator cannot be used together for \
          Attribute: {attribute}"
@@ -74,19 +74,19 @@ pub enum LegacyError {
         /// The attribute.
         attribute: String,
     },
-    /// An attribute should exist and it is not said with which value.
+    /// An attribute is expected to exist, but no `Value` is given.
     #[error(
         "One or more parameter values were invalid: Value must be provided when Exists is {} for Attribute: \
          {attribute}",
         exists_text(*.exists)
     )]
     ExistsWithoutValue {
-        /// What was said: nothing means true.
+        /// The `Exists` of the request. `None` means true.
         exists: Option<bool>,
         /// The attribute.
         attribute: String,
     },
-    /// An attribute should not exist and have a value.
+    /// `Exists` is false, but a `Value` is given.
     #[error(
         "One or more parameter values were invalid: Value cannot be used when Exists is false for Attribute: \
          {attribute}"
@@ -120,13 +120,13 @@ pub enum LegacyError {
         /// The name of its type.
         found: &'static str,
     },
-    /// An attribute is asked for twice.
+    /// `AttributesToGet` names an attribute twice.
     #[error("One or more parameter values were invalid: Duplicate value in attribute name: {attribute}")]
     DuplicateAttribute {
         /// The attribute.
         attribute: String,
     },
-    /// The key conditions are not those of a key.
+    /// The key conditions are invalid.
     #[error(transparent)]
     Key(#[from] KeyConditionError),
 }

@@ -1,4 +1,4 @@
-//! Expressions as tokens.
+//! Splits expressions into tokens.
 //!
 //! ```text
 //!   word         letter, then letters, digits and underscores; nine of them are keywords in any
@@ -9,7 +9,7 @@
 //!   bad          any other character, alone
 //! ```
 //!
-//! Reading never fails: what is no token is a bad one, and the parser refuses it where it stands.
+//! Lexing never fails. An invalid character becomes a `Bad` token, which the parser then refuses.
 
 use super::error::Problem;
 
@@ -40,7 +40,7 @@ pub(super) enum Keyword {
     Delete,
 }
 
-/// Longer symbols stand before those that they begin with.
+/// A symbol must come before its own prefixes, so that the longest match wins.
 const SYMBOLS: [&str; 14] = ["<>", "<=", ">=", "=", "<", ">", "(", ")", "[", "]", ",", ".", "+", "-"];
 
 const KEYWORDS: [(&str, Keyword); 9] = [
@@ -55,7 +55,7 @@ const KEYWORDS: [(&str, Keyword); 9] = [
     ("DELETE", Keyword::Delete),
 ];
 
-/// A token: what it is and where in the text it stands.
+/// A token's kind and its byte range in the text.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token {
     pub(super) kind: Kind,
@@ -63,10 +63,10 @@ pub(super) struct Token {
     end: usize,
 }
 
-/// A text as tokens, and how far they are read.
+/// A tokenized text with a cursor.
 pub(super) struct Tokens<'a> {
     text: &'a str,
-    /// The last one is the end of the text.
+    /// The last token is always `Kind::End`.
     tokens: Vec<Token>,
     at: usize,
 }
@@ -101,7 +101,7 @@ impl<'a> Tokens<'a> {
     /// Takes the next token and gives its text.
     pub(super) fn take(&mut self) -> &'a str {
         let token = self.token(self.at);
-        // The end of the text is never passed.
+        // The cursor never moves past the `End` token.
         self.at = (self.at + 1).min(self.tokens.len() - 1);
         &self.text[token.start..token.end]
     }
@@ -123,7 +123,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// The next token cannot stand where it does.
+    /// Returns a syntax error at the next token.
     pub(super) fn unexpected(&self) -> Problem {
         let token = self.token(self.at);
         let from = self.at.checked_sub(1).map_or(0, |before| self.token(before).start);
@@ -167,7 +167,7 @@ fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-/// Whether a name can be written in an expression as it is, reserved words aside.
+/// Returns whether a name is a single word token. Does not check for reserved words.
 pub(super) fn is_plain_name(name: &str) -> bool {
     let first = name.chars().next();
     first.is_some_and(|first| first.is_ascii_alphabetic() && read(name, first) == (Kind::Word, name.len()))

@@ -1,29 +1,29 @@
-//! Expressions: what requests ask of items and how they change them, in DynamoDB's language.
+//! DynamoDB's expression language: conditions, projections, updates and key conditions.
 //!
 //! ```text
 //!   text + Placeholders ── parse ──> Condition ── holds(&item) ──> bool
 //!                                    Projection ── apply(&item) ──> item
 //!                                    Update ── apply(old, key) ──> item
 //!                                    KeyTerms ── for_keys ──> KeyCondition
-//!   old parameters      ── legacy ─┘
+//!   legacy parameters   ── legacy ─┘
 //! ```
 //!
 //! | file | idea |
 //! |---|---|
 //! | `lexer`, `syntax`, `parser`, `condition_parser` | text to a raw tree, and syntax errors |
-//! | `survey`, `reserved` | what can be said of a raw tree before its placeholders |
-//! | `placeholders` | what `#names` and `:values` stand for, in all expressions of a request |
-//! | `resolve`, `resolve_update` | raw trees to expressions as values, with checks of operands |
-//! | `ast`, `document_path` | expressions as values |
-//! | `condition`, `projection`, `update` | what they say of an item, or make of it |
+//! | `survey`, `reserved` | checks of a raw tree that need no placeholders |
+//! | `placeholders` | the `#names` and `:values` that all expressions of a request share |
+//! | `resolve`, `resolve_update` | raw trees to resolved expressions, with checks of operands |
+//! | `ast`, `document_path` | resolved expressions |
+//! | `condition`, `projection`, `update` | evaluation on an item |
 //! | `key_condition`, `index_condition`, `key_span` | which items a query reads |
-//! | `plain_text`, `query_plan` | conditions as people type them, and how the items are found |
-//! | `legacy`, `legacy_error` | the parameters that expressions replaced, as the same values |
-//! | `print`, `wire` | expressions as text again, and as messages |
-//! | `error` | what is wrong with an expression, in DynamoDB's words |
+//! | `plain_text`, `query_plan` | conditions without placeholders, and the choice of an index |
+//! | `legacy`, `legacy_error`, `comparison_operator` | legacy parameters, as expressions |
+//! | `print`, `wire` | expressions back to text, and in messages |
+//! | `error` | errors, with DynamoDB's messages |
 //!
-//! Work is bounded whatever a text says: 4096 bytes, 300 operators, 32 elements of a path, 100
-//! alternatives, and nesting that no stack minds.
+//! The work is bounded for any input. An expression has at most 4096 bytes, 300 operators, 32
+//! elements in a path and 100 alternatives in an IN, and its nesting cannot overflow the stack.
 
 #[cfg(test)]
 mod arbitrary;

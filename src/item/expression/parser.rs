@@ -1,4 +1,4 @@
-//! The one parser of all expressions: recursive descent over tokens.
+//! The recursive descent parser for all expressions.
 //!
 //! ```text
 //!   condition   in `condition_parser`
@@ -21,11 +21,11 @@ use super::syntax::{RawAction, RawCall, RawChange, RawPath, RawSection, RawSetVa
 /// parameters.
 pub const MAX_EXPRESSION_BYTES: usize = 4096;
 
-/// The most operators and functions that an expression may have, from the same place.
+/// The most operators and functions that an expression may have (developer guide, "Quotas").
 pub const MAX_OPERATORS: usize = 300;
 
-/// The deepest nesting of functions, and of parentheses around terms. DynamoDB has no such limit:
-/// it is for the stack, and no person looks for a default in a hundred places.
+/// The deepest nesting of functions, and of parentheses around terms. DynamoDB has no such limit.
+/// It protects the stack, and no realistic expression nests `if_not_exists` a hundred times.
 pub(super) const MAX_NESTING: usize = 100;
 
 /// Reads the paths of a projection.
@@ -54,7 +54,7 @@ pub(super) struct Parser<'a> {
     nesting: usize,
 }
 
-/// How the actions of a section are read.
+/// A function that reads one action of a section.
 type ReadAction<'a> = fn(&mut Parser<'a>) -> Result<RawAction<'a>, Problem>;
 
 pub(super) const OPEN: Kind = Kind::Symbol("(");
@@ -105,7 +105,7 @@ impl<'a> Parser<'a> {
 
     fn call(&mut self) -> Result<RawCall<'a>, Problem> {
         let function = self.take_operator();
-        // Of a function that does not exist DynamoDB says so, however deep it stands.
+        // DynamoDB reports an unknown function at any depth, so that error takes precedence.
         self.enter().map_err(|too_deep| Function::of_name(function).err().unwrap_or(too_deep))?;
         self.tokens.expect(OPEN)?;
         let operands = self.list(Self::operand)?;
@@ -161,7 +161,7 @@ impl<'a> Parser<'a> {
         Ok(RawAction { path, change: RawChange::Set(value) })
     }
 
-    /// Reads what a SET gives, and says whether it was in parentheses.
+    /// Reads the right-hand side of a SET, and returns whether it was in parentheses.
     fn set_value(&mut self) -> Result<(RawSetValue<'a>, bool), Problem> {
         let (left, grouped) = match self.tokens.peek() {
             OPEN => (self.set_group()?, true),
@@ -191,7 +191,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads one thing or more, with commas between them.
+    /// Reads a comma-separated list of at least one element.
     pub(super) fn list<T>(&mut self, mut one: impl FnMut(&mut Self) -> Result<T, Problem>) -> Result<Vec<T>, Problem> {
         let mut list = vec![one(self)?];
         while self.tokens.eat(COMMA) {
@@ -230,7 +230,7 @@ mod tests {
 
     use crate::item::expression::{Condition, ExpressionKind, KeyTerms, Placeholders, Projection, Update};
 
-    /// Parses a text as everything that it could be.
+    /// Parses a text as every kind of expression.
     fn parse(text: &str) {
         let mut placeholders = Placeholders::none();
         let condition = Condition::parse(ExpressionKind::Condition, text, &mut placeholders);
@@ -240,7 +240,7 @@ mod tests {
         let _ = KeyTerms::parse(text, &mut placeholders);
     }
 
-    /// Words and signs of the language in any order.
+    /// Random sequences of the language's words and symbols.
     fn words() -> impl Strategy<Value = String> {
         const WORDS: [&str; 34] = [
             "a",
@@ -321,7 +321,7 @@ mod tests {
             "é".repeat(2048),
             "x".repeat(10_000_000),
         ];
-        // A quarter of what a thread has.
+        // The stack is a quarter of the default size for a thread.
         let parsing = std::thread::Builder::new().stack_size(512 * 1024).spawn(move || {
             for text in &deep {
                 parse(text);

@@ -1,23 +1,22 @@
-//! What the `#names` and `:values` of a request's expressions stand for.
+//! The `#name` and `:value` placeholders of a request's expressions.
 //!
-//! One [`Placeholders`] serves all expressions of a request: each is parsed with it and marks what
-//! it uses, and [`Placeholders::check_all_used`] then refuses what none did.
+//! All expressions of a request are parsed with the same [`Placeholders`], which records the ones
+//! in use. [`Placeholders::check_all_used`] then refuses the unused ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{ExpressionError, PlaceholderMap, Problem};
 use crate::item::value::{AttributeValue, MAX_NAME_BYTES};
 
-/// The most bytes that a placeholder may have with its mark: DynamoDB developer guide, "Quotas",
-/// expression parameters.
+/// The most bytes that a placeholder may have, including its `#` or `:` (DynamoDB developer guide,
+/// "Quotas", expression parameters).
 pub const MAX_PLACEHOLDER_BYTES: usize = 255;
 
-/// The most bytes that all names, or all values, of a request may have: 2 MB, from the same place.
+/// The most bytes that all names, or all values, of a request may have (developer guide, "Quotas").
 pub const MAX_PLACEHOLDER_MAP_BYTES: usize = 2 * 1024 * 1024;
 
-/// The most bytes that all uses of placeholders together may put into a request's expressions.
-/// DynamoDB names no such limit. Without one, a value of 2 MB that is used a thousand times would
-/// be 2 GB.
+/// The most bytes that substitution may add to the expressions of a request. DynamoDB documents no
+/// such limit. Without it, a value of 2 MB that is used a thousand times would take 2 GB.
 pub const MAX_SUBSTITUTED_BYTES: usize = 2 * MAX_PLACEHOLDER_MAP_BYTES;
 
 /// The names and values that the expressions of one request may use, and which of them they have
@@ -28,12 +27,12 @@ pub struct Placeholders {
     values: BTreeMap<String, AttributeValue>,
     used_names: BTreeSet<String>,
     used_values: BTreeSet<String>,
-    /// How many bytes all uses so far have put into expressions.
+    /// The bytes that have been substituted so far.
     substituted_bytes: usize,
 }
 
 impl Placeholders {
-    /// Those of a request that has none.
+    /// Returns the placeholders of a request that has none.
     #[must_use]
     pub fn none() -> Self {
         Self::default()
@@ -63,7 +62,7 @@ impl Placeholders {
         Ok(Self { names, values, ..Self::default() })
     }
 
-    /// Takes placeholders that the program has made itself.
+    /// Takes placeholders that the program generated itself, without validating them.
     pub(super) fn of(names: BTreeMap<String, String>, values: BTreeMap<String, AttributeValue>) -> Self {
         Self { names, values, ..Self::default() }
     }
@@ -73,7 +72,7 @@ impl Placeholders {
     ///
     /// # Errors
     ///
-    /// [`ExpressionError::Unused`], about the names first.
+    /// [`ExpressionError::Unused`]. Unused names are reported before unused values.
     pub fn check_all_used(&self) -> Result<(), ExpressionError> {
         let unused = |map, keys: Vec<String>| match keys.is_empty() {
             true => Ok(()),
@@ -85,7 +84,7 @@ impl Placeholders {
         unused(PlaceholderMap::Values, values)
     }
 
-    /// What a `#name` stands for. It counts as used from now on.
+    /// Resolves a `#name` and marks it as used.
     pub(super) fn use_name(&mut self, placeholder: &str) -> Result<String, Problem> {
         let name = self.names.get(placeholder);
         let name = name.ok_or_else(|| Problem::UndefinedName { name: placeholder.to_owned() })?;
@@ -99,7 +98,7 @@ impl Placeholders {
         self.names.contains_key(placeholder)
     }
 
-    /// What a `:value` stands for. It counts as used from now on.
+    /// Resolves a `:value` and marks it as used.
     pub(super) fn use_value(&mut self, placeholder: &str) -> Result<AttributeValue, Problem> {
         let value = self.values.get(placeholder);
         let value = value.ok_or_else(|| Problem::UndefinedValue { name: placeholder.to_owned() })?;
@@ -147,22 +146,22 @@ fn check_name(key: &str, name: &str) -> Result<(), ExpressionError> {
     }
 }
 
-/// Which parameters a request has, by name, of those that matter for how they go together.
+/// The parameters that are present in a request, for checking that they may be combined.
 #[derive(Clone, Copy, Debug)]
 pub struct Parameters<'a> {
-    /// The expressions that the operation takes, in DynamoDB's order, and whether each is there.
+    /// The operation's expression parameters, in DynamoDB's order, and whether each is present.
     pub expressions: &'a [(&'static str, bool)],
-    /// The parameters that the expressions replaced, in DynamoDB's order, and whether each is
-    /// there.
+    /// The operation's legacy parameters, in DynamoDB's order, and whether each is present.
     pub legacy: &'a [(&'static str, bool)],
-    /// Whether `ExpressionAttributeNames` is there.
+    /// Whether `ExpressionAttributeNames` is present.
     pub names: bool,
-    /// Whether `ExpressionAttributeValues` is there.
+    /// Whether `ExpressionAttributeValues` is present.
     pub values: bool,
 }
 
 impl Parameters<'_> {
-    /// Checks that expressions do not stand beside what they replaced, and placeholders not alone.
+    /// Checks that expressions are not mixed with legacy parameters, and that placeholders come
+    /// with an expression.
     ///
     /// # Errors
     ///

@@ -1,9 +1,8 @@
-//! Conditions as people type them: with names and values where they belong, instead of
-//! placeholders.
+//! Conditions as people type them, with inline names and values instead of placeholders.
 //!
 //! ```text
 //!   city = "Oslo" and age > 30      ──▶  #n0 = :v0 and #n1 > :v1      ──▶  Condition
-//!   `first name` != 'x'                  names of other characters in backquotes
+//!   `first name` != 'x'                  names with special characters go in backquotes
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,24 +22,24 @@ const MESSAGE_MAX_BYTES: usize = 1024;
 /// Why a typed condition cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlainTextError {
-    /// A quote has no end.
+    /// A quote is not closed.
     #[error("the quote {quote} is not closed")]
     OpenQuote {
-        /// Which.
+        /// The opening quote character.
         quote: char,
     },
-    /// A number cannot be one.
+    /// A token starts like a number but is not a valid one.
     #[error("{text} is no number")]
     NotANumber {
-        /// What was typed.
+        /// The token as it was typed.
         text: String,
     },
-    /// The condition is not one of the language.
+    /// The condition is not a valid expression.
     #[error("{0}")]
     Expression(String),
 }
 
-/// What has been replaced so far.
+/// The expression and placeholders that have been built from the typed text so far.
 #[derive(Default)]
 struct Replaced {
     expression: String,
@@ -95,11 +94,11 @@ fn shortened(mut text: String) -> String {
 }
 
 impl Condition {
-    /// Reads a condition with names and values in it.
+    /// Parses a condition with inline names and values.
     ///
     /// # Errors
     ///
-    /// [`PlainTextError`] says what is wrong.
+    /// [`PlainTextError`] if the text is not a valid condition.
     pub fn from_plain_text(text: &str) -> Result<Self, PlainTextError> {
         let mut replaced = Replaced::default();
         let mut rest = text;
@@ -146,7 +145,8 @@ fn quoted<'a>(rest: &'a str, quote: char, replaced: &mut Replaced) -> Result<&'a
     Ok(&rest[end + 1..])
 }
 
-/// A backslash stands before a quote, another backslash, or the `n` and `t` of line and tab.
+/// Resolves backslash escapes. `\n` and `\t` are a newline and a tab, and any other escaped
+/// character stands for itself.
 fn unescaped(text: &str) -> String {
     let (mut out, mut characters) = (String::with_capacity(text.len()), text.chars());
     while let Some(next) = characters.next() {
@@ -162,7 +162,7 @@ fn unescaped(text: &str) -> String {
     out
 }
 
-/// A place in a list, which is no value.
+/// Copies a list index unchanged, because it must not become a value placeholder.
 fn index<'a>(rest: &'a str, replaced: &mut Replaced) -> &'a str {
     let end = rest.find(']').map_or(rest.len(), |end| end + 1);
     replaced.expression.push_str(&rest[..end]);

@@ -1,12 +1,11 @@
-//! Expressions as text, with the placeholders that the text needs: parsing it again gives the same
-//! expression.
+//! Prints expressions as text with placeholders. Parsing the text gives the same expression.
 //!
 //! ```text
 //!   Condition ── print ──> Printed { text: "a.#n0 = :v0", names: {#n0: "my name"}, values: … }
 //! ```
 //!
-//! A name is written as it is where the language allows that. Each other name has one placeholder,
-//! and each value one of its own.
+//! A name is printed literally where the language allows it. Every other distinct name gets one
+//! placeholder, and so does every occurrence of a value.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -33,14 +32,14 @@ pub struct Printed {
 }
 
 impl Printed {
-    /// The placeholders with which the text is the expression.
+    /// Returns the placeholders that are needed to parse the text.
     #[must_use]
     pub fn placeholders(&self) -> Placeholders {
         Placeholders::of(self.names.clone(), self.values.clone())
     }
 }
 
-/// Writes an expression down.
+/// Builds the text and the placeholders of an expression.
 #[derive(Default)]
 struct Printer {
     text: String,
@@ -102,7 +101,7 @@ impl Printer {
                     self.name(name);
                 }
                 PathStep::Index(index) => {
-                    // Writing to a text does not fail.
+                    // Writing to a `String` cannot fail.
                     let _ = write!(self.text, "[{index}]");
                 }
             }
@@ -143,8 +142,7 @@ impl Printer {
         }
     }
 
-    /// Writes a part of a larger condition, in parentheses if it would be read otherwise without
-    /// them.
+    /// Writes a part of a larger condition, in parentheses if `grouped` is set.
     fn part(&mut self, condition: &Condition, grouped: bool) {
         self.put(if grouped { "(" } else { "" });
         condition.write_to(self);
@@ -219,7 +217,7 @@ impl Test {
             }
             Self::BeginsWith { operand, prefix } => printer.function("begins_with", operand, prefix),
             Self::Contains { container, element } => printer.function("contains", container, element),
-            // For logs: it cannot be read back.
+            // This form is only for logs. It cannot be parsed.
             Self::Is(fingerprint) => printer.put(&format!("the item is {fingerprint}")),
         }
     }
@@ -321,7 +319,7 @@ impl SortTest<KeyValue> {
     }
 }
 
-/// Parsing what was printed gives the expression again, and so does reading what was sent.
+/// Expressions survive a round trip through text and through serialization.
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -329,12 +327,12 @@ mod tests {
     use crate::item::expression::{Condition, ExpressionKind, KeyTerms, Projection, SortTest, Update, arbitrary};
     use crate::item::{KeyAttribute, KeyValue, arbitrary as values};
 
-    /// Longer texts than an expression may have are not what is tested here.
+    /// Cases that print longer than an expression may be are skipped.
     const FITS: usize = 4096;
 
     proptest! {
         #[test]
-        fn a_condition_is_what_it_was(condition in arbitrary::condition()) {
+        fn a_printed_condition_round_trips(condition in arbitrary::condition()) {
             let printed = condition.print();
             prop_assume!(printed.text.len() <= FITS);
             let mut placeholders = printed.placeholders();
@@ -344,7 +342,7 @@ mod tests {
         }
 
         #[test]
-        fn a_projection_is_what_it_was(projection in arbitrary::projection()) {
+        fn a_printed_projection_round_trips(projection in arbitrary::projection()) {
             let printed = projection.print();
             prop_assume!(printed.text.len() <= FITS);
             let mut placeholders = printed.placeholders();
@@ -354,7 +352,7 @@ mod tests {
         }
 
         #[test]
-        fn an_update_is_what_it_was(update in arbitrary::update()) {
+        fn a_printed_update_round_trips(update in arbitrary::update()) {
             let printed = update.print();
             prop_assume!(printed.text.len() <= FITS);
             let mut placeholders = printed.placeholders();
@@ -364,7 +362,7 @@ mod tests {
         }
 
         #[test]
-        fn a_key_condition_is_what_it_was(key in values::key(), other in values::key_value(), form in 0..8) {
+        fn a_printed_key_condition_round_trips(key in values::key(), other in values::key_value(), form in 0..8) {
             let partition = KeyAttribute { name: "my id".to_owned(), kind: key.partition.kind() };
             let sort = key.sort.map(|value| (KeyAttribute { name: "at".to_owned(), kind: value.kind() }, value));
             let test = sort.as_ref().map(|(sort, value)| (sort.name.clone(), sort_test(form, value.clone(), other)));
@@ -378,7 +376,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_sent_is_what_was_meant(
+        fn serialized_expressions_round_trip(
             condition in arbitrary::condition(), projection in arbitrary::projection(), update in arbitrary::update(),
         ) {
             let sent = (condition, projection, update);
@@ -387,7 +385,7 @@ mod tests {
         }
 
         #[test]
-        fn what_arrives_damaged_is_refused_or_harmless(
+        fn damaged_expressions_are_refused_or_harmless(
             condition in arbitrary::condition(), update in arbitrary::update(), item in arbitrary::item(),
             at in any::<prop::sample::Index>(), byte in any::<u8>(),
         ) {
@@ -396,7 +394,7 @@ mod tests {
             packed[at] = byte;
             if let Ok((condition, update)) = rmp_serde::from_slice::<(Condition, Update)>(&packed) {
                 let _ = condition.holds(&item);
-                // Places may overlap now, which is an error and no more.
+                // The damaged paths may overlap, which must give an error and not a panic.
                 let _ = update.apply(Some(&item), &item);
             }
         }

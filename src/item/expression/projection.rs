@@ -6,9 +6,9 @@
 //!                     d: whole
 //! ```
 //!
-//! Paths become a tree once, and an item is walked along it. A list keeps the order of the elements
-//! that were picked and closes the gaps between them. A map or list of which nothing was picked is
-//! left out. The key is picked only if a path says so.
+//! The paths are compiled into a tree once, and each item is walked along that tree. Picked list
+//! elements keep their order, and the gaps between them are closed. A map or list with no picked
+//! element is left out. Key attributes are returned only if a path names them.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +31,13 @@ pub(super) struct Tree(BTreeMap<String, Branch>);
 
 #[derive(Clone, Debug)]
 enum Branch {
-    /// A path ends here: everything is picked.
+    /// A path ends here, so the whole value is picked.
     Whole,
     Within(BTreeMap<PathStep, Branch>),
 }
 
 impl Projection {
-    /// The projection that picks what is at these paths. Of overlapping ones the shorter counts.
+    /// Creates the projection of these paths. If two paths overlap, the shorter one wins.
     #[must_use]
     pub fn new(paths: Vec<DocumentPath>) -> Self {
         let tree = paths.iter().collect();
@@ -50,7 +50,7 @@ impl Projection {
         &self.paths
     }
 
-    /// What is picked of an item.
+    /// Returns the projected parts of `item`.
     #[must_use]
     pub fn apply(&self, item: &Item) -> Item {
         self.tree.pick(item)
@@ -144,8 +144,8 @@ impl Branch {
     }
 }
 
-/// What projections pick: by a table, and that each path finds in what was picked what it finds in
-/// the item.
+/// Tests projections with a table of examples, and checks that each path finds the same value in
+/// the result as in the item.
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -192,8 +192,8 @@ mod tests {
         }
     }
 
-    /// Where a path leads in what was picked: before each index there are the lower ones that were
-    /// picked too.
+    /// Translates a path into the projected item, where each index becomes the number of lower
+    /// indexes that were picked.
     fn moved(path: &DocumentPath, projection: &Projection, item: &Item) -> DocumentPath {
         let mut steps = Vec::new();
         for (at, step) in path.steps().iter().enumerate() {

@@ -1,11 +1,11 @@
-//! How the items that fulfil a condition are found: by the table's key, by an index, or by looking
-//! at all.
+//! Chooses how to find the items that meet a condition: by the table's key, by an index, or by a
+//! full scan.
 //!
 //! ```text
 //!   city = "Oslo" and age > 30
 //!
-//!   by-city-and-age   the stretch of both     chosen: most attributes
-//!   by-city           the stretch of one
+//!   by-city-and-age   narrows by both attributes     chosen: it uses the most
+//!   by-city           narrows by one attribute
 //!   the table's key   its partition key is not compared for equality
 //! ```
 //!
@@ -21,25 +21,25 @@ use crate::item::key_attribute::KeyAttribute;
 use crate::item::schema::TableSchema;
 use crate::item::value::AttributeValue;
 
-/// Where items are looked for.
+/// The access path of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Under one partition key of the table.
     Key(IndexCondition),
-    /// In a stretch of the index with this name.
+    /// In a range of the index with this name.
     Index(String, IndexCondition),
-    /// Everywhere.
+    /// In a scan of the whole table.
     Scan,
 }
 
-/// A way to find the items, and what became of it.
+/// An access path that the planner has considered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Considered {
-    /// The name of the index; `None`: the table's key.
+    /// The name of the index, or `None` for the table's key.
     pub index: Option<String>,
     /// The attributes of its key that narrow the search.
     pub uses: Vec<String>,
-    /// The first attribute that would have to be compared for equality, and is not.
+    /// The first attribute of the partition key that the condition does not test for equality.
     pub lacks: Option<String>,
     /// The first key attribute that a matching item may lack. The index omits such an item, so it
     /// is used only when it is named.
@@ -49,16 +49,16 @@ pub struct Considered {
 /// How a condition is answered, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryPlan {
-    /// Where items are looked for.
+    /// The chosen access path.
     pub access: Access,
-    /// All that could have been used, the table's key first.
+    /// All candidates, starting with the table's key.
     pub considered: Vec<Considered>,
 }
 
 impl QueryPlan {
-    /// Chooses what narrows the search by most attributes. Of equal ones that is the table's key,
-    /// then the index that was created first. `only` names the index to use, even if it omits
-    /// matching items.
+    /// Chooses the access path that narrows the search by the most attributes. Ties go to the
+    /// table's key, then to the index that was created first. `only` names the index to use, even
+    /// if it omits matching items.
     #[must_use]
     pub fn of(table: &TableSchema, condition: &Condition, only: Option<&str>) -> Self {
         let terms = terms(condition);
@@ -87,7 +87,7 @@ impl QueryPlan {
     }
 }
 
-/// What must be so of single attributes, whatever else must.
+/// Returns the tests of single attributes that every match must pass.
 fn terms(condition: &Condition) -> Vec<KeyTerm> {
     match condition {
         Condition::All(conditions) => conditions.iter().flat_map(terms).collect(),
@@ -110,8 +110,8 @@ fn is_in_every_match(attribute: &KeyAttribute, terms: &[KeyTerm], table_key: &In
     table_key.attributes().any(|own| own == attribute) || tests(terms, &attribute.name).any(requires_type)
 }
 
-/// The stretch of these keys that the terms leave, the attributes that it goes by, and the first
-/// attribute of the partition key that is not compared for equality.
+/// Returns the key range that the terms select, the attributes that it uses, and the first
+/// attribute of the partition key that is not tested for equality.
 fn narrowed(terms: &[KeyTerm], keys: &IndexKeys) -> (Option<IndexCondition>, Vec<String>, Option<String>) {
     let (mut equal, mut uses) = (Vec::new(), Vec::new());
     for (attribute, max_bytes) in keys.with_limits() {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_narrows_most_is_chosen() {
+    fn the_most_selective_key_is_chosen() {
         let table = [
             ("id = 'a'", "key"),
             ("id = 'a' and city = 'Oslo'", "key"),

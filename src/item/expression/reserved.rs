@@ -1,5 +1,5 @@
-//! Words that cannot stand for an attribute in an expression: DynamoDB developer guide, "Reserved
-//! words in DynamoDB", with the spelling that it has.
+//! Words that cannot be used as attribute names in an expression. The list, misspellings included,
+//! is from the DynamoDB developer guide, "Reserved words in DynamoDB".
 
 /// The words by their first letter.
 const WORDS: [&str; 26] = [

@@ -1,9 +1,8 @@
-//! Gives raw expressions their meaning: placeholders become names and values, functions and
-//! operators are checked against what they are applied to, and the result is an expression as a
-//! value.
+//! Resolves raw expressions. It replaces placeholders with names and values, and checks the
+//! operands of functions and operators.
 //!
 //! ```text
-//!   text ── parser ──> raw ── survey ──> well used ── resolve ──> Condition, Update, Projection
+//!   text ── parser ──> raw ── survey ──> checked ── resolve ──> Condition, Update, Projection
 //! ```
 //!
 //! Where an expression has several faults, the one reported is the one that DynamoDB would report,
@@ -27,16 +26,16 @@ use crate::item::value::AttributeValue;
 /// parameters.
 pub const MAX_ALTERNATIVES: usize = 100;
 
-/// What DynamoDB says of the type of an operand that must be a value and is a path.
+/// The type that DynamoDB's error names when an operand is a path but must be a value.
 const ANY_TYPE: &str = "{NS,SS,L,BS,N,M,B,BOOL,NULL,S}";
 
 impl Condition {
-    /// Parses a condition, which is of the kind that errors say: [`ExpressionKind::Condition`] or
-    /// [`ExpressionKind::Filter`].
+    /// Parses a condition. `kind` names the parameter in errors, such as
+    /// [`ExpressionKind::Condition`] or [`ExpressionKind::Filter`].
     ///
     /// # Errors
     ///
-    /// [`ExpressionError::Invalid`] with what DynamoDB would say.
+    /// [`ExpressionError::Invalid`] with DynamoDB's message.
     pub fn parse(kind: ExpressionKind, text: &str, placeholders: &mut Placeholders) -> Result<Self, ExpressionError> {
         let raw = parse_condition(text).and_then(|raw| survey_condition(&raw).map(|()| raw));
         let condition = raw.and_then(|raw| Resolver { placeholders }.condition(raw));
@@ -49,7 +48,7 @@ impl Projection {
     ///
     /// # Errors
     ///
-    /// [`ExpressionError::Invalid`] with what DynamoDB would say.
+    /// [`ExpressionError::Invalid`] with DynamoDB's message.
     pub fn parse(text: &str, placeholders: &mut Placeholders) -> Result<Self, ExpressionError> {
         let raw = parse_projection(text).and_then(|raw| raw.iter().try_for_each(survey_path).map(|()| raw));
         let paths = raw.and_then(|raw| Resolver { placeholders }.places(&raw));
@@ -57,10 +56,10 @@ impl Projection {
     }
 }
 
-/// Refuses paths of which one is within another, or that use one value as a list and as a map.
+/// Refuses paths that overlap, or that use the same value both as a list and as a map.
 fn check_distinct_places(paths: &[DocumentPath]) -> Result<(), Problem> {
-    // A path sorts right before those within it, and indexes before names: neighbours tell whether
-    // there is any clash. Which one is reported is looked for only then.
+    // A path sorts directly before the paths inside it, and indexes sort before names. So any clash
+    // shows between neighbours. The quadratic search for the pair to report runs only then.
     let mut sorted: Vec<&DocumentPath> = paths.iter().collect();
     sorted.sort_unstable();
     if !sorted.windows(2).any(|pair| pair[0].contains(pair[1]) || pair[0].conflicts_with(pair[1])) {
@@ -102,7 +101,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Paths of which each means a place of its own.
+    /// Resolves paths, and checks that they neither overlap nor conflict.
     pub(super) fn places<'a>(
         &mut self,
         raw: impl IntoIterator<Item = &'a RawPath<'a>>,
@@ -120,8 +119,7 @@ impl Resolver<'_> {
         }
     }
 
-    // Kept out of the function that calls itself, so that a level of nesting takes little of the
-    // stack.
+    // Not inlined into the recursive `condition`, so that each level of nesting uses little stack.
     #[inline(never)]
     fn test(&mut self, raw: RawTest<'_>) -> Result<Test, Problem> {
         match raw {
@@ -180,7 +178,7 @@ impl Resolver<'_> {
         test_of(function, first, second)
     }
 
-    /// An operand of a condition. The only function there is `size`.
+    /// Resolves an operand of a condition. The survey allows no function here but `size`.
     fn operand(&mut self, raw: RawTerm<'_>) -> Result<Operand, Problem> {
         match raw {
             RawTerm::Path(path) => Ok(Operand::Of(Source::Path(self.path(&path)?))),
@@ -201,7 +199,7 @@ impl Resolver<'_> {
     }
 }
 
-/// The test that a function of conditions is. The caller has counted the operands.
+/// Builds the test for a function call. The caller has checked the number of operands.
 fn test_of(function: Function, first: Operand, second: Option<Operand>) -> Result<Test, Problem> {
     let name = function.name();
     let Some(second) = second else {
@@ -229,7 +227,7 @@ fn test_of(function: Function, first: Operand, second: Option<Operand>) -> Resul
     }
 }
 
-/// The type that an `attribute_type` asks for, which only a value can say.
+/// Returns the type that an `attribute_type` tests for. The operand must be a literal value.
 fn asked_type(operand: &Operand) -> Result<AttributeType, Problem> {
     let operator = Function::AttributeType.name();
     match operand {

@@ -1,5 +1,5 @@
-//! Gives raw updates their meaning. An update's values are looked at from its last action to its
-//! first: where several are wrong, the last is the one that DynamoDB reports.
+//! Resolves raw updates. Values are checked from the last action to the first, because DynamoDB
+//! reports the last of several invalid ones.
 
 use super::ast::{Addend, Members, SetOperand, SetValue, Source, Update, UpdateStyle};
 use super::error::{ExpressionError, ExpressionKind, Problem, Section};
@@ -15,19 +15,19 @@ impl Update {
     ///
     /// # Errors
     ///
-    /// [`ExpressionError::Invalid`] with what DynamoDB would say.
+    /// [`ExpressionError::Invalid`] with DynamoDB's message.
     pub fn parse(text: &str, placeholders: &mut Placeholders) -> Result<Self, ExpressionError> {
         let actions = parse_update(text).and_then(once_each);
         let update = actions.and_then(|actions| Resolver { placeholders }.update(actions));
         update.map_err(|problem| match problem {
-            // The service does not say here how long it was.
+            // For an update, DynamoDB's message omits the size.
             Problem::TooLong { .. } => Problem::UpdateTooLong.in_expression(ExpressionKind::Update),
             other => other.in_expression(ExpressionKind::Update),
         })
     }
 }
 
-/// Surveys the sections, each in its place, and refuses one that comes twice.
+/// Surveys the sections in order of their first appearance, and refuses a repeated section.
 fn once_each(sections: Vec<RawSection<'_>>) -> Result<Vec<RawAction<'_>>, Problem> {
     for (at, RawSection { section, actions }) in sections.iter().enumerate() {
         if sections[..at].iter().any(|before| before.section == *section) {
@@ -151,7 +151,7 @@ impl From<Source> for SetOperand {
     }
 }
 
-/// Checks the operands of a SET that are values, not those that are looked up first.
+/// Checks the types of the literal operands of a SET. Defaults of `if_not_exists` are not checked.
 fn check_set_types(operator: &'static str, operands: [&SetOperand; 2], expected: &'static str) -> Result<(), Problem> {
     let known = operands.into_iter().filter_map(|operand| match operand {
         SetOperand { first_of, otherwise: Source::Value(value) } if first_of.is_empty() => Some(value.type_name()),

@@ -1,6 +1,6 @@
-//! What can be said of an expression before its placeholders: reserved words, indexes, and
-//! functions that do not exist, stand where they cannot or have the wrong number of operands. The
-//! first in the order of writing counts.
+//! The checks of an expression that need no placeholders. They find reserved words, oversized list
+//! indexes, and functions that are unknown, misplaced or have the wrong number of operands. The
+//! first fault in the text is reported.
 
 use super::document_path::MAX_LIST_INDEX;
 use super::error::Problem;
@@ -45,7 +45,7 @@ impl Function {
         }
     }
 
-    /// The function of this name, which unlike keywords has one spelling.
+    /// Looks up a function by name. Unlike keywords, function names are case-sensitive.
     pub(super) fn of_name(name: &str) -> Result<Self, Problem> {
         let function = Self::ALL.into_iter().find(|function| function.name() == name);
         function.ok_or_else(|| Problem::UnknownFunction { name: name.to_owned() })
@@ -96,7 +96,7 @@ fn survey_test(test: &RawTest<'_>) -> Result<(), Problem> {
     }
 }
 
-/// Within a condition's operand only `size` can stand.
+/// Checks an operand of a condition, where `size` is the only function allowed.
 fn survey_operand(term: &RawTerm<'_>) -> Result<(), Problem> {
     match term {
         RawTerm::Path(path) => survey_path(path),
@@ -120,7 +120,7 @@ fn survey_call(call: &RawCall<'_>, fits_here: fn(Function) -> bool) -> Result<()
 pub(super) fn survey_action(action: &RawAction<'_>) -> Result<(), Problem> {
     survey_path(&action.path)?;
     match &action.change {
-        // A list can be appended to one at the top, and to nothing within it.
+        // `list_append` is allowed only here, as the whole right-hand side.
         RawChange::Set(RawSetValue::Term(term)) => survey_set_term(term, |_| true),
         RawChange::Set(RawSetValue::Arithmetic { left, right, .. }) => [left, right]
             .into_iter()
@@ -155,7 +155,7 @@ pub(super) fn survey_path(path: &RawPath<'_>) -> Result<(), Problem> {
     })
 }
 
-/// The number that digits stand for.
+/// Parses a list index and checks its range.
 pub(super) fn parse_index(digits: &str) -> Result<u32, Problem> {
     let index = digits.parse().ok().filter(|index| *index <= MAX_LIST_INDEX);
     index.ok_or_else(|| Problem::IndexOutOfRange { index: digits.to_owned() })

@@ -1,11 +1,11 @@
-//! Expressions as they are written: what the parser reads and the resolver gives meaning.
+//! The raw syntax tree, which the parser produces and the resolver consumes.
 //!
 //! ```text
 //!   RawCondition ── RawTerm ── RawPath ── RawStep
 //!   names, placeholders, functions and indexes are still texts
 //! ```
 //!
-//! Parentheses are gone. What is left of the nesting that they made has an operator on each level.
+//! The tree has no nodes for parentheses, so every level of nesting has an operator.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +29,7 @@ pub enum Comparator {
 }
 
 impl Comparator {
-    /// How it is written.
+    /// Returns the operator as it is written in an expression.
     #[must_use]
     pub fn symbol(self) -> &'static str {
         match self {
@@ -49,7 +49,7 @@ impl Comparator {
         all.into_iter().find(|comparator| comparator.symbol() == symbol)
     }
 
-    /// The one that says the same with the operands exchanged.
+    /// Returns the equivalent comparator for swapped operands.
     pub(super) fn mirrored(self) -> Self {
         match self {
             Self::Less => Self::Greater,
@@ -69,7 +69,7 @@ pub(super) enum RawStep<'a> {
     Index(&'a str),
 }
 
-/// A path: at least one step, and the first is no index.
+/// A path. It has at least one step, and the first step is not an index.
 #[derive(Debug)]
 pub(super) struct RawPath<'a> {
     pub(super) steps: Vec<RawStep<'a>>,
@@ -82,7 +82,7 @@ pub(super) struct RawCall<'a> {
     pub(super) operands: Vec<RawTerm<'a>>,
 }
 
-/// What an operator or function is applied to.
+/// An operand of an operator or function.
 #[derive(Debug)]
 pub(super) enum RawTerm<'a> {
     Path(RawPath<'a>),
@@ -99,7 +99,7 @@ pub(super) enum RawCondition<'a> {
     Any(Vec<RawCondition<'a>>),
 }
 
-/// The smallest condition.
+/// A single comparison or function call in a condition.
 #[derive(Debug)]
 pub(super) enum RawTest<'a> {
     Compare { left: RawTerm<'a>, comparator: Comparator, right: RawTerm<'a> },
@@ -108,7 +108,7 @@ pub(super) enum RawTest<'a> {
     Call(RawCall<'a>),
 }
 
-/// What a SET gives to its path.
+/// The right-hand side of a SET.
 #[derive(Debug)]
 pub(super) enum RawSetValue<'a> {
     Term(RawTerm<'a>),
@@ -138,7 +138,8 @@ pub(super) enum RawChange<'a> {
     Delete(&'a str),
 }
 
-/// A section of an update as written. The same one may come again, which the resolver refuses.
+/// A section of an update as written. The parser accepts a repeated section, and the resolver
+/// refuses it.
 #[derive(Debug)]
 pub(super) struct RawSection<'a> {
     pub(super) section: Section,

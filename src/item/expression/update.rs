@@ -1,14 +1,13 @@
-//! What an update makes of an item.
+//! Applies updates to items.
 //!
 //! ```text
 //!   sets, adds, deletes, removes ── read the old item ──> changes, a tree of them by path
 //!   old item, or the key alone   ── apply the tree    ──> new item ── check its limits
 //! ```
 //!
-//! Every value is read from the item as it was, and every path means the item as it was: after
-//! `REMOVE l[0] SET l[1] = :v` it is the element that was second that has the new value. Elements
-//! set beyond the end of a list are appended, lowest index first, and the gaps of removed ones are
-//! closed last.
+//! All values and paths refer to the item before the update. So `REMOVE l[0] SET l[1] = :v` sets
+//! the element that was originally second. Elements that are set beyond the end of a list are
+//! appended, lowest index first. The gaps of removed elements are closed last.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,20 +18,20 @@ use crate::item::number::{Number, NumberError};
 use crate::item::value::{AttributeValue, Item, ItemError, MAX_ITEM_BYTES};
 
 /// Why an update cannot be applied. Nothing was stored. Correct the request, or read the item and
-/// decide anew.
+/// try again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UpdateError {
-    /// The place of a change does not exist: what it should be in is not there, or not a list or
-    /// map as the path has it. Set what it should be in first.
+    /// The parent of a changed path is missing, or is not the list or map that the path requires.
+    /// Create the parent first.
     #[error("The document path provided in the update expression is invalid for update")]
     InvalidPath,
-    /// A value should come from where there is none. Give a default with `if_not_exists`.
+    /// An operand refers to a missing attribute. Give a default with `if_not_exists`.
     #[error("The provided expression refers to an attribute that does not exist in the item")]
     AttributeMissing,
-    /// A number, list or set is needed and the item has something else there.
+    /// An operation needs a number, list or set, but the item has another type there.
     #[error("An operand in the update expression has an incorrect data type")]
     OperandType,
-    /// The same in the words that `AttributeUpdates` has for it.
+    /// Like `OperandType`, with the message for the legacy `AttributeUpdates`.
     #[error("Type mismatch for attribute to update")]
     TypeMismatch,
     /// A sum or difference is too large for a number, or needs more than 38 digits.
@@ -50,7 +49,7 @@ pub enum UpdateError {
     /// The item would break another limit.
     #[error("One or more parameter values were invalid: {reason}")]
     BadItem {
-        /// Which one.
+        /// The limit that was broken.
         reason: ItemError,
     },
     /// The update changes an attribute of the key. Put the item under another key instead.
@@ -62,7 +61,7 @@ pub enum UpdateError {
         /// The name of the attribute.
         attribute: String,
     },
-    /// The key of an index would have another type than the table says.
+    /// An index key would get a type other than the declared one.
     #[error("The update expression attempted to update the secondary index key to unsupported type")]
     IndexKeyType,
     /// The key of an index would be empty.
@@ -71,7 +70,7 @@ pub enum UpdateError {
          The AttributeValue for a key attribute cannot contain an empty {what} value."
     )]
     IndexKeyEmpty {
-        /// What it would be.
+        /// Either `string` or `binary`.
         what: &'static str,
     },
 }
@@ -101,8 +100,8 @@ impl Update {
         }
     }
 
-    /// The attributes that become what the update itself says, whatever the item is, with their
-    /// values.
+    /// Returns the top-level attributes that the update sets to a literal value, regardless of the
+    /// item.
     #[must_use]
     pub fn assigned(&self) -> Item {
         let assigned = self.sets.iter().filter_map(|(path, value)| match value {
@@ -116,7 +115,7 @@ impl Update {
         assigned.collect()
     }
 
-    /// The places of all changes.
+    /// Returns the paths of all changes.
     pub fn paths(&self) -> impl Iterator<Item = &DocumentPath> {
         let sets = self.sets.iter().map(|(path, _)| path);
         let adds = self.adds.iter().map(|(path, _)| path);
@@ -124,15 +123,15 @@ impl Update {
         sets.chain(&self.removes).chain(adds).chain(deletes)
     }
 
-    /// Applies the update to the item that is stored, if one is, or else to one of the key's
-    /// attributes alone. There is still no item when there was none and the update only takes away.
+    /// Applies the update to `old`, or to the key attributes alone if there is no item. Returns
+    /// `None` if there was no item and the update only removes.
     ///
-    /// Whether the key is changed is [`Update::check_keys`]'s question.
+    /// This does not check for changes of the key. [`Update::check_keys`] does.
     ///
     /// # Errors
     ///
-    /// [`UpdateError`] when a value or a place does not exist or is not of the type needed, and
-    /// when the new item breaks a limit.
+    /// [`UpdateError`] if an operand or a path is missing or has the wrong type, or if the new item
+    /// breaks a limit.
     pub fn apply(&self, old: Option<&Item>, key: &Item) -> Result<Option<Item>, UpdateError> {
         let base = old.unwrap_or(key);
         let changes = self.changes(base)?;
@@ -146,7 +145,7 @@ impl Update {
         Ok(Some(item))
     }
 
-    /// Only those that change: an item may be older than an index.
+    /// Checks only the index keys that change, because an item may be older than an index.
     fn check_index_keys(&self, base: &Item, item: &Item) -> Result<(), UpdateError> {
         for (name, kind) in &self.index_keys {
             let Some(value) = item.get(name).filter(|value| base.get(name) != Some(*value)) else { continue };
@@ -160,15 +159,14 @@ impl Update {
         Ok(())
     }
 
-    /// What is at the places of the changes: of the old item what `ReturnValues` UPDATED_OLD
-    /// returns, and of the new one UPDATED_NEW.
+    /// Returns the parts of `item` at the updated paths. For the old item this is `UPDATED_OLD` of
+    /// `ReturnValues`, and for the new item `UPDATED_NEW`.
     #[must_use]
     pub fn touched(&self, item: &Item) -> Item {
         self.paths().collect::<Tree>().pick(item)
     }
 
-    /// An update that only removes creates no item. One without any change, of `AttributeUpdates`,
-    /// does.
+    /// An update that only removes creates no item, but an empty `AttributeUpdates` does.
     fn only_takes_away(&self) -> bool {
         let takes_away = !self.removes.is_empty() || !self.deletes.is_empty();
         takes_away && self.sets.is_empty() && self.adds.is_empty()
@@ -248,7 +246,7 @@ fn number(value: &AttributeValue) -> Result<Number, UpdateError> {
 }
 
 impl Addend {
-    /// What is there and this. Where nothing is, it counts as zero or an empty set.
+    /// Adds this to the existing value. A missing value counts as zero or as an empty set.
     fn added_to(&self, found: Option<&AttributeValue>) -> Result<AttributeValue, UpdateError> {
         let Some(found) = found else {
             return Ok(self.clone().into());
@@ -272,8 +270,8 @@ impl Addend {
 }
 
 impl Members {
-    /// What becomes of the set that is there when these are taken from it: one without members
-    /// goes.
+    /// Returns the change that takes these members out of the existing set. A set that becomes
+    /// empty is removed.
     fn taken_from(&self, found: Option<&AttributeValue>) -> Result<Change, UpdateError> {
         let rest = match (self, found) {
             (_, None) => return Ok(Change::Keep),
@@ -296,25 +294,25 @@ fn difference<T: Ord + Clone>(found: &BTreeSet<T>, less: &BTreeSet<T>) -> BTreeS
 
 /// What happens to a value.
 enum Change {
-    /// Nothing. What it should be in must be there all the same.
+    /// No change. The parent of the path must still exist.
     Keep,
     Set(AttributeValue),
     Remove,
-    /// Something to values within it.
+    /// Changes to values inside this one.
     Within(BTreeMap<PathStep, Change>),
 }
 
-/// The changes of an update, each in its place.
+/// The changes of an update, as a tree of paths.
 #[derive(Default)]
 struct Changes {
     by_attribute: BTreeMap<String, Change>,
-    /// What all values that are set count for the size of the item.
+    /// The total size of the values that are set.
     set_bytes: usize,
 }
 
 impl Changes {
-    /// Sets a value, unless the item is too large with it: `SET a1 = l, a2 = l, …` would make a
-    /// thousand copies of a list before the item that they are for is measured.
+    /// Sets a value, and fails early if the values exceed the item size. Otherwise
+    /// `SET a1 = l, a2 = l, …` would make a thousand copies of a list before the item is measured.
     fn set(&mut self, path: &DocumentPath, value: AttributeValue) -> Result<(), UpdateError> {
         self.set_bytes = self.set_bytes.saturating_add(value.size());
         match self.set_bytes > MAX_ITEM_BYTES {
@@ -323,7 +321,7 @@ impl Changes {
         }
     }
 
-    /// Puts a change in its place. Two changes of one value, or of one within another, have none.
+    /// Inserts a change into the tree. Fails if its path overlaps that of another change.
     fn place(&mut self, path: &DocumentPath, change: Change) -> Result<(), UpdateError> {
         let Some((last, way)) = path.steps().split_last() else {
             return match self.by_attribute.insert(path.root().to_owned(), change) {
@@ -368,7 +366,7 @@ impl Change {
     }
 }
 
-/// Applies changes within a value, which must be a list or map as their steps have it.
+/// Applies changes inside a value, which must be the list or map that their steps require.
 fn apply_within(value: &mut AttributeValue, changes: BTreeMap<PathStep, Change>) -> Result<(), UpdateError> {
     match value {
         AttributeValue::M(entries) => apply_to_map(entries, changes),
@@ -409,7 +407,7 @@ fn apply_to_list(values: &mut Vec<AttributeValue>, changes: BTreeMap<PathStep, C
         match (change, values.get_mut(at)) {
             (Change::Keep, _) | (Change::Remove, None) => {}
             (Change::Set(value), Some(found)) => *found = value,
-            // The indexes come in their order.
+            // The changes are sorted by index, so elements are appended in order.
             (Change::Set(value), None) => appended.push(value),
             (Change::Remove, Some(_)) => {
                 removed.insert(at);
@@ -425,7 +423,7 @@ fn apply_to_list(values: &mut Vec<AttributeValue>, changes: BTreeMap<PathStep, C
 }
 
 impl UpdateError {
-    /// DynamoDB has the same words for a sum that is too large and for one that is too precise.
+    /// DynamoDB uses the same message for a sum that is too large and for one that is too precise.
     fn of_number(error: NumberError) -> Self {
         match error {
             NumberError::Underflow => Self::NumberUnderflow,
@@ -442,7 +440,7 @@ impl UpdateError {
     }
 }
 
-/// What updates make of items: by tables, and against a model that changes JSON one action at a
+/// Tests updates with tables of examples, and against a model that changes JSON one action at a
 /// time.
 #[cfg(test)]
 mod tests {
@@ -484,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn each_section_does_what_it_does() {
+    fn each_section_changes_the_item_as_expected() {
         let v = json!({"v": {"N": "7"}, "w": {"N": "8"}});
         let one = json!({"v": {"N": "1"}});
         let table = [
@@ -587,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_have_their_words() {
+    fn errors_have_dynamodbs_messages() {
         let path = "The document path provided in the update expression is invalid for update";
         let missing = "The provided expression refers to an attribute that does not exist in the item";
         let kind = "An operand in the update expression has an incorrect data type";
@@ -638,7 +636,7 @@ mod tests {
         assert_eq!(error.to_string(), "Item size to update has exceeded the maximum allowed size");
         let copies = (0..300).map(|at| format!("b{at} = a")).collect::<Vec<_>>().join(", ");
         let large = json!({"a": {"S": "x".repeat(300_000)}});
-        // The copies stop before what comes after them is looked at.
+        // The size limit is hit before the missing attribute `gone` is evaluated.
         assert_eq!(apply(&format!("SET {copies}, c = gone"), &json!({}), &large), Err(UpdateError::ItemTooLarge));
         let deep = (0..30).fold(json!({"L": []}), |value, _| json!({"L": [value]}));
         assert!(apply("SET a = :v", &json!({"v": deep}), &json!({})).is_ok());
@@ -662,7 +660,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_touched_is_returned_and_no_more() {
+    fn touched_returns_only_the_updated_paths() {
         let old = json!({"a": {"M": {"b": {"S": "dog"}, "c": numbers(&[1, 2, 3])}}, "d": {"S": "cat"}});
         let one = json!({"v": {"N": "7"}});
         let c = |list: &[i64]| json!({"a": {"M": {"c": numbers(list)}}});
@@ -673,7 +671,8 @@ mod tests {
             ("REMOVE a.c[1], a.c[3]", json!({}), c(&[2]), c(&[3])),
             ("REMOVE d", json!({}), json!({"d": {"S": "cat"}}), json!({})),
             ("SET a.x = :v", one.clone(), json!({}), json!({"a": {"M": {"x": {"N": "7"}}}})),
-            // As in DynamoDB: the new element is not where the path has it.
+            // As in DynamoDB, nothing is returned, because the appended element is not at index
+            // 100.
             ("SET a.c[100] = :v", one, json!({}), json!({})),
         ];
         for (text, values, before, after) in table {
@@ -702,17 +701,18 @@ mod tests {
         assert_eq!(update("SET a = b", &json!({})).check_keys(["b"]), Ok(()));
     }
 
-    /// Stands in a list for an element that was removed.
+    /// Marks a removed element in a list.
     const GONE: &str = "gone";
 
     struct Model {
         new: Value,
-        /// Elements beyond the end of their list: the way to it, the index and the value.
+        /// Elements set beyond the end of a list, each with the list's path, the index and the
+        /// value.
         beyond: Vec<(DocumentPath, u32, Value)>,
     }
 
     impl Model {
-        /// Changes one place. Nothing moves until all is done, so that indexes keep their meaning.
+        /// Changes one path. Elements move only in `finish`, so that indexes keep their meaning.
         fn change(&mut self, path: &DocumentPath, value: Option<Value>) -> Option<()> {
             let Some((last, way)) = path.steps().split_last() else {
                 let item = self.new.as_object_mut()?;
@@ -824,7 +824,7 @@ mod tests {
         (kind.clone(), members.as_array().unwrap().clone())
     }
 
-    /// The new item, or nothing where the update is refused.
+    /// Returns the new item, or `None` if the update is refused.
     fn model(update: &Update, old: &Value) -> Option<Value> {
         let mut model = Model { new: old.clone(), beyond: vec![] };
         for (path, value) in &update.sets {
@@ -852,7 +852,7 @@ mod tests {
             let found = find(path, old);
             let (kind, less) = set_of(members);
             let rest: Vec<_> = set(found.clone(), &kind)?.into_iter().filter(|member| !less.contains(member)).collect();
-            // Also where there is nothing to take from, there must be what it would be in.
+            // The parent must exist even if the set does not.
             let rest = if rest.is_empty() { None } else { Some(json!({kind: rest})) };
             model.change(path, rest)?;
         }
@@ -873,7 +873,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_assigned_is_there_whatever_the_item_was(update in arbitrary::update(), old in arbitrary::item()) {
+        fn assigned_values_do_not_depend_on_the_old_item(update in arbitrary::update(), old in arbitrary::item()) {
             if let Ok(Some(new)) = update.apply(Some(&old), &Item::new()) {
                 for (name, value) in &update.assigned() {
                     prop_assert_eq!(new.get(name), Some(value), "{}", update);
@@ -890,7 +890,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_indexes_become_only_what_they_can_be() {
+    fn changed_index_keys_must_be_valid() {
         let (empty, text, number) = (json!({"S": ""}), json!({"S": "x"}), json!({"N": "1"}));
         let changed = |update_text: &str, value: &Value, old: &Value| {
             let mut update = update(update_text, &json!({ "v": value }));

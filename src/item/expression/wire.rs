@@ -1,12 +1,11 @@
-//! Conditions as they travel between nodes: a list without nesting, each part after those that it
-//! is made of.
+//! Serializes conditions as a flat list in postfix order.
 //!
 //! ```text
 //!   NOT a = b AND c < d     [Test a = b, Not, Test c < d, All 2]
 //! ```
 //!
-//! Reading keeps a stack of its own, and refuses what is nested deeper than a condition may be. So
-//! no message can exhaust the stack of the thread that reads it.
+//! Deserialization uses an explicit stack and refuses excessive nesting. So no message can exhaust
+//! the stack of the thread that reads it.
 
 use std::borrow::Cow;
 
@@ -18,15 +17,15 @@ use super::ast::{Condition, MAX_CONDITION_DEPTH, Test};
 #[expect(clippy::large_enum_variant, reason = "half of the parts are tests, and none lives longer than the message")]
 enum Part<'a> {
     Test(Cow<'a, Test>),
-    /// Of the condition before.
+    /// Negates the previous condition.
     Not,
-    /// Of so many conditions before.
+    /// Joins this many previous conditions with AND.
     All(u32),
-    /// Of so many conditions before.
+    /// Joins this many previous conditions with OR.
     Any(u32),
 }
 
-/// Why parts are not those of a condition. Another program wrote them, or they were damaged.
+/// Why a list of parts does not form a condition. It is damaged, or another program wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum PartsError {
     #[error("a condition is nested deeper than {MAX_CONDITION_DEPTH} levels")]
@@ -57,10 +56,10 @@ fn flatten<'a>(condition: &'a Condition, parts: &mut Vec<Part<'a>>) {
 }
 
 /// A condition and how deeply it is nested.
-type Sized = (Condition, usize);
+type ConditionWithDepth = (Condition, usize);
 
 fn assemble(parts: Vec<Part<'_>>) -> Result<Condition, PartsError> {
-    let mut stack: Vec<Sized> = Vec::new();
+    let mut stack: Vec<ConditionWithDepth> = Vec::new();
     for part in parts {
         let (condition, depth) = match part {
             Part::Test(test) => (Condition::from(test.into_owned()), 1),
@@ -82,7 +81,7 @@ fn assemble(parts: Vec<Part<'_>>) -> Result<Condition, PartsError> {
     }
 }
 
-fn take(stack: &mut Vec<Sized>, count: u32, join: fn(Vec<Condition>) -> Condition) -> Result<Sized, PartsError> {
+fn take(stack: &mut Vec<ConditionWithDepth>, count: u32, join: fn(Vec<Condition>) -> Condition) -> Result<ConditionWithDepth, PartsError> {
     let first = usize::try_from(count).ok().and_then(|count| stack.len().checked_sub(count));
     let taken = stack.split_off(first.ok_or(PartsError::Missing)?);
     let depth = taken.iter().map(|(_, depth)| *depth).max().unwrap_or_default() + 1;

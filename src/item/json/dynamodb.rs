@@ -1,4 +1,5 @@
-//! DynamoDB JSON: each value an object that names its type. The dialect is described in `json.rs`.
+//! DynamoDB JSON, in which each value is an object that names its type. The parent module describes
+//! the dialect.
 
 use serde_json::{Map, Value};
 
@@ -10,7 +11,7 @@ use crate::item::value::{AttributeValue, Item};
 ///
 /// # Errors
 ///
-/// [`JsonError`] with the path of the first thing that is not as it should be.
+/// [`JsonError`] with the path of the first invalid value.
 pub fn item_from_dynamodb_json(json: &Value) -> Result<Item, JsonError> {
     parts::entries(parts::object(json, &Path::ITEM)?, &Path::ITEM, read)
 }
@@ -25,7 +26,7 @@ pub fn item_to_dynamodb_json(item: &Item) -> Value {
 ///
 /// # Errors
 ///
-/// [`JsonError`] with the path of the first thing that is not as it should be.
+/// [`JsonError`] with the path of the first invalid value.
 pub fn value_from_dynamodb_json(json: &Value) -> Result<AttributeValue, JsonError> {
     read(json, &Path::VALUE)
 }

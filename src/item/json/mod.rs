@@ -14,17 +14,17 @@
 //!   M {$binary…}  {"$map": {"$binary": …}}       {"M": {"$binary": …}}
 //! ```
 //!
-//! Plain JSON is for people and files. An object whose only name is one of the five tags is never a
-//! map, and a map that would look so is wrapped in `$map`; a `$map` around any other map is
-//! refused, so that each item has one document and each document one item. What may differ in a
-//! document that comes back are spellings of one value: `1.0` returns as `1`, sets return in order.
-//! An item itself is always a map of attributes, where tags mean nothing.
+//! Plain JSON is for people and files. An object whose only member is one of the five tags is never
+//! a map. A map that would look like that is wrapped in `$map`, and `$map` around any other map is
+//! refused. So items and documents correspond one to one, except for spelling: `1.0` comes back as
+//! `1`, and sets come back sorted. The top level of an item is always a map of attributes, so tags
+//! have no meaning there.
 //!
-//! DynamoDB's dialect is that of its API (API reference, `AttributeValue`) and as strict.
+//! DynamoDB's dialect follows its API (API reference, `AttributeValue`) and is equally strict.
 //!
-//! Numbers are read from their text and written from their digits, never through a float. Base64
-//! has the standard alphabet and is padded. One limit is not ours: `serde_json` itself takes an
-//! object whose only name is `$serde_json::private::Number` for a number when it reads text.
+//! Numbers are converted as decimal text, never through a float. Base64 uses the standard alphabet
+//! with padding. One limitation comes from `serde_json`, which parses an object whose only member
+//! is `$serde_json::private::Number` as a number.
 
 mod dynamodb;
 mod error;

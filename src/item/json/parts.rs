@@ -1,5 +1,4 @@
-//! The parts of a document that both dialects have, each taken from JSON with its path, or given as
-//! JSON.
+//! Conversions that both JSON dialects share. Each reader takes the path to report in errors.
 
 use std::collections::BTreeSet;
 
@@ -29,18 +28,18 @@ pub(super) fn text(json: &Value, path: &Path<'_>) -> Result<String, JsonError> {
     borrowed_text(json, path).map(str::to_owned)
 }
 
-/// Bytes in base64.
+/// Reads bytes in base64.
 pub(super) fn bytes(json: &Value, path: &Path<'_>) -> Result<Bytes, JsonError> {
     let decoded = STANDARD.decode(borrowed_text(json, path)?);
     decoded.map(Bytes::from).map_err(|_| JsonError::BadBase64 { path: path.to_string() })
 }
 
-/// A number in a string, as DynamoDB's dialect has it.
+/// Reads a number in a string, as DynamoDB's dialect writes it.
 pub(super) fn number_in_string(json: &Value, path: &Path<'_>) -> Result<Number, JsonError> {
     parse_number(borrowed_text(json, path)?, path)
 }
 
-/// A number as JSON has it. `serde_json` keeps its text, with which nothing is lost.
+/// Reads a JSON number. No precision is lost, because `serde_json` keeps the number's text.
 pub(super) fn number(json: &Value, path: &Path<'_>) -> Result<Number, JsonError> {
     match json {
         Value::Number(number) => parse_number(number.as_str(), path),
@@ -48,7 +47,7 @@ pub(super) fn number(json: &Value, path: &Path<'_>) -> Result<Number, JsonError>
     }
 }
 
-/// A set: an array of different members, at least one.
+/// Reads a set from a non-empty array of distinct members.
 pub(super) fn set<T: Ord>(
     json: &Value,
     path: &Path<'_>,
@@ -84,8 +83,8 @@ pub(super) fn entries<C: FromIterator<(String, AttributeValue)>>(
     object.iter().map(|(name, json)| Ok((name.clone(), read(json, &path.name(name))?))).collect()
 }
 
-/// Refuses a value below the deepest level. Each dialect asks this of each value before it looks
-/// inside, so that a document of any depth is walked no deeper than that.
+/// Refuses a value that is nested too deeply. Both dialects call this before they descend into a
+/// value, which bounds the recursion for any document.
 pub(super) fn check_level(path: &Path<'_>) -> Result<(), JsonError> {
     match path.level() {
         level if level > MAX_DEPTH => Err(JsonError::TooDeep { path: path.to_string() }),

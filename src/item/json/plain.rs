@@ -1,5 +1,5 @@
-//! Plain JSON: natural where JSON has the type, tagged where it has not. The dialect is described
-//! in `json.rs`.
+//! Plain JSON, which uses native JSON types where they exist and tags for the others. The parent
+//! module describes the dialect.
 
 use serde_json::{Map, Value};
 
@@ -18,7 +18,7 @@ const MAP: &str = "$map";
 ///
 /// # Errors
 ///
-/// [`JsonError`] with the path of the first thing that is not as it should be.
+/// [`JsonError`] with the path of the first invalid value.
 pub fn item_from_json(json: &Value) -> Result<Item, JsonError> {
     parts::entries(parts::object(json, &Path::ITEM)?, &Path::ITEM, read)
 }
@@ -33,7 +33,7 @@ pub fn item_to_json(item: &Item) -> Value {
 ///
 /// # Errors
 ///
-/// [`JsonError`] with the path of the first thing that is not as it should be.
+/// [`JsonError`] with the path of the first invalid value.
 pub fn value_from_json(json: &Value) -> Result<AttributeValue, JsonError> {
     read(json, &Path::VALUE)
 }
@@ -68,7 +68,7 @@ fn read(json: &Value, path: &Path<'_>) -> Result<AttributeValue, JsonError> {
     }
 }
 
-/// Reads an object: a tag when its only name is one, otherwise a map.
+/// Reads an object as a tagged value if its only member is a tag, and otherwise as a map.
 fn read_object(object: &Map<String, Value>, path: &Path<'_>) -> Result<AttributeValue, JsonError> {
     let mut names = object.iter();
     let (Some((name, content)), None) = (names.next(), names.next()) else {

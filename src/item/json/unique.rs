@@ -1,14 +1,13 @@
-//! JSON text whose objects name each member once.
+//! A JSON parser that refuses duplicate member names.
 //!
-//! `serde_json` keeps the last of two members with one name and says nothing of the other, which
-//! would be lost.
+//! `serde_json` silently keeps only the last of two members with the same name, which loses data.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// The name under which `serde_json` hands over a number of which it keeps the text.
+/// The member name under which `serde_json` passes the text of a number to a visitor.
 const NUMBER: &str = "$serde_json::private::Number";
 
 /// A JSON value, read from text in which no object has two members with one name.

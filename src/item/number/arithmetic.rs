@@ -1,5 +1,4 @@
-//! Sums and differences, exact or refused: what `ADD` and `SET a = a + :b` of an update expression
-//! need.
+//! Exact addition and subtraction, for `ADD` and `SET a = a + :b` in update expressions.
 //!
 //! Both operands are brought to the smaller exponent of the two and added as integers. A result
 //! that 38 digits cannot hold is refused and not rounded, as in DynamoDB.
@@ -20,8 +19,8 @@ impl Number {
         let exponent = self.exponent.min(other.exponent);
         let span = self.magnitude().max(other.magnitude()) - i64::from(exponent) + 1;
         let too_precise = NumberError::TooPrecise { digits: span.unsigned_abs() };
-        // An operand of more than 39 digits at that exponent is so much larger than the other that
-        // the sum, which ends in a digit of the other, has more than 38 too.
+        // If an operand has more than 39 digits at that exponent, it is far larger than the other.
+        // The sum ends in a digit of the smaller operand, so it has more than 38 digits too.
         let ours = self.digits_at(exponent).ok_or(too_precise)?;
         let theirs = other.digits_at(exponent).ok_or(too_precise)?;
         let (sum, negative) = match self.is_negative() == other.is_negative() {
@@ -42,15 +41,15 @@ impl Number {
         self.checked_add(&negated)
     }
 
-    /// The magnitude as an integer in units of a smaller or equal power of ten, if 128 bits hold
-    /// it.
+    /// Returns the absolute value in units of `10^exponent`, if it fits in 128 bits. `exponent`
+    /// must not exceed the number's own.
     fn digits_at(&self, exponent: i16) -> Option<u128> {
         let shift = u32::try_from(self.exponent - exponent).ok()?;
         10_u128.checked_pow(shift)?.checked_mul(self.coefficient.unsigned_abs())
     }
 
-    /// Makes a number of a sum in units of a power of ten. A sum of 39 digits fits if it ends in a
-    /// zero.
+    /// Builds a number from a sum in units of `10^exponent`. A sum of 39 digits fits if it ends in
+    /// a zero.
     fn from_sum(mut sum: u128, negative: bool, exponent: i16) -> Result<Self, NumberError> {
         let mut exponent = i64::from(exponent);
         while sum >= 10_u128.pow(MAX_DIGITS) {
@@ -60,7 +59,7 @@ impl Number {
             sum /= 10;
             exponent += 1;
         }
-        // Below 10^38 by now, which an i128 holds.
+        // The sum is now below 10^38, so it fits in an `i128`.
         let coefficient = i128::try_from(sum).map_err(|_| NumberError::Overflow)?;
         Self::from_parts(if negative { -coefficient } else { coefficient }, exponent)
     }
@@ -111,7 +110,7 @@ mod tests {
         }
 
         #[test]
-        fn what_was_added_can_be_taken_away(a in arbitrary::number(), b in arbitrary::number()) {
+        fn subtraction_undoes_addition(a in arbitrary::number(), b in arbitrary::number()) {
             prop_assert_eq!(a.checked_add(&b), b.checked_add(&a));
             if let Ok(sum) = a.checked_add(&b) {
                 prop_assert_eq!(sum.checked_sub(&b), Ok(a));

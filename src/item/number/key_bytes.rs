@@ -1,4 +1,4 @@
-//! Numbers as bytes that sort like the numbers.
+//! An order-preserving encoding of numbers.
 //!
 //! ```text
 //!   zero       0x80
@@ -10,11 +10,11 @@
 //!              is the last
 //! ```
 //!
-//! The pairs hold `d.ddd…` without its dot, the last one filled with a zero. A number that ends
-//! where another goes on is less than it, and so is its last byte, by the lowest bit. That bit also
-//! says where the number ends, so more bytes may follow. A number takes 2 bytes and one for each
-//! two digits: 3 to 21, and zero 1. The scheme is that of SQLite4's key encoding, with the
-//! magnitude fitted to DynamoDB's range.
+//! The pairs hold the digits of `d.ddd…`, and the last pair is padded with a zero. The lowest bit
+//! of a pair's byte says whether another pair follows. That makes a number sort before a longer one
+//! with the same leading digits, and it makes the encoding self-delimiting. Zero takes 1 byte. Any
+//! other number takes 2 bytes plus one for each pair, so 3 to 21. The scheme is SQLite4's key
+//! encoding, with the magnitude fitted to DynamoDB's range.
 
 use super::{MAX_DIGITS, MIN_MAGNITUDE, Number};
 
@@ -25,24 +25,24 @@ const POSITIVE: u8 = 0xC0;
 /// How many pairs 38 digits make.
 const MAX_PAIRS: u32 = MAX_DIGITS / 2;
 
-/// Why bytes do not begin with an encoded number. They were cut, damaged, or written by something
-/// else.
+/// Why bytes do not begin with an encoded number. They are truncated, damaged, or from another
+/// source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NumberBytesError {
     /// The bytes end before the number does.
     #[error("the bytes end within a number")]
     Truncated,
-    /// The bytes have a form that encoding never yields.
+    /// The bytes have a form that the encoder cannot produce.
     #[error("byte {byte:#04x} cannot stand in an encoded number here")]
     Invalid {
-        /// The byte that cannot stand where it was found.
+        /// The first invalid byte.
         byte: u8,
     },
 }
 
 impl Number {
-    /// Appends bytes of which the lexicographic order is the numeric order of the numbers, and
-    /// which end themselves, so that others may follow: 1 byte for zero, else 3 to 21.
+    /// Appends a self-delimiting encoding whose byte order equals the numeric order. It takes 1
+    /// byte for zero, and otherwise 3 to 21.
     pub fn to_key_bytes(&self, out: &mut Vec<u8>) {
         let (lead, mask) = match self.coefficient.signum() {
             0 => return out.push(ZERO),
@@ -87,14 +87,14 @@ impl Number {
     }
 }
 
-/// Reads pairs up to the last one: their digits as one integer, how many pairs, and the bytes that
-/// follow.
+/// Reads all pairs of a number. Returns their digits as one integer, the number of pairs, and the
+/// remaining bytes.
 fn read_pairs(bytes: &[u8], mask: u8) -> Result<(i128, i64, &[u8]), NumberBytesError> {
     let (mut digits, mut pair_count) = (0_i128, 0_i64);
     for (at, byte) in bytes.iter().enumerate().take(MAX_PAIRS as usize) {
         let (pair, is_last) = ((byte ^ mask) / 2, (byte ^ mask).is_multiple_of(2));
-        // One form for each number: the first digit is not zero, and neither are both of the last
-        // pair.
+        // The encoding is canonical only if the first digit is not zero and the last pair is not
+        // 00.
         let least = if at == 0 { 10 } else { u8::from(is_last) };
         if pair > 99 || pair < least {
             return Err(NumberBytesError::Invalid { byte: *byte });

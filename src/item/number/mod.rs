@@ -10,8 +10,8 @@
 //! same bytes, and `-0` is `0`. Nothing here passes through a float.
 //!
 //! Range and precision are those of the `N` type in the DynamoDB developer guide, "Supported data
-//! types and naming rules". Reading text is in `number/parse.rs`, sums are in
-//! `number/arithmetic.rs`, the bytes that sort in `number/key_bytes.rs`.
+//! types and naming rules". Parsing is in `parse.rs`, addition in `arithmetic.rs`, and the
+//! order-preserving encoding in `key_bytes.rs`.
 
 mod arithmetic;
 mod key_bytes;
@@ -22,7 +22,7 @@ use std::fmt;
 
 pub use key_bytes::NumberBytesError;
 
-/// The most significant digits that a number may have.
+/// The maximum number of significant digits in a number.
 pub const MAX_DIGITS: u32 = 38;
 
 /// The power of ten of the first digit of the smallest magnitude, 1E-130.
@@ -31,14 +31,14 @@ const MIN_MAGNITUDE: i64 = -130;
 /// The power of ten of the first digit of the largest magnitude, 9.99…E+125 (38 nines).
 const MAX_MAGNITUDE: i64 = 125;
 
-/// A decimal number as DynamoDB's `N` type has it: zero, or a magnitude from 1E-130 to 9.99…E+125
-/// (38 nines) of either sign, with up to 38 significant digits.
+/// A number of DynamoDB's `N` type. It is zero, or has a magnitude from 1E-130 to 9.99…E+125 (38
+/// nines) of either sign, with up to 38 significant digits.
 ///
 /// The order is numeric. The printed form is plain decimal notation without needless zeros, at any
 /// exponent (`1E+20` prints as `100000000000000000000`), which is how DynamoDB returns numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Number {
-    /// Below 10^38 in magnitude, which an `i128` holds; zero, or not divisible by ten.
+    /// Less than 10^38 in magnitude. It is either zero or not divisible by ten.
     coefficient: i128,
     /// 0 when the coefficient is zero; otherwise -167..=125.
     exponent: i16,
@@ -96,7 +96,7 @@ impl Number {
         }
     }
 
-    /// The digits before the dot and behind it, from the first to the last that is not zero.
+    /// Returns how many significant digits lie before the decimal point, and how many after it.
     pub(super) fn digits_around_the_dot(&self) -> (u32, u32) {
         let digits = self.significant_digits();
         match u32::from(self.exponent.min(0).unsigned_abs()) {
@@ -105,7 +105,7 @@ impl Number {
         }
     }
 
-    /// Makes a number of a coefficient of at most 38 digits, moving zeros at its right end to the
+    /// Builds a number from a coefficient of at most 38 digits. Trailing zeros move into the
     /// exponent.
     fn from_parts(mut coefficient: i128, mut exponent: i64) -> Result<Self, NumberError> {
         if coefficient == 0 {
@@ -129,14 +129,14 @@ impl Number {
 
 impl From<i64> for Number {
     fn from(integer: i64) -> Self {
-        // Nineteen digits are within both limits, so the zero is never used.
+        // Nineteen digits are within both limits, so the fallback is never used.
         Self::from_parts(i128::from(integer), 0).unwrap_or(Self::ZERO)
     }
 }
 
 impl From<u64> for Number {
     fn from(integer: u64) -> Self {
-        // Twenty digits are within both limits, so the zero is never used.
+        // Twenty digits are within both limits, so the fallback is never used.
         Self::from_parts(i128::from(integer), 0).unwrap_or(Self::ZERO)
     }
 }

@@ -12,9 +12,9 @@ use super::{MAX_DIGITS, MAX_MAGNITUDE, MIN_MAGNITUDE, Number, NumberError};
 impl FromStr for Number {
     type Err = NumberError;
 
-    /// Reads an optional sign, digits with an optional dot among, before or after them, and an
-    /// optional exponent. Zeros at either end count neither as digits nor as precision. The
-    /// exponent of zero must be one that another number could have.
+    /// Parses an optional sign, digits with an optional dot, and an optional exponent. Leading and
+    /// trailing zeros do not count toward the precision. The exponent must be in range even if the
+    /// number is zero.
     fn from_str(text: &str) -> Result<Self, NumberError> {
         let (negative, unsigned) = match text.as_bytes() {
             [b'-', rest @ ..] => (true, rest),
@@ -42,8 +42,9 @@ impl FromStr for Number {
     }
 }
 
-/// Reads what follows the `e`. One that no number has is held at a bound that is far outside their
-/// range and still far inside that of `i64`; what an `i64` cannot hold is no exponent.
+/// Parses the text after the `e`. A huge exponent is clamped to a bound that is far out of range
+/// for a number but cannot overflow an `i64`. An exponent that does not fit in an `i64` is
+/// malformed.
 fn parse_exponent(text: &[u8]) -> Result<i64, NumberError> {
     const BOUND: i64 = i64::MAX / 4;
     let (sign, digits) = match text {
@@ -59,14 +60,14 @@ fn parse_exponent(text: &[u8]) -> Result<i64, NumberError> {
     Ok(sign * value.min(BOUND))
 }
 
-/// What stands before the `e`, as an integer without zeros at its ends.
+/// The part before the `e`, as an integer without leading or trailing zeros.
 #[derive(Default)]
 struct Mantissa {
     /// The first 38 significant digits.
     kept: i128,
     /// The power of ten of the last digit kept.
     exponent: i64,
-    /// Significant digits in the text, also those not kept.
+    /// The number of significant digits in the text, including those not kept.
     digits: u64,
 }
 
@@ -81,7 +82,7 @@ impl Mantissa {
                     continue;
                 }
                 b'0' if mantissa.digits == 0 => {}
-                // A zero becomes a digit only when another digit follows it.
+                // A zero is significant only if a non-zero digit follows it.
                 b'0' => pending_zeros += 1,
                 b'1'..=b'9' => {
                     (0..pending_zeros).for_each(|_| mantissa.push(0));

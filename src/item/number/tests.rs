@@ -78,8 +78,8 @@ fn refuses_what_is_not_a_number_or_does_not_fit() {
         ("0e126", NumberError::Overflow),
         ("0e-131", NumberError::Underflow),
         (&format!("{digits}e200"), NumberError::Overflow),
-        // Forty digits, the last of them a zero: the digits not kept count for the range all the
-        // same.
+        // There are forty digits, and the last is a zero. Dropped digits still count toward the
+        // range.
         (&format!("{digits}e86"), NumberError::TooPrecise { digits: 39 }),
         (&format!("{digits}e87"), NumberError::Overflow),
         ("9.99e-131", NumberError::Underflow),
@@ -123,8 +123,8 @@ fn key_bytes_refuse_second_forms_of_a_number() {
     }
 }
 
-/// The value as `coefficient × 10^-170` in decimal text with a fixed width: an order that does not
-/// rest on the code under test.
+/// Prints the value in units of `10^-170` with a fixed width. This gives an order that does not
+/// depend on the code under test.
 fn fixed_width(coefficient: u128, exponent: i32) -> String {
     let zeros = usize::try_from(exponent + 170).unwrap();
     format!("{:0>340}", format!("{coefficient}{}", "0".repeat(zeros)))
@@ -162,7 +162,7 @@ proptest! {
         let (sign, digits) = printed.strip_prefix('-').map_or(("", printed.as_str()), |digits| ("-", digits));
         let dotted = if digits.contains('.') { digits.to_owned() } else { format!("{digits}.") };
         let padded = format!("{sign}{0}{dotted}{0}", "0".repeat(zeros));
-        // The exponent of zero counts.
+        // Even for zero, the exponent must be in range.
         let shift = if number == Number::ZERO { shift % 100 } else { shift };
         let spelled = [padded, shifted(sign, digits, shift)];
         let hash = RandomState::new();
@@ -179,7 +179,7 @@ proptest! {
     }
 
     #[test]
-    fn key_bytes_round_trip_and_end_themselves(number in arbitrary::number(), tail in any::<Vec<u8>>()) {
+    fn key_bytes_round_trip_and_are_self_delimiting(number in arbitrary::number(), tail in any::<Vec<u8>>()) {
         let bytes = [key_bytes(number), tail.clone()].concat();
         prop_assert_eq!(Number::from_key_bytes(&bytes), Ok((number, tail.as_slice())));
         let own = &bytes[..bytes.len() - tail.len()];
@@ -203,8 +203,7 @@ proptest! {
     }
 }
 
-/// The digits with their dot moved out of sight: an integer and an exponent, the integer `shift`
-/// zeros longer.
+/// Respells a number as an integer with `shift` extra zeros and a matching exponent.
 fn shifted(sign: &str, digits: &str, shift: i32) -> String {
     let decimals = digits.split_once('.').map_or(0, |(_, fraction)| fraction.len());
     let zeros = usize::try_from(shift.abs()).unwrap();

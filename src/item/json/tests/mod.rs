@@ -1,4 +1,4 @@
-//! Both dialects, both ways: nothing is lost.
+//! Round trips through both dialects lose nothing.
 
 mod refusals;
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::item::arbitrary;
 
-/// One value in each dialect.
+/// Pairs of the same value in plain JSON and in DynamoDB JSON.
 fn table() -> Vec<(Value, Value)> {
     vec![
         (json!("x"), json!({"S": "x"})),
@@ -64,14 +64,14 @@ fn numbers_keep_all_their_digits() {
     assert_eq!(printed, format!("[{}]", plain.replace("SMALLEST", &smallest)));
 }
 
-/// Through text and back, as a file or a connection carries it.
+/// Prints the JSON and parses it again, as a file or a connection would.
 fn through_text(json: &Value) -> Value {
     serde_json::from_str(&json.to_string()).unwrap()
 }
 
 const SET_TAGS: [&str; 3] = ["$stringSet", "$numberSet", "$binarySet"];
 
-/// Any JSON, of which much looks like tags and some has none of their meanings.
+/// Any JSON. Much of it looks like tags, and some of those have invalid content.
 fn plain_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -93,7 +93,7 @@ fn plain_json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// The document with what stands under the tags of sets in order, as sets come back.
+/// Sorts the members of all sets, as a round trip does.
 fn with_sets_in_order(json: &Value) -> Value {
     match json {
         Value::Array(values) => values.iter().map(with_sets_in_order).collect(),

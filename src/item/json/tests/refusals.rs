@@ -1,4 +1,4 @@
-//! What both dialects refuse, each with its path.
+//! Documents that the dialects refuse, and the paths in the errors.
 
 use serde_json::{Value, json};
 
@@ -99,7 +99,8 @@ fn dynamodb_refusals_name_the_path() {
     ]);
 }
 
-/// Unlike `json!`, it does not walk the value, which may be too deep for the stack.
+/// Builds an object with one member. Unlike `json!`, it does not walk the value, which may be too
+/// deep for the stack.
 fn member(name: &str, value: Value) -> Value {
     Value::from_iter([(name, value)])
 }
@@ -115,8 +116,7 @@ fn both_dialects_read_32_levels_and_no_more() {
     assert_eq!(item_from_json(&plain(31)).unwrap().validate(), Ok(()));
     assert_eq!(item_from_json(&tagged(31)).unwrap().validate(), Ok(()));
     assert_eq!(item_from_dynamodb_json(&dynamodb(31)).unwrap().validate(), Ok(()));
-    // Far deeper, so that a walk that went on would overflow the stack, but not so far that
-    // dropping it does.
+    // 1000 levels would overflow the stack in an unbounded walk, but can still be dropped safely.
     for wraps in [32, 1000] {
         assert_eq!(item_from_json(&plain(wraps)), too_deep("[0]"));
         assert_eq!(item_from_json(&tagged(wraps)), too_deep(".$map.$map"));
