@@ -1,4 +1,4 @@
-//! The keys that requests of the DynamoDB API are signed with, and the file that holds them.
+//! The access keys that sign requests of the DynamoDB API, and the file that holds them.
 //!
 //! ```text
 //!   # a comment
@@ -13,18 +13,18 @@ use thiserror::Error;
 
 use super::secret::{SecretError, read_private};
 
-/// More than this is some other file.
+/// A larger file is assumed not to be a key file.
 const FILE_MAX_BYTES: usize = 1 << 20;
 
-/// Fewer bytes can be guessed.
+/// A shorter secret could be guessed.
 const SECRET_MIN_BYTES: usize = 16;
 
-/// A key. `Debug` does not show its secret.
+/// An access key. `Debug` does not show its secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessKeyPair {
-    /// What requests name.
+    /// The access key id, which each request names.
     pub id: String,
-    /// What they are signed with.
+    /// The secret that signs requests.
     pub secret: String,
 }
 
@@ -37,16 +37,16 @@ impl fmt::Debug for AccessKeyPair {
 /// Why a file of access keys cannot be used. No secret is ever shown.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AccessKeysError {
-    /// The file is not there, or others can read it.
+    /// The file cannot be read, or other users can read it.
     #[error(transparent)]
     File(#[from] SecretError),
-    /// It is not text, or too long.
+    /// The file is not UTF-8, or is too long.
     #[error("is not a text of at most {FILE_MAX_BYTES} bytes")]
     NotText,
     /// A line is not a key.
     #[error("line {line} must be an id and a secret of at least {SECRET_MIN_BYTES} bytes with a blank between them")]
     Line {
-        /// Which, from 1.
+        /// The number of the line, from 1.
         line: usize,
     },
     /// A line is not the key of a bucket.
@@ -55,22 +55,18 @@ pub enum AccessKeysError {
         /// The number of the line, from 1.
         line: usize,
     },
-    /// An id is there twice.
+    /// An id appears twice.
     #[error("line {line} has the id of a line before it")]
     Twice {
-        /// Which, from 1.
+        /// The number of the line, from 1.
         line: usize,
     },
-    /// There is none.
+    /// The file has no key.
     #[error("holds no key: nobody could send a request")]
     Empty,
 }
 
-/// Reads the keys of a file.
-///
-/// # Errors
-///
-/// See [`AccessKeysError`].
+/// Reads the access keys in a file.
 pub fn read_access_keys(path: &Path) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
     keys_of(&read_key_file(path)?)
 }
@@ -118,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_with_its_line() {
+    fn an_invalid_line_is_refused_with_its_number() {
         let cases = [
             ("AKID", AccessKeysError::Line { line: 1 }),
             ("\nAKID short", AccessKeysError::Line { line: 2 }),

@@ -1,4 +1,4 @@
-//! The key that a node signs its requests to a bucket with, and the file that holds it.
+//! The key with which a node signs its requests to a bucket, and the file that holds it.
 //!
 //! ```text
 //!   # a comment
@@ -25,10 +25,6 @@ pub struct BucketKey {
 
 impl BucketKey {
     /// Reads the first key of a file.
-    ///
-    /// # Errors
-    ///
-    /// See [`AccessKeysError`].
     pub fn read(path: &Path) -> Result<Self, AccessKeysError> {
         Self::parse(&read_key_file(path)?)
     }

@@ -1,5 +1,5 @@
-//! The shape of a key's declaration, and the macro that turns the list of declarations into the
-//! typed configuration, its defaults and the table of sections that everything else walks.
+//! The declaration of a configuration key, and the macro that turns all declarations into the typed
+//! configuration, its defaults, and the table of sections that other code iterates over.
 //!
 //! `C` is the type that the macro declares.
 
@@ -8,58 +8,59 @@ use super::{Fault, Rule, Setting, rule::Verdict};
 /// One `[section]` of the configuration.
 #[derive(Debug)]
 pub struct Section<C: 'static> {
-    /// Its name, as between the brackets.
+    /// The name between the brackets.
     pub name: &'static str,
-    /// What its keys are about.
+    /// The description of the section.
     pub doc: &'static str,
     /// Its keys, in the order of the reference.
     pub keys: &'static [Key<C>],
 }
 
-/// One key of the configuration: all that is known about it except its value.
+/// The declaration of one configuration key.
 #[derive(Debug)]
 pub struct Key<C> {
     /// `section.name`
     pub path: &'static str,
-    /// The section it stands in.
+    /// The name of the key's section.
     pub section: &'static str,
-    /// Its name in that section; a number's name ends with its unit.
+    /// The name within the section. The name of a number ends with its unit.
     pub name: &'static str,
-    /// What its number counts, or empty.
+    /// The unit of a numeric key, or empty.
     pub unit: &'static str,
-    /// Which values it takes.
+    /// The values that the key accepts.
     pub rule: Rule,
-    /// What it does.
+    /// The description of what the key does.
     pub doc: &'static str,
-    /// How to choose it.
+    /// Advice on how to choose a value.
     pub choose: &'static str,
     pub(super) read: fn(&C) -> Setting,
     pub(super) write: fn(&mut C, &Setting) -> bool,
 }
 
 impl<C: Default> Key<C> {
-    /// The environment variable that overrides it.
+    /// Returns the name of the environment variable that overrides the key.
     pub fn variable(&self) -> String {
         let (section, name) = (self.section.to_uppercase(), self.name.to_uppercase());
         format!("{}{section}__{name}", super::ENVIRONMENT_PREFIX)
     }
 
-    /// Its value in `config`.
+    /// Returns the key's value in `config`.
     pub fn read(&self, config: &C) -> Setting {
         (self.read)(config)
     }
 
-    /// Its value where nothing is configured.
+    /// Returns the key's default value.
     pub fn default_setting(&self) -> Setting {
         self.read(&C::default())
     }
 
-    /// Sets it in `config`; false, and nothing changed, if its type has no such value.
+    /// Sets the key in `config`. Returns `false`, and changes nothing, if the field's type cannot
+    /// hold the value.
     pub(super) fn write(&self, config: &mut C, setting: &Setting) -> bool {
         (self.write)(config, setting)
     }
 
-    /// What is wrong with `setting`, which its author wrote as `value`.
+    /// Checks `setting` against the key's rule. `value` is the text to quote in the fault.
     pub(super) fn fault(&self, setting: &Setting, value: String) -> Option<Fault> {
         match self.rule.verdict(setting) {
             Verdict::Fits => None,
@@ -107,7 +108,7 @@ macro_rules! declare_config {
                 choose $choose:literal;
         )+}
     )+) => {
-        /// A node's whole configuration; [`Default`] is what a node without a file runs with.
+        /// A node's whole configuration. A node without a file runs with the [`Default`].
         #[derive(Debug, Clone, PartialEq, Eq, Default)]
         pub struct Config {$(
             $(#[doc = $section_doc])+

@@ -1,11 +1,13 @@
-//! The text of a configuration file as people's editors save it, and what word processors do to it.
+//! Reads a configuration file in the encodings that editors save, and detects the lookalike
+//! characters that word processors insert.
 
 use std::fs;
 use std::path::Path;
 
 use encoding_rs::Encoding;
 
-/// What a word processor or a web page makes of a plain character, and the plain one.
+/// Characters that word processors and web pages substitute for plain ones. Each entry has the
+/// character, its description, and the replacement to suggest.
 const LOOKALIKES: &[(char, &str, &str)] = &[
     ('\u{201c}', "a curly quote", "\""),
     ('\u{201d}', "a curly quote", "\""),
@@ -20,11 +22,7 @@ const LOOKALIKES: &[(char, &str, &str)] = &[
     ('\u{2212}', "a minus sign", "-"),
 ];
 
-/// All of a file: UTF-8, or what its byte order mark says.
-///
-/// # Errors
-///
-/// Why it cannot be read.
+/// Reads a whole file as UTF-8, or in the encoding that its byte order mark names.
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
     let text = match Encoding::for_bom(&bytes) {
@@ -39,13 +37,14 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
         format!("line {line} is not UTF-8: save the file in that encoding")
     })?;
     match text.trim().is_empty() {
-        // A copy that was cut off would found a cluster of its own, with all defaults.
+        // Refuse an empty file, because a truncated copy would run with all defaults and found a
+        // cluster of its own.
         true => Err("it is empty: for a node with all defaults leave --config away".to_owned()),
         false => Ok(text),
     }
 }
 
-/// What to write instead of the first character of this line that only looks like one of TOML's.
+/// Returns advice if the line has a lookalike of a TOML character outside a comment.
 pub(super) fn lookalike(line: &str) -> Option<String> {
     let code = line.split('#').next().unwrap_or_default();
     let (found, name, plain) = LOOKALIKES.iter().find(|(found, ..)| code.contains(*found))?;

@@ -1,5 +1,4 @@
-//! From a file and an environment to a [`Config`]: reads what is written, key by key, and collects
-//! every problem.
+//! Loads a [`Config`] from a file and the environment, key by key, and collects every problem.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,36 +15,35 @@ use super::{Config, ConfigError, ENVIRONMENT_PREFIX, Fault, Key, Origin, Problem
 /// The longest part of a value that a problem quotes.
 const QUOTE_MAX_CHARS: usize = 80;
 
-/// A configuration in the making.
+/// A configuration that is being loaded.
 #[derive(Default)]
 pub(super) struct Loading {
     config: Config,
     /// Where each key that was accepted comes from; later sources replace earlier ones.
     origins: Origins,
-    /// Keys that were written with a value they cannot have.
+    /// Keys that were given an invalid value.
     broken: Vec<&'static str>,
     problems: Vec<Problem>,
-    /// The file could not be read whole, so keys may have been meant that are not known here.
+    /// The file could not be read or parsed, so some intended settings may be missing.
     incomplete: bool,
 }
 
-/// A TOML file: what spans point into.
+/// A TOML file, which the parser's spans point into.
 pub struct Document<'a> {
-    /// As it was named.
+    /// The path as the user gave it.
     pub path: &'a Path,
-    /// All of it.
     pub text: &'a str,
 }
 
 impl<'a> Document<'a> {
-    /// All of it as a table, or why it is not TOML.
+    /// Parses the file, or returns its syntax errors.
     pub fn parse(&self) -> Result<DeTable<'a>, Vec<Problem>> {
         let (table, errors) = DeTable::parse_recoverable(self.text);
         if errors.is_empty() {
             return Ok(table.into_inner());
         }
-        // What the parser guesses after an error is not what was meant: no other problem is looked
-        // for.
+        // Report only the syntax errors, because the table that the parser recovers after an error
+        // is unreliable.
         let malformed = |error: &toml::de::Error| {
             let offset = error.span().map_or(0, |span| span.start);
             let reason = self.line_at(offset).and_then(lookalike).unwrap_or_else(|| error.message().to_owned());
@@ -53,24 +51,24 @@ impl<'a> Document<'a> {
             Problem { origin: Some(self.origin(offset)), fault }
         };
         let mut problems: Vec<Problem> = errors.iter().map(malformed).collect();
-        // One mistake can lead the parser to several errors on its line; the first says it best.
+        // One mistake can cause several errors on its line, and the first is the most accurate.
         problems.dedup_by(|later, first| later.origin == first.origin);
         Err(problems)
     }
 
-    /// The text of the line of this byte.
+    /// Returns the text of the line that contains the byte at `offset`.
     fn line_at(&self, offset: usize) -> Option<&'a str> {
         let begin = self.text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
         self.text[begin..].lines().next()
     }
 
-    /// The line of this byte.
+    /// Returns the file and line of the byte at `offset`.
     pub fn origin(&self, offset: usize) -> Origin {
         let before = self.text.as_bytes().iter().take(offset);
         Origin::Line { path: self.path.to_owned(), line: 1 + before.filter(|byte| **byte == b'\n').count() }
     }
 
-    /// The value as it is written.
+    /// Returns the value as it is written, shortened for a message.
     pub fn quote(&self, value: &Spanned<DeValue<'_>>) -> String {
         match value.get_ref() {
             // The span of a [section] is its header.
@@ -149,7 +147,8 @@ impl Loading {
         for (variable, text) in env.iter().filter(ours) {
             let origin = Origin::Environment { variable: variable.clone() };
             if text.contains(char::REPLACEMENT_CHARACTER) {
-                // A path that has lost a byte would be another folder.
+                // Refuse the variable, because a path with a replaced byte would name another
+                // folder.
                 self.report(origin, Fault::Unreadable { reason: "it is not UTF-8".to_owned() });
                 continue;
             }
@@ -166,7 +165,8 @@ impl Loading {
         }
     }
 
-    /// Sets `key`, or reports why `value`, which its author wrote as `quoted`, cannot be.
+    /// Sets `key` to `value`, or reports why the value is invalid. `quoted` is the text for the
+    /// report.
     fn accept(&mut self, key: &'static Key, origin: Origin, value: &DeValue<'_>, quoted: String) {
         let fault = match Setting::from_toml(value) {
             None => Some(key.wrong_type(quoted)),
@@ -202,9 +202,9 @@ impl Loading {
     }
 }
 
-/// The text of a variable as a TOML value, and as a problem quotes it. Text that is no TOML value
-/// is a string, and so is what looks like a number or a boolean where the key takes a string: a
-/// zone may be called `1`.
+/// Parses a variable as a TOML value, and also returns the text to quote in a problem. Text that is
+/// not valid TOML becomes a string. So does a number or boolean for a key that takes a string,
+/// because a zone may be called `1`.
 fn read_variable<'a>(key: &Key, text: &'a str) -> (DeValue<'a>, String) {
     match DeValue::parse(text) {
         Ok(value) if !key.rule.takes_text() || value.get_ref().is_str() => (value.into_inner(), shorten(text.trim())),

@@ -48,18 +48,18 @@ pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, Placement, ReadOrder, Setting};
 
-/// One key of the configuration: all that is known about it except its value.
+/// The declaration of one configuration key.
 pub type Key = declare::Key<Config>;
 
 /// One `[section]` of the configuration.
 pub type Section = declare::Section<Config>;
 
-/// What the name of an environment variable that overrides a key begins with.
+/// The prefix of the environment variables that override keys.
 pub const ENVIRONMENT_PREFIX: &str = "SLIPRING__";
 
 impl Config {
-    /// Reads the file at `path` (without one: the defaults), then the overrides in `env`, and
-    /// validates the result.
+    /// Reads the file at `path`, or starts from the defaults without one. Then applies the
+    /// overrides in `env` and validates the result.
     ///
     /// Variables that do not begin with [`ENVIRONMENT_PREFIX`] are ignored.
     ///
@@ -78,11 +78,13 @@ impl Config {
 
     /// Checks every key against its rule, and the keys against each other.
     ///
-    /// Reads the secret file when one is set: that it can be used is part of a valid configuration.
+    /// Also reads the secret file if one is set, because a valid configuration needs a usable
+    /// secret.
     ///
     /// # Errors
     ///
-    /// Every problem found; without origins, because a value does not know where it was written.
+    /// Every problem found. The problems have no origins, because a `Config` does not record where
+    /// its values were written.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let mut problems = Vec::new();
         let mut broken = Vec::new();
@@ -112,8 +114,8 @@ impl Config {
         text
     }
 
-    /// The bridge address that peers and clients are told: `bridge.advertise`, or `bridge.listen`
-    /// where that is unset.
+    /// Returns the bridge address that peers and clients should use. It is `bridge.advertise`, or
+    /// `bridge.listen` if that is unset.
     pub fn advertise_address(&self) -> String {
         match &self.bridge.advertise {
             Some(address) => address.clone(),
@@ -130,30 +132,21 @@ impl Config {
         }
     }
 
-    /// The bucket that `backup.directory` names as `s3://BUCKET/PREFIX`, and the prefix; `None`
-    /// where it is a folder.
+    /// Returns the bucket and the prefix if `backup.directory` has the form `s3://BUCKET/PREFIX`.
     pub fn backup_bucket(&self) -> Option<(&str, &str)> {
         let address = self.backup.directory.as_deref()?.to_str()?.strip_prefix("s3://")?;
         let (bucket, prefix) = address.split_once('/').unwrap_or((address, ""));
         Some((bucket, prefix.trim_matches('/')))
     }
 
-    /// Reads the keys that requests of the DynamoDB API are signed with; empty when no
-    /// `http.access_keys_file` is set.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be used; see [`AccessKeysError`].
+    /// Reads the access keys of the DynamoDB API. The list is empty if `http.access_keys_file` is
+    /// not set.
     pub fn access_keys(&self) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
         self.http.access_keys_file.as_deref().map_or(Ok(Vec::new()), read_access_keys)
     }
 
-    /// Reads the secret that the nodes of this cluster share; `None` when no `cluster.secret_file`
-    /// is set.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be used; see [`SecretError`].
+    /// Reads the secret that the nodes of this cluster share. Returns `None` if
+    /// `cluster.secret_file` is not set.
     pub fn secret(&self) -> Result<Option<Secret>, SecretError> {
         self.cluster.secret_file.as_deref().map(Secret::read).transpose()
     }

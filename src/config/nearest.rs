@@ -1,8 +1,9 @@
-//! What a misspelt section, key or variable was probably meant to be.
+//! Suggestions for a misspelt section, key or variable.
 
 use super::{ENVIRONMENT_PREFIX, SECTIONS, Suggestion, keys};
 
-/// Names shorter than this are not looked for inside others: every name contains an `r`.
+/// Shorter names are not matched as substrings, because a name like `r` occurs in almost every
+/// other.
 const PART_MIN_CHARS: usize = 3;
 
 pub(super) fn section_suggestion(section: &str) -> Suggestion {
@@ -12,7 +13,8 @@ pub(super) fn section_suggestion(section: &str) -> Suggestion {
     }
 }
 
-/// For a key that stands in no section, or in `section`, which exists.
+/// Suggests a key for an unknown `name`, which was written at the top level or in the known
+/// `section`.
 pub(super) fn key_suggestion(section: Option<&str>, name: &str) -> Suggestion {
     if let Some(path) = nearest_path(section, name) {
         return Suggestion::Nearest(path.to_owned());
@@ -48,7 +50,7 @@ fn names_of(section: &str) -> impl Iterator<Item = &'static str> {
     keys().filter(move |key| key.section == section).map(|key| key.name)
 }
 
-/// The same name in another section comes before a similar one in this section.
+/// Finds the closest key. An exact name in another section wins over a similar name in this one.
 fn nearest_path(section: Option<&str>, name: &str) -> Option<&'static str> {
     let same_name = keys().find(|key| key.name == name && section.is_none_or(|s| s == key.section));
     let same_name = same_name.or_else(|| keys().find(|key| key.name == name));
@@ -64,8 +66,9 @@ fn nearest_path(section: Option<&str>, name: &str) -> Option<&'static str> {
     keys().find(|key| key.name == similar).map(|key| key.path)
 }
 
-/// The known name with the fewest edits between, if they are few for the length. One that contains
-/// the other counts as one edit, so that `sync_interval` finds `sync_interval_ms`.
+/// Returns the known name with the smallest edit distance, if that distance is small for the length
+/// of `wanted`. A substring match counts as one edit, so that `sync_interval` finds
+/// `sync_interval_ms`.
 pub fn nearest<'a>(wanted: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = wanted.to_lowercase();
     let edits = |name: &str| {
@@ -76,7 +79,7 @@ pub fn nearest<'a>(wanted: &str, known: impl Iterator<Item = &'a str>) -> Option
         strsim::damerau_levenshtein(&wanted, name)
     };
     let chars = wanted.chars().count();
-    // Another letter in the place of the only one is a different word.
+    // Replacing every character gives a different word, even if the name has only one.
     let near = |edits: usize| edits < chars && edits <= (chars / 3).max(1);
     known
         .map(|name| (edits(name), name))

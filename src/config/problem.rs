@@ -1,5 +1,5 @@
-//! What can be wrong with a configuration: a [`ConfigError`] holds every [`Problem`], each a
-//! [`Fault`] with the place it comes from.
+//! Configuration errors. A [`ConfigError`] holds every [`Problem`], and each problem is a [`Fault`]
+//! with its origin.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -31,9 +31,8 @@ fn lines(problems: &[Problem]) -> String {
 /// One thing to correct.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// Where it was written; `None` for a value that was not loaded.
+    /// Where the value was written. `None` if it was not loaded from a file or variable.
     pub origin: Option<Origin>,
-    /// What is wrong.
     pub fault: Fault,
 }
 
@@ -51,19 +50,18 @@ impl fmt::Display for Problem {
 pub enum Origin {
     /// The configuration file as a whole.
     File {
-        /// As it was named.
+        /// The path as the user gave it.
         path: PathBuf,
     },
     /// A line of the configuration file.
     Line {
-        /// As it was named.
+        /// The path as the user gave it.
         path: PathBuf,
         /// Counted from 1.
         line: usize,
     },
     /// An environment variable.
     Environment {
-        /// Its name.
         variable: String,
     },
 }
@@ -80,16 +78,15 @@ impl fmt::Display for Origin {
     }
 }
 
-/// What a misspelt name may have been meant to be.
+/// A suggestion for a misspelt name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Suggestion {
-    /// One known name is near.
+    /// The known name that is closest.
     Nearest(String),
-    /// None is: these are all there are.
+    /// No known name is close, so all of them are listed.
     AllKnown {
-        /// `sections`, or the keys of which section.
+        /// What the names are, such as `sections` or `keys of [node]`.
         what: String,
-        /// Their names.
         names: Vec<&'static str>,
     },
 }
@@ -105,13 +102,12 @@ impl fmt::Display for Suggestion {
     }
 }
 
-/// What is wrong with a configuration, and what would be right.
+/// The kinds of configuration problems. Each message also says how to fix the problem.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Fault {
-    /// The file is missing or may not be read; it, or the variable, is not UTF-8.
+    /// The file cannot be read, or the file or variable is not UTF-8.
     #[error("cannot be read: {reason}")]
     Unreadable {
-        /// What the system says.
         reason: String,
     },
     /// The file is not TOML.
@@ -123,23 +119,19 @@ pub enum Fault {
     /// No such section.
     #[error("unknown section [{section}]: {suggestion}")]
     UnknownSection {
-        /// As written.
         section: String,
-        /// What may have been meant.
         suggestion: Suggestion,
     },
     /// No such key.
     #[error("unknown key {key}: {suggestion}")]
     UnknownKey {
-        /// As written, with its section.
+        /// The key as it was written, with its section.
         key: String,
-        /// What may have been meant.
         suggestion: Suggestion,
     },
     /// The environment variable overrides no key.
     #[error("overrides no key: {suggestion}")]
     UnknownVariable {
-        /// What may have been meant.
         suggestion: Suggestion,
     },
     /// The name of a section has a value of its own.
@@ -147,7 +139,6 @@ pub enum Fault {
     NotASection {
         /// The section's name.
         section: &'static str,
-        /// As written.
         value: String,
     },
     /// The key takes another TOML type.
@@ -155,21 +146,19 @@ pub enum Fault {
     WrongType {
         /// The key, with its section.
         key: String,
-        /// As written.
         value: String,
-        /// The type it takes.
+        /// The type that the key takes.
         expected: &'static str,
-        /// The values it takes.
+        /// The values that the key takes.
         allowed: String,
     },
-    /// A number outside of what the key takes.
+    /// A number is outside the key's range.
     #[error("{key} = {value} is out of range: must be {allowed}")]
     OutOfRange {
         /// The key, with its section.
         key: String,
-        /// As written.
         value: String,
-        /// The numbers it takes, and what decides that.
+        /// The allowed range, and the key that it depends on, if any.
         allowed: String,
     },
     /// A value of the right type that the key does not take.
@@ -177,9 +166,8 @@ pub enum Fault {
     NotAllowed {
         /// The key, with its section.
         key: String,
-        /// As written.
         value: String,
-        /// The values it takes.
+        /// The values that the key takes.
         allowed: String,
     },
     /// A listener that other machines reach, without authentication.
@@ -187,18 +175,17 @@ pub enum Fault {
     UnsafeBind {
         /// The listener's key, with its section.
         key: String,
-        /// The address.
         value: String,
-        /// What makes it acceptable.
+        /// The ways to fix the problem.
         remedy: &'static str,
     },
-    /// Any web page could use the node: a browser brings it behind every firewall.
+    /// CORS allows every origin without authentication. Any web page could then use the node,
+    /// because the page runs in a browser inside the firewall.
     #[error(
         "http.cors_origins = {value} lets any web page that somebody opens read and change everything: set http.access_keys_file, or name \
          the origins that may"
     )]
     UnsafeOrigins {
-        /// The list.
         value: String,
     },
     /// The bridge listens on every address and does not say which one others should use.
@@ -209,7 +196,7 @@ pub enum Fault {
         /// The address it listens on.
         value: String,
     },
-    /// The bridge and HTTP cannot listen on the same port.
+    /// The bridge and HTTP are configured with the same address.
     #[error("http.listen = {value} is already taken by the bridge (bridge.listen = {bridge})")]
     SameAddress {
         /// Where HTTP should listen.
@@ -217,14 +204,12 @@ pub enum Fault {
         /// Where the bridge listens.
         bridge: String,
     },
-    /// A node founds a cluster, or is joined to one.
+    /// Both seeds and founders are set, but a node either joins a cluster or founds one.
     #[error(
         "cluster.seeds = {seeds} and cluster.founders = {founders} exclude each other: a node with seeds is joined to a cluster, founders make a new one"
     )]
     SeedsAndFounders {
-        /// Whom it asks.
         seeds: String,
-        /// Who founds.
         founders: String,
     },
     /// The list of founders does not name this node.
@@ -232,23 +217,20 @@ pub enum Fault {
         "cluster.founders = {value} lacks this node's own address {own} ({own_key}): list every founder, this one included"
     )]
     FoundersWithoutSelf {
-        /// The list.
         value: String,
         /// The address that this node advertises.
         own: String,
-        /// The key that says so.
+        /// The key that `own` comes from.
         own_key: &'static str,
     },
-    /// Backups are to be taken, and it is not said where to.
+    /// Backups are scheduled, but `backup.directory` is not set.
     #[error("backup.interval_s = {value} needs backup.directory, the folder that the backups go to")]
     BackupsWithoutFolder {
-        /// The interval.
         value: String,
     },
-    /// Backups are to go to a bucket that has no name.
+    /// The `s3://` address has no valid bucket name.
     #[error("backup.directory = {value} is no bucket: write it as \"s3://BUCKET/PREFIX\"")]
     NoBucket {
-        /// The address.
         value: String,
     },
     /// The folder for backups looks like the address of a server.
@@ -256,37 +238,29 @@ pub enum Fault {
         "backup.directory = {value} looks like an address: write a bucket as \"s3://BUCKET/PREFIX\" with its server in backup.s3_endpoint, and begin a folder of this name with \"./\""
     )]
     AddressAsFolder {
-        /// The address.
         value: String,
     },
-    /// Backups are to go to a bucket, and there is no key for it.
+    /// Backups go to a bucket, but `backup.s3_key_file` is not set.
     #[error("backup.directory = {value} needs backup.s3_key_file, the file with the access key of the bucket")]
     BucketWithoutKey {
-        /// The address.
         value: String,
     },
     /// The file with the access key of the bucket cannot be used.
     #[error("backup.s3_key_file = {value} {source}")]
     BucketKey {
-        /// The path.
         value: String,
-        /// Why.
         source: AccessKeysError,
     },
     /// The file of access keys cannot be used.
     #[error("http.access_keys_file = {value} {source}")]
     AccessKeys {
-        /// The path.
         value: String,
-        /// Why.
         source: AccessKeysError,
     },
     /// The secret file cannot be used.
     #[error("cluster.secret_file = {value} {source}")]
     Secret {
-        /// The path.
         value: String,
-        /// Why.
         source: SecretError,
     },
 }

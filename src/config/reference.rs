@@ -1,5 +1,5 @@
-//! What is written about the keys for people: the tables of `docs/configuration.md` and the whole
-//! of `config/node.toml`, made from the declarations.
+//! Generates the tables of `docs/configuration.md` and all of `config/node.toml` from the
+//! declarations of the keys.
 
 use std::fmt::Write;
 
@@ -58,7 +58,7 @@ pub fn example_toml() -> String {
     text
 }
 
-/// `integer, ms`
+/// Returns the key's type and unit, such as `integer, ms`.
 fn type_and_unit(key: &Key) -> String {
     let expected = key.rule.expected();
     let kind = expected.trim_start_matches("an ").trim_start_matches("a ");
@@ -79,7 +79,7 @@ fn allowed(key: &Key) -> String {
     }
 }
 
-/// `text` with the key's default as a size behind it, if it counts bytes.
+/// Appends the key's default as a readable size to `text`, if the key counts bytes.
 fn with_size(key: &Key, text: &str) -> String {
     let bytes = match key.default_setting() {
         Setting::Integer(bytes) if key.unit == "bytes" => Some(bytes),
@@ -91,7 +91,7 @@ fn with_size(key: &Key, text: &str) -> String {
     }
 }
 
-/// `16 MiB` for what is a whole number of some unit.
+/// Formats bytes like `16 MiB`, if they are a whole number of some binary unit.
 fn size(bytes: Option<i64>) -> Option<String> {
     let bytes = bytes.filter(|bytes| *bytes > 0)?;
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];

@@ -1,7 +1,7 @@
-//! What keys demand of each other, and of the world outside of the file.
+//! Checks that involve several keys, or the files that keys name.
 //!
-//! Each [`Relation`] names the keys it looks at. It is skipped when one of them is broken on its
-//! own, because it would then judge a value that was never written.
+//! Each [`Relation`] names the keys that it reads. It is skipped if one of them is invalid by
+//! itself, because it would then check a value that the operator never wrote.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,19 +13,20 @@ use super::{BucketKey, Config, Fault, Origin, Problem, Secret, read_access_keys}
 pub(super) type Origins = BTreeMap<&'static str, Origin>;
 
 pub(super) struct Relation {
-    /// The key it is about, and then those it is compared with.
+    /// The key that the relation is about, followed by the keys that it is compared with.
     pub(super) keys: &'static [&'static str],
     check: fn(&View) -> Option<Fault>,
 }
 
-/// A configuration, and what is known about where it comes from.
+/// A configuration, with the origins of its values if they are known.
 struct View<'a> {
     config: &'a Config,
     origins: Option<&'a Origins>,
 }
 
 impl View<'_> {
-    /// The value as a problem shows it: one that the operator will not find in the file is marked.
+    /// Formats a value for a problem. A default is marked, because the operator will not find it in
+    /// the file.
     fn shown(&self, path: &str, value: &impl Field) -> String {
         let value = value.to_setting();
         match self.origins {
@@ -63,7 +64,7 @@ pub(super) const RELATIONS: &[Relation] = &[
     Relation { keys: &["backup.directory", "backup.s3_key_file"], check: buckets_have_keys },
 ];
 
-/// What is wrong between the keys of `config`, apart from those in `broken`.
+/// Returns the violated relations of `config`. Skips relations that involve a key in `broken`.
 pub(super) fn violations(config: &Config, origins: Option<&Origins>, broken: &[&str]) -> Vec<Problem> {
     let view = View { config, origins };
     let whole = |relation: &&Relation| !relation.keys.iter().any(|key| broken.contains(key));
@@ -104,7 +105,7 @@ fn handoff_rates(view: &View) -> Option<Fault> {
     })
 }
 
-/// A probe has to go out, and then out again through others and back, before the next one.
+/// A direct probe and then an indirect one through other members must both fit in the interval.
 fn probes_have_time(view: &View) -> Option<Fault> {
     let detection = &view.config.failure_detection;
     let (timeout, interval) = (detection.probe_timeout_ms, detection.probe_interval_ms);
@@ -152,7 +153,7 @@ fn safe_http(view: &View) -> Option<Fault> {
     })
 }
 
-/// A page in the browser of a person who can reach the node is behind every firewall.
+/// Refuses `*` without access keys, because a web page runs in a browser inside the firewall.
 fn safe_origins(view: &View) -> Option<Fault> {
     let http = &view.config.http;
     let any = http.cors_origins.iter().any(|origin| origin == "*");
@@ -164,7 +165,7 @@ fn listeners_differ(view: &View) -> Option<Fault> {
     let (http, bridge) = (view.config.http.listen, view.config.bridge.listen);
     let any = http.ip().is_unspecified() || bridge.ip().is_unspecified();
     let same = http.port() == bridge.port() && (any || http.ip() == bridge.ip());
-    // Port 0 is a different port each time.
+    // Port 0 never clashes, because the system picks a free port each time.
     (same && http.port() != 0).then(|| Fault::SameAddress {
         value: view.shown("http.listen", &http),
         bridge: view.shown("bridge.listen", &bridge),
@@ -217,7 +218,7 @@ fn looks_like_an_address(path: &str) -> bool {
 fn founders_hold_self(view: &View) -> Option<Fault> {
     let (founders, bridge) = (&view.config.cluster.founders, &view.config.bridge);
     let own = view.config.advertise_address();
-    // advertise_is_known speaks about that case; the list cannot hold such an address anyway.
+    // `advertise_is_known` reports an unspecified address, which the list cannot hold anyway.
     let known = bridge.advertise.is_some() || !bridge.listen.ip().is_unspecified();
     let lacking = !founders.is_empty() && !founders.iter().any(|founder| founder.eq_ignore_ascii_case(&own));
     (known && lacking).then(|| Fault::FoundersWithoutSelf {

@@ -1,5 +1,5 @@
-//! Which values a key takes: one [`Rule`] per key, which judges a value and says in words what it
-//! would take.
+//! The values that a key accepts. Each key has one [`Rule`], which validates a value and describes
+//! the allowed ones.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -8,7 +8,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::Setting;
 
-/// The longest path that a key takes, in bytes (Linux allows 4096 with the end mark).
+/// The longest path that a key takes, in bytes. Linux allows 4096 including the final NUL.
 const PATH_MAX_BYTES: usize = 4095;
 
 /// Which values a key takes.
@@ -18,16 +18,12 @@ pub enum Rule {
     Switch,
     /// A whole number in `min..=max`.
     Integer {
-        /// The least.
         min: i64,
-        /// The greatest.
         max: i64,
     },
     /// A power of two in `min..=max`.
     PowerOfTwo {
-        /// The least.
         min: i64,
-        /// The greatest.
         max: i64,
     },
     /// One of these texts.
@@ -46,19 +42,19 @@ pub enum Rule {
     Listen,
     /// An address to connect to, `host:port`; empty means "not set".
     Address,
-    /// A list of different addresses to connect to.
+    /// A list of distinct addresses to connect to.
     Addresses,
     /// The address of an HTTP server, `https://host:port`; empty means "not set".
     Server,
-    /// A list of different origins of web pages, or `*` alone.
+    /// A list of distinct origins of web pages, or `*` alone.
     Origins,
-    /// A list of different host names, or `*.` before one for all names below it.
+    /// A list of distinct host names. A leading `*.` matches all subdomains.
     Hosts,
     /// A log filter in the syntax of `tracing`.
     Filter,
 }
 
-/// What a rule says of a value.
+/// The result of checking a value against a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Fits,
@@ -109,12 +105,12 @@ impl Rule {
         self.expected() == "a string"
     }
 
-    /// Whether what it allows is a range of numbers.
+    /// Returns whether the rule allows a range of numbers.
     pub(super) fn is_range(&self) -> bool {
         matches!(self, Rule::Integer { .. } | Rule::PowerOfTwo { .. })
     }
 
-    /// The TOML type it takes, with its article.
+    /// Returns the TOML type that the rule takes, with its article, such as "an integer".
     pub fn expected(&self) -> &'static str {
         match self {
             Rule::Switch => "a boolean",
@@ -184,8 +180,8 @@ fn is_address(text: &str) -> bool {
     }
 }
 
-/// A DNS name. What looks like an IPv4 address and is none ("10.0.0.256") would only fail when
-/// resolved.
+/// Returns whether `host` is a DNS name. An invalid IPv4 address such as "10.0.0.256" is refused
+/// here, because it would otherwise fail only when it is resolved.
 fn is_host(host: &str) -> bool {
     let label = |label: &str| {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
@@ -202,8 +198,8 @@ fn is_port(port: &str) -> bool {
     port.bytes().all(|b| b.is_ascii_digit()) && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
-/// As a browser sends it: scheme, host in small letters, and a port where it is not the scheme's
-/// own.
+/// Returns whether `text` is an origin as a browser sends it, with a scheme, a lower-case host and
+/// an optional port. The port may also be `*`.
 fn is_origin(text: &str) -> bool {
     let Some(rest) = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://")) else { return false };
     let bracket = rest.find(']').map_or(0, |at| at + 1);

@@ -7,24 +7,20 @@ use std::path::Path;
 
 use thiserror::Error;
 
-/// Fewer bytes can be guessed.
+/// A shorter secret could be guessed.
 pub const SECRET_MIN_BYTES: usize = 16;
-/// More than this is some other file.
+/// A larger file is assumed not to be a secret.
 pub const SECRET_MAX_BYTES: usize = 4096;
 
-/// The bytes of a secret file without the line ending at their end. `Debug` does not show them.
+/// The content of a secret file, without a trailing line ending. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Vec<u8>);
 
 impl Secret {
     /// Reads the secret in the file at `path`.
-    ///
-    /// # Errors
-    ///
-    /// The file is not there, can be read by other users, or holds too little or too much; see
-    /// [`SecretError`].
     pub fn read(path: &Path) -> Result<Secret, SecretError> {
-        // Two more bytes than allowed: a line ending, or the proof that it is too long.
+        // Read two bytes past the limit, to allow for a line ending and to detect a file that is
+        // too long.
         let mut bytes = read_private(path, SECRET_MAX_BYTES + 2)?;
         drop_line_ending(&mut bytes);
         if bytes.len() < SECRET_MIN_BYTES {
@@ -51,22 +47,21 @@ impl fmt::Debug for Secret {
 /// Why a secret file cannot be used. No part of its content is ever shown.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SecretError {
-    /// It is missing or may not be read.
+    /// The file is missing or cannot be read.
     #[error("cannot be read: {reason}")]
     Unreadable {
-        /// What the system says.
         reason: String,
     },
-    /// It is a directory, a pipe or a device.
+    /// The path is a directory, a pipe or a device.
     #[error("is not a regular file")]
     NotAFile,
-    /// Users other than its owner can read it.
+    /// Users other than the owner can read the file.
     #[error("can be read by other users (mode {mode:04o}): run chmod 600 on it, and replace the secret if it leaked")]
     ReadableByOthers {
         /// Its permission bits.
         mode: u32,
     },
-    /// It belongs to another user, and every user can read it.
+    /// The file belongs to another user, and every user can read it.
     #[error(
         "can be read by every user (mode {mode:04o}): give it a group that only this node's user is in and run chmod 640 on it, and replace the secret if it leaked"
     )]
@@ -74,20 +69,19 @@ pub enum SecretError {
         /// Its permission bits.
         mode: u32,
     },
-    /// It can be guessed.
+    /// The secret is short enough to be guessed.
     #[error("holds {bytes} bytes: must be {SECRET_MIN_BYTES}..={SECRET_MAX_BYTES}, not counting a line ending")]
     TooShort {
-        /// How many it holds.
         bytes: usize,
     },
-    /// It is probably not a secret.
+    /// The file is too long to be a secret.
     #[error("holds more than {SECRET_MAX_BYTES} bytes: must be {SECRET_MIN_BYTES}..={SECRET_MAX_BYTES}")]
     TooLong,
 }
 
-/// Up to so many bytes of a file that only those can read who shall.
+/// Reads up to `most` bytes of a file, after checking that unauthorized users cannot read it.
 pub(super) fn read_private(path: &Path, most: usize) -> Result<Vec<u8>, SecretError> {
-    // Opening a named pipe would wait for its writer, so its kind is asked first.
+    // Check the file type first, because opening a named pipe would block until it has a writer.
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     if !metadata.is_file() {
         return Err(SecretError::NotAFile);
@@ -103,19 +97,19 @@ fn unreadable(error: io::Error) -> SecretError {
     SecretError::Unreadable { reason: error.to_string() }
 }
 
-/// Who may read the file, where the system has such bits.
+/// Refuses a file whose permission bits let unauthorized users read it.
 #[cfg(unix)]
 fn refuse_other_readers(file: &File) -> Result<(), SecretError> {
     use std::os::unix::fs::MetadataExt as _;
 
     let metadata = file.metadata().map_err(unreadable)?;
     let mount = rustix::fs::fstatvfs(file).map_err(|error| unreadable(error.into()))?;
-    let reading = Reading {
+    let access = FileAccess {
         mode: metadata.mode() & 0o7777,
         is_own: metadata.uid() == rustix::process::geteuid().as_raw(),
         is_mounted: mount.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
     };
-    reading.check()
+    access.check()
 }
 
 #[cfg(not(unix))]
@@ -123,25 +117,24 @@ fn refuse_other_readers(_: &File) -> Result<(), SecretError> {
     Ok(())
 }
 
-/// Who can read a secret.
+/// The facts that determine who can read a secret file.
 #[derive(Clone, Copy, Debug)]
-struct Reading {
-    /// Its permission bits.
+struct FileAccess {
     mode: u32,
-    /// Whether it belongs to the user that runs this process, who could change them.
+    /// Whether the file belongs to the user of this process, who could fix its permissions.
     is_own: bool,
-    /// Whether the file system is read-only, as Kubernetes and Docker mount secrets into a
-    /// container. They choose the bits, and only the container sees it.
+    /// Whether the file system is read-only, as when Kubernetes or Docker mounts a secret. The
+    /// platform then chooses the permissions, and only the container sees the file.
     is_mounted: bool,
 }
 
-impl Reading {
+impl FileAccess {
     fn check(self) -> Result<(), SecretError> {
-        /// Read permission of the group, and of all others.
+        /// The read permissions of the group and of all other users.
         const GROUP: u32 = 0o040;
         const ALL: u32 = 0o004;
         let Self { mode, is_own, is_mounted } = self;
-        // Where the file is another user's, its group is how this process comes to it.
+        // If another user owns the file, this process needs the group permission to read it.
         let refused = if is_own { GROUP | ALL } else { ALL };
         match (mode & refused, is_mounted, is_own) {
             (0, ..) | (_, true, _) => Ok(()),
@@ -151,7 +144,8 @@ impl Reading {
     }
 }
 
-/// What an editor or `openssl rand -hex` adds, and what another editor on another node may not.
+/// Removes one trailing line ending. Editors and `openssl rand -hex` add one, and the file on
+/// another node may lack it.
 fn drop_line_ending(bytes: &mut Vec<u8>) {
     if bytes.ends_with(b"\n") {
         bytes.pop();
@@ -163,14 +157,14 @@ fn drop_line_ending(bytes: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Reading, SecretError};
+    use super::{FileAccess, SecretError};
 
     #[test]
-    fn what_a_platform_mounts_is_taken_and_what_everybody_reads_is_not() {
-        let check = |mode, is_own, is_mounted| Reading { mode, is_own, is_mounted }.check();
-        // Kubernetes with fsGroup, Docker's and Kubernetes' defaults.
+    fn mounted_secrets_are_accepted_and_world_readable_files_are_not() {
+        let check = |mode, is_own, is_mounted| FileAccess { mode, is_own, is_mounted }.check();
+        // The modes of Kubernetes with `fsGroup`, and the defaults of Docker and Kubernetes.
         assert_eq!([check(0o440, false, true), check(0o444, false, true), check(0o444, true, true)], [(); 3].map(Ok));
-        // An operator's: root:slipring.
+        // A file that an operator has given to root:slipring.
         assert_eq!(check(0o640, false, false), Ok(()));
         assert_eq!(check(0o640, true, false), Err(SecretError::ReadableByOthers { mode: 0o640 }));
         assert_eq!(check(0o644, false, false), Err(SecretError::ReadableByAll { mode: 0o644 }));

@@ -1,5 +1,5 @@
-//! A key's value between TOML and its typed field: [`Setting`], and what each field type makes of
-//! one.
+//! [`Setting`], the untyped value between TOML and a typed field, and its conversions to and from
+//! the field types.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -21,14 +21,15 @@ pub enum Setting {
 }
 
 impl Setting {
-    /// `None` for what no key takes: floats, dates, tables, arrays of anything but strings.
+    /// Converts a TOML value. Returns `None` for types that no key takes: floats, dates, tables,
+    /// and arrays of anything but strings.
     pub(super) fn from_toml(value: &DeValue<'_>) -> Option<Setting> {
         match value {
             DeValue::String(text) => Some(Setting::Text(text.clone().into_owned())),
             DeValue::Boolean(on) => Some(Setting::Switch(*on)),
             DeValue::Integer(digits) => {
-                // A number too large for 64 bits is out of range, not of the wrong type; no rule
-                // reaches i64::MAX.
+                // A number too large for 64 bits should be reported as out of range, not as the
+                // wrong type. No rule allows `i64::MAX`.
                 let parsed = i64::from_str_radix(digits.as_str(), digits.radix());
                 Some(Setting::Integer(parsed.unwrap_or(i64::MAX)))
             }
@@ -60,8 +61,8 @@ impl fmt::Display for Setting {
     }
 }
 
-/// Always a basic string: the `toml` crate would choose a multi-line one for some texts, and a
-/// problem is one line.
+/// Writes a basic TOML string. The `toml` crate would choose a multi-line string for some texts,
+/// but a problem must fit on one line.
 fn write_quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_str("\"")?;
     for c in text.chars() {
@@ -76,9 +77,9 @@ fn write_quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
 
 /// A type that a field of the configuration can have.
 pub(super) trait Field: Sized {
-    /// The value as the file would say it.
+    /// Converts the field to a setting.
     fn to_setting(&self) -> Setting;
-    /// `None` if the type has no such value.
+    /// Converts a setting to the field's type. Returns `None` if the type cannot hold it.
     fn from_setting(setting: &Setting) -> Option<Self>;
 }
 
@@ -231,21 +232,22 @@ macro_rules! choice {
 choice! {
     /// When an acknowledged write is on disk.
     Durability {
-        /// Before it is acknowledged; puts that wait at the same time share one sync.
+        /// Before the acknowledgement. Concurrent puts share one sync.
         Always = "always",
-        /// At most `storage.sync_interval_ms` later; a power loss can take what was not synced yet.
+        /// At most `storage.sync_interval_ms` later. A power loss can lose the writes since the
+        /// last sync.
         Interval = "interval",
     }
 }
 
 choice! {
-    /// Which of the other replicas a read asks.
+    /// How a read chooses among the other replicas.
     #[derive(Default)]
     ReadOrder {
-        /// Those that are expected to answer first.
+        /// Prefer the replicas that are expected to reply first.
         #[default]
         Fastest = "fastest",
-        /// Any.
+        /// Choose at random.
         Random = "random",
     }
 }
@@ -255,9 +257,9 @@ choice! {
     Placement {
         /// Nothing.
         Off = "off",
-        /// Say which command would balance it.
+        /// Suggest the command that would balance the load.
         Propose = "propose",
-        /// Have owners exchange partitions.
+        /// Exchange partitions between owners automatically.
         Auto = "auto",
     }
 }

@@ -1,5 +1,5 @@
-//! What holds for every key and every configuration: the declarations agree with themselves,
-//! `to_toml` parses back, and no input panics.
+//! Properties of every key and every configuration: the declarations are consistent, `to_toml`
+//! parses back, and no input panics.
 
 use std::fs;
 use std::path::Path;
@@ -43,7 +43,7 @@ fn every_key_says_what_it_does_and_how_to_choose_it() {
 }
 
 #[test]
-fn types_take_the_ends_of_their_ranges() {
+fn field_types_hold_the_bounds_of_their_ranges() {
     for key in keys() {
         let ends = match key.rule {
             Rule::Integer { min, max } | Rule::PowerOfTwo { min, max } => {
@@ -111,7 +111,7 @@ fn a_variable_that_is_not_utf_8_is_refused_and_not_changed() {
 }
 
 #[test]
-fn safe_ways_out_of_loopback_are_accepted() {
+fn safe_listeners_beyond_loopback_are_accepted() {
     let proxied = "[cluster]\ninsecure = true\n[http]\nlisten = \"0.0.0.0:8000\"\n";
     assert!(load(proxied.as_bytes(), &[]).is_ok());
     let named = "[cluster]\ninsecure = true\nseeds = [\"DB1:7400\"]\n\
@@ -158,7 +158,7 @@ fn allowed(rule: Rule) -> BoxedStrategy<Setting> {
         Rule::Choice(choices) => sample::select(choices).prop_map(|choice| Setting::Text(choice.to_owned())).boxed(),
         Rule::Name { optional: false } => text("[a-z0-9-]{1,63}"),
         Rule::Name { optional: true } => text("[a-z0-9-]{0,63}"),
-        // An optional path is that of the secret, which has to exist: see `valid_config`.
+        // An optional path, such as that of the secret, may have to exist. See `valid_config`.
         Rule::Path { optional: true } => Just(Setting::Text(String::new())).boxed(),
         Rule::Path { optional: false } => text("[^\\p{Cc}]{1,40}"),
         Rule::Listen => text("(127\\.0\\.0\\.[1-9]|\\[::1\\]|10\\.1\\.[1-9]\\.1):[1-9][0-9]{3}"),

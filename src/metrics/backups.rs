@@ -1,4 +1,4 @@
-//! What is counted of backups.
+//! Metrics of backups and archives.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,15 +9,15 @@ use prometheus_client::metrics::gauge::Gauge;
 use super::registry::Registry;
 use crate::messages::backup::BackupTask;
 
-/// Backups that this node has taken.
+/// The metrics of this node's backups and archives.
 #[derive(Clone, Default)]
 pub struct BackupMetrics {
     taken: Counter,
     failed: Counter,
     last_taken: Gauge<u64, AtomicU64>,
-    /// Bytes of changes that wait for archives. The shards hold it against their limit.
+    /// The bytes of changes that wait to be archived. The shards compare this with their limit.
     pub log_bytes: Gauge,
-    /// How old the latest time is that can be restored, in seconds.
+    /// The age of the latest restorable time, in seconds.
     pub archive_lag: Gauge<u64, AtomicU64>,
     /// How often changes were missing from an archive.
     pub gaps: Counter,
@@ -58,7 +58,7 @@ impl BackupMetrics {
         self.last_taken.get()
     }
 
-    /// What `status` says about backups and archives, one sentence each.
+    /// Returns the warnings that `status` shows about backups and archives, one sentence each.
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -68,12 +68,12 @@ impl BackupMetrics {
         *self.warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
     }
 
-    /// There is a backup of the schedule that was taken then.
+    /// Records the time of an existing scheduled backup, unless a later one is known.
     pub fn knows_of(&self, taken_at_s: u64) {
         self.last_taken.set(self.last_taken.get().max(taken_at_s));
     }
 
-    /// A task is over.
+    /// Counts a task that has ended. `is_done` says whether it succeeded.
     pub fn count(&self, task: &BackupTask, is_done: bool, now_ms: u64) {
         match (task, is_done) {
             (BackupTask::Create { .. } | BackupTask::CreateFull { .. }, true) => {

@@ -1,4 +1,4 @@
-//! What a node counts of exchanges of owners that bring nodes into the band.
+//! Metrics of the exchanges of owners that balance the load.
 
 use prometheus_client::metrics::counter::Counter;
 
@@ -21,12 +21,12 @@ impl BalancingMetrics {
         metrics
     }
 
-    /// One is left to an operator.
+    /// Counts an exchange that was proposed to an operator.
     pub fn proposed(&self) {
         self.proposed.inc();
     }
 
-    /// One has begun.
+    /// Counts an exchange that this node has started by itself.
     pub fn committed(&self) {
         self.committed.inc();
     }

@@ -1,4 +1,4 @@
-//! How far the nodes' clocks are apart.
+//! Metrics of the clock skew between nodes.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
@@ -24,7 +24,7 @@ impl NodeLabel {
     }
 }
 
-/// The clock of each node that is known.
+/// The clock offset of each known node.
 #[derive(Clone, Default)]
 pub struct ClockMetrics {
     ahead: Family<NodeLabel, Gauge<f64, AtomicU64>>,
@@ -42,7 +42,7 @@ impl ClockMetrics {
         metrics
     }
 
-    /// These are all clocks that are known now.
+    /// Sets the metrics of these clocks, and removes those of all other nodes.
     pub fn show(&self, errors: &[ClockError]) {
         let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
         let known: BTreeSet<NodeId> = errors.iter().map(|error| error.node.clone()).collect();

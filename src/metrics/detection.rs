@@ -1,4 +1,4 @@
-//! What the failure detector counts.
+//! Metrics of the failure detector.
 
 use std::sync::atomic::AtomicU64;
 
@@ -19,7 +19,7 @@ struct PeerStateLabels {
     state: &'static str,
 }
 
-/// What members are said to be, what links are like, and how suspicions end.
+/// The states of members, the quality of links, and the outcomes of suspicions.
 #[derive(Clone, Default)]
 pub struct DetectionMetrics {
     states: Family<PeerStateLabels, Gauge>,
@@ -30,20 +30,20 @@ pub struct DetectionMetrics {
     gossip_bytes: Counter,
     /// Peers that began to be suspected.
     pub suspicions: Counter,
-    /// Peers that were given up.
+    /// Peers that were declared down.
     pub peers_given_up: Counter,
     /// Suspicions that the suspect has refuted.
     pub refutations: Counter,
     /// Suspicions of this node that it has refuted.
     pub own_refutations: Counter,
-    /// Times that the cluster gave up this node although it was running.
+    /// Times that the cluster declared this node down although it was running.
     pub own_renewals: Counter,
     /// Times that the failure detector itself was kept from running.
     pub detector_stalls: Counter,
     /// Processes that were refused because another one with a copy of their data directory is
     /// alive.
     pub doubles_found: Counter,
-    /// The same, of the last ten minutes.
+    /// Like `doubles_found`, but only for the last ten minutes.
     pub doubles: Gauge,
 }
 
@@ -86,7 +86,7 @@ impl DetectionMetrics {
         metrics
     }
 
-    /// The cluster says this of a member, and none of the other things that it might.
+    /// Sets a member's gauge for `state` to 1, and those for the other states in `all` to 0.
     pub fn peer_state(&self, peer: &NodeId, state: &'static str, all: [&'static str; 3]) {
         for other in all {
             let labels = PeerStateLabels { peer: peer.to_string(), state: other };
@@ -94,7 +94,7 @@ impl DetectionMetrics {
         }
     }
 
-    /// A member is one no more: nothing is said of it. What has been counted stays.
+    /// Removes the gauges of a former member. Its counters stay.
     pub fn forget_peer(&self, peer: &NodeId, all: [&'static str; 3]) {
         for state in all {
             self.states.remove(&PeerStateLabels { peer: peer.to_string(), state });
@@ -104,12 +104,12 @@ impl DetectionMetrics {
         self.losses.remove(&label);
     }
 
-    /// A member was probed, and neither it nor another member on its behalf has answered.
+    /// Counts a probe that got neither a direct nor an indirect reply.
     pub fn probe_failed(&self, peer: &NodeId) {
         self.probe_failures.get_or_create(&PeerLabel { peer: peer.to_string() }).inc();
     }
 
-    /// The pings of a link say this.
+    /// Records the round-trip time and loss of a link.
     pub fn link_measured(&self, peer: &NodeId, quality: LinkQuality) {
         let label = PeerLabel { peer: peer.to_string() };
         if let Some(round_trip) = quality.round_trip {

@@ -1,10 +1,10 @@
-//! Room on the disk, and what the storage engine takes of it.
+//! Metrics of disk space and of the storage engine's share of it.
 
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
 
-/// What was last found.
+/// The latest measurements of the disk.
 pub struct DiskMetrics {
     used_bytes: Gauge,
     free_bytes: Gauge,
@@ -36,17 +36,17 @@ impl DiskMetrics {
     }
 
     pub(super) fn room(&self, used_bytes: u64, free_bytes: u64, read_only: bool) {
-        self.used_bytes.set(gauged(used_bytes));
-        self.free_bytes.set(gauged(free_bytes));
+        self.used_bytes.set(to_gauge_value(used_bytes));
+        self.free_bytes.set(to_gauge_value(free_bytes));
         self.read_only.set(read_only.into());
     }
 
     pub(super) fn engine(&self, journal_bytes: u64, reopenings: u64) {
-        self.journal_bytes.set(gauged(journal_bytes));
-        self.engine_reopenings.set(gauged(reopenings));
+        self.journal_bytes.set(to_gauge_value(journal_bytes));
+        self.engine_reopenings.set(to_gauge_value(reopenings));
     }
 }
 
-fn gauged(number: u64) -> i64 {
+fn to_gauge_value(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

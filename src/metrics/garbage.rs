@@ -1,4 +1,4 @@
-//! What the garbage collector counts.
+//! Metrics of the garbage collector.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -8,14 +8,14 @@ use prometheus_client::metrics::gauge::Gauge;
 use super::registry::Registry;
 use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
 
-/// Every reason for which a tombstone is kept, as it is called in labels.
+/// The label of each reason for which a tombstone is kept.
 const REASONS: [&str; 8] =
     ["young", "left_to_another", "member_unknown", "hinted", "differs", "settling", "waiting", "ring_moves"];
 
 /// Expired values and tombstones.
 #[derive(Clone, Default)]
 pub struct GarbageMetrics {
-    /// Tombstones that went by this node's decision, as far as it held them.
+    /// This node's own copies of the tombstones that it decided to collect.
     pub tombstones_collected: Counter,
     /// Expired values whose payload was reaped.
     pub ttl_reaped: Counter,
@@ -42,7 +42,7 @@ impl GarbageMetrics {
         metrics
     }
 
-    /// The last walk has found these.
+    /// Records the tombstones that the last walk of the garbage list kept.
     pub fn kept(&self, kept: &KeptCounts) {
         for reason in REASONS {
             let of_it = kept.iter().filter(|(why, ..)| label(why) == reason).map(|(.., count)| count.records);

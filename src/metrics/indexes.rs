@@ -1,4 +1,4 @@
-//! What is counted of indexes.
+//! Metrics of secondary indexes.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -8,22 +8,19 @@ use prometheus_client::registry::Unit;
 
 use super::registry::Registry;
 
-/// Secondary indexes.
 #[derive(Clone, Default)]
 pub struct IndexMetrics {
-    /// Records that were looked at to build indexes.
+    /// Records that were examined to build indexes.
     pub records_built: Counter,
     /// Entries that a check has found wrong.
     pub wrong_entries: Counter,
     lags: Family<IndexLabels, Gauge>,
 }
 
-/// Names an index.
+/// The labels that identify an index.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, PartialOrd, Ord, EncodeLabelSet)]
 pub struct IndexLabels {
-    /// Its table.
     pub table: String,
-    /// Its own name.
     pub index: String,
 }
 
@@ -40,12 +37,12 @@ impl IndexMetrics {
         metrics
     }
 
-    /// So long writes have been kept for replicas whose index misses them.
+    /// Records how long writes have been kept for replicas whose index lacks them.
     pub fn lags(&self, index: &IndexLabels, lag_s: u64) {
         self.lags.get_or_create(index).set(i64::try_from(lag_s).unwrap_or(i64::MAX));
     }
 
-    /// The index is gone.
+    /// Removes the metrics of a dropped index.
     pub fn forget(&self, index: &IndexLabels) {
         self.lags.remove(index);
     }

@@ -1,4 +1,4 @@
-//! What the KV API counts.
+//! Metrics of the KV API.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -13,13 +13,13 @@ struct RequestLabels {
     status: u16,
 }
 
-/// Requests of the KV API, and those of them that wait.
+/// The requests of the KV API, including long polling.
 #[derive(Clone)]
 pub struct KvMetrics {
     requests: Family<RequestLabels, Counter>,
-    /// Reads that wait for news now.
+    /// The reads that are long polling now.
     pub waiters: Gauge,
-    /// Looks that such reads have taken.
+    /// The quorum reads that were made for long polling.
     pub looks: Counter,
 }
 

@@ -1,4 +1,4 @@
-//! How much is asked of this node, in sums: neither keys nor partitions are labels.
+//! Metrics of this node's load. They are totals, so neither keys nor partitions are labels.
 
 use std::sync::atomic::AtomicU64;
 
@@ -10,7 +10,7 @@ use crate::dynamo::load::{Balance, LoadRates};
 
 type Rate = Gauge<f64, AtomicU64>;
 
-/// The metrics whose names begin with `slipring_partition_load_`, and what stands beside them.
+/// The metrics whose names begin with `slipring_partition_load_`, and related ones.
 #[derive(Clone, Default)]
 pub struct LoadMetrics {
     requests_per_s: Rate,
@@ -19,7 +19,6 @@ pub struct LoadMetrics {
     share: Rate,
     of_mean: Rate,
     cpu_percent: Rate,
-    /// What is done about it.
     pub balancing: BalancingMetrics,
 }
 
@@ -52,7 +51,7 @@ impl LoadMetrics {
         metrics
     }
 
-    /// What is asked of this node, and of its most loaded partition.
+    /// Records the load on this node, and on its most loaded partition.
     pub fn asked(&self, all: LoadRates, hottest: LoadRates) {
         self.requests_per_s.set(all.requests_per_s());
         self.bytes_per_s.set(all.bytes_per_s);
@@ -60,13 +59,13 @@ impl LoadMetrics {
         self.hottest_share.set(share);
     }
 
-    /// How this node compares with the others.
+    /// Records how this node's load compares with that of the others.
     pub fn balance(&self, balance: Balance) {
         self.share.set(balance.share);
         self.of_mean.set(balance.of_mean);
     }
 
-    /// The processor time that this process takes: 100 is one core.
+    /// Records the processor usage of this process, where 100 is one core.
     pub fn cpu_percent(&self, percent: f64) {
         self.cpu_percent.set(percent);
     }

@@ -1,4 +1,4 @@
-//! What a node's part in the log of metadata counts.
+//! Metrics of this node's part in the metadata log.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -12,11 +12,11 @@ pub struct MetadataMetrics {
     leads: Gauge,
     entries: Gauge,
     elections_won: Counter,
-    /// How often metadata were taken over from a peer.
+    /// How often the metadata was fetched from a peer instead of coming from the leader.
     pub taken_over: Counter,
-    /// How often the log began anew at this node because most of its voters were lost.
+    /// How often the log was restarted at this node because most of its voters were lost.
     pub recoveries: Counter,
-    /// Records of dropped tables, and of partitions that were handed over, that were deleted.
+    /// Deleted records of dropped tables and of partitions that were handed over.
     pub dropped_records: Counter,
 }
 
@@ -42,7 +42,7 @@ impl MetadataMetrics {
         metrics
     }
 
-    /// How the log stands, and whether this node has just been elected.
+    /// Records the state of the log. `elected` says that this node has just won an election.
     pub fn stands(&self, revision: u64, leads: bool, entries: usize, elected: bool) {
         self.revision.set(revision.cast_signed());
         self.leads.set(i64::from(leads));

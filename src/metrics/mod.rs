@@ -1,7 +1,8 @@
-//! LAYER 2. What this process counts, in the form that Prometheus scrapes. Names begin with
-//! `slipring_`; keys are never labels.
+//! The node's metrics, in the form that Prometheus scrapes. Names begin with `slipring_`. Keys are
+//! never labels.
 //!
-//! One registry per node and no globals, so that many nodes can live in one process.
+//! Each node has its own registry and there are no globals, so that many nodes can run in one
+//! process.
 
 mod backups;
 mod balancing;
@@ -63,26 +64,26 @@ pub use transactions::TransactionMetrics;
 /// The operations that have their own request metrics.
 const OPERATIONS: [&str; 6] = ["put", GET, "delete", SCAN, QUERY, MODIFY];
 
-/// Takes as long as it is long: it says nothing about how others fare.
+/// Excluded from [`Metrics::served`], because its latency depends on the size of the result.
 const SCAN: &str = "scan";
 
-/// The same.
+/// Excluded from [`Metrics::served`], like `SCAN`.
 const QUERY: &str = "query";
 
-/// Waits for its turn: it says nothing either.
+/// Excluded from [`Metrics::served`], because its latency includes the wait at the sequencer.
 const MODIFY: &str = "modify";
 
-/// What is a read.
+/// The only operation that [`Metrics::served`] counts as a read.
 const GET: &str = "get";
 
 /// How a request ended, as a label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
-    /// As asked.
+    /// The request succeeded.
     Ok,
     /// Fewer than R or W replicas took part in time.
     QuorumNotReached,
-    /// The request was wrong.
+    /// The request was invalid.
     Invalid,
     /// A limit was reached.
     Overloaded,
@@ -100,7 +101,7 @@ impl Outcome {
         }
     }
 
-    /// Of a put or delete.
+    /// Classifies the reply to a put or delete.
     pub fn of_put(reply: &Result<PutReply, PutError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
@@ -111,7 +112,7 @@ impl Outcome {
         }
     }
 
-    /// Of a change that depends on what the item is.
+    /// Classifies the reply to a read-modify-write.
     pub fn of_modify(reply: &Result<Modified, ModifyError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
@@ -127,12 +128,12 @@ impl Outcome {
         }
     }
 
-    /// Of a get or scan.
+    /// Classifies the reply to a get, scan or query.
     pub fn of_get<T: ReadReply>(reply: &Result<T, GetError>) -> Self {
         reply.as_ref().map_or_else(Self::of_read_error, |_| Self::Ok)
     }
 
-    /// Of a query by index.
+    /// Classifies the reply to an index query.
     pub fn of_index_query(reply: &Result<QueryIndexReply, QueryIndexError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
@@ -190,23 +191,23 @@ struct ReasonLabel {
     reason: &'static str,
 }
 
-/// Why a hint is not kept, or kept no longer, although its owner has not got it.
+/// Why a hint was dropped or never stored, although its target lacks the write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HintLoss {
-    /// The bound in bytes is reached.
+    /// The size limit for hints was reached.
     Full,
-    /// The storage refused it.
+    /// The storage refused the hint.
     Storage,
-    /// It was too old.
+    /// The hint was too old.
     TooOld,
-    /// It could not be read.
+    /// The hint could not be read.
     Corrupt,
 }
 
 impl HintLoss {
     const ALL: [Self; 4] = [Self::Full, Self::Storage, Self::TooOld, Self::Corrupt];
 
-    /// As metrics and logs call it.
+    /// Returns the name that metrics and logs use.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Full => "full",
@@ -233,11 +234,11 @@ struct RequestMetrics {
     /// In the order of [`Outcome::ALL`].
     by_outcome: [Counter; Outcome::ALL.len()],
     duration: Histogram,
-    /// How many took how long, finer than the histogram.
+    /// Request counts by latency, in finer buckets than the histogram has.
     took: Vec<AtomicU64>,
 }
 
-/// All metrics of one node. Clones share them, and cost no more than a counter.
+/// All metrics of one node. Clones are cheap and share the same metrics.
 #[derive(Clone)]
 pub struct Metrics(Arc<Registered>);
 
@@ -249,15 +250,13 @@ impl std::ops::Deref for Metrics {
     }
 }
 
-/// What [`Metrics`] share.
+/// The state that clones of [`Metrics`] share.
 pub struct Registered {
     registry: Mutex<Registry>,
     requests: BTreeMap<&'static str, Arc<RequestMetrics>>,
     link_errors: Family<LinkErrorLabels, Counter>,
     peers: Family<PeerLabel, Gauge>,
-    /// What the failure detector counts.
     pub detection: DetectionMetrics,
-    /// How far the nodes' clocks are apart.
     pub clocks: ClockMetrics,
     read_repairs: Family<ResultLabel, Counter>,
     hint_keys: Family<TargetLabel, Gauge>,
@@ -272,55 +271,44 @@ pub struct Registered {
     pub sibling_limit_rejections: Counter,
     /// Client writes refused because their context is from the future.
     pub clock_skew_refusals: Counter,
-    /// Writes to `lww` tables that were given a second time stamp, because a replica held a greater
-    /// one.
+    /// Writes to `lww` tables that were stamped again, because a replica held a later time stamp.
     pub outranked_puts: Counter,
     /// Records whose checksum did not match.
     pub corrupt_records: Counter,
     /// Hints kept by this node as a coordinator.
     pub hints_kept: Counter,
-    /// Hints that are durable where they belong, and deleted.
+    /// Hints that were deleted after their writes became durable on the target.
     pub hints_delivered: Counter,
-    /// Reads that asked one replica more than R.
+    /// Reads that contacted one replica more than R.
     pub hedged_reads: Counter,
-    /// Of these, those whose answer came from the replica that was asked in addition.
+    /// Hedged reads that the additional replica completed first.
     pub hedges_won: Counter,
-    /// Reads that would have asked one replica more, had there been fewer of them.
+    /// Slow reads that were not hedged, because too many others were.
     pub hedges_withheld: Counter,
     /// Requests refused for a limit before any work was done.
     pub shed: Counter,
-    /// Requests that were asked anew because a replica knew a newer ring.
+    /// Requests that were retried because a replica knew a newer ring.
     pub stale_epochs: Counter,
-    /// What the garbage collector counts.
     pub garbage: GarbageMetrics,
-    /// What is counted of backups.
     pub backups: BackupMetrics,
-    /// What is counted of indexes.
     pub indexes: IndexMetrics,
-    /// What the log of metadata counts.
     pub metadata: MetadataMetrics,
-    /// What is counted of the ring.
     pub ring: RingMetrics,
-    /// What is asked of this node.
     pub load: LoadMetrics,
-    /// What the KV API counts.
     pub kv: KvMetrics,
-    /// What is counted of the process itself.
     pub process: ProcessMetrics,
-    /// What anti-entropy counts.
     pub repair: RepairMetrics,
-    /// What is counted of the choice of replicas for reads.
     pub routing: RoutingMetrics,
-    /// What became of transactions.
     pub transactions: TransactionMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
-    /// Bridge connections given up for what was said on them.
+    /// Bridge connections that were closed because of what the other side sent.
     pub refused_connections: Counter,
     disk: DiskMetrics,
 }
 
-/// What alerts watch is counted from zero, so that its first increase shows.
+/// Registers the counters that alerts watch. They start at zero, so that their first increase is
+/// visible.
 fn register_losses(registry: &mut Registry) -> (Family<ResultLabel, Counter>, Family<ReasonLabel, Counter>) {
     let (read_repairs, hints_dropped) = <(Family<ResultLabel, Counter>, Family<ReasonLabel, Counter>)>::default();
     registry.register("read_repairs", "Replicas brought up to date by a read", read_repairs.clone());
@@ -334,7 +322,7 @@ fn register_losses(registry: &mut Registry) -> (Family<ResultLabel, Counter>, Fa
     (read_repairs, hints_dropped)
 }
 
-/// How many keys hints have, how large they are and how old the oldest one is, by target.
+/// Registers the number of keys, the size, and the oldest age of hints, each by target.
 fn register_hints(registry: &mut Registry) -> [Family<TargetLabel, Gauge>; 3] {
     let families: [Family<TargetLabel, Gauge>; 3] = Default::default();
     let [keys, bytes, ages] = &families;
@@ -345,7 +333,7 @@ fn register_hints(registry: &mut Registry) -> [Family<TargetLabel, Gauge>; 3] {
 }
 
 impl Metrics {
-    /// A registry of its own.
+    /// Creates the metrics in a new registry.
     pub fn new() -> Self {
         let mut registry = Registry::with_prefix("slipring");
         let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
@@ -451,7 +439,7 @@ impl Metrics {
         Measured { metrics: self.requests.get(op).cloned(), started: Instant::now() }
     }
 
-    /// A replica message got no answer.
+    /// Counts a replica request that got no reply.
     pub fn link_error(&self, peer: &NodeId, error: &LinkError) {
         let kind = match error {
             LinkError::Unreachable => "unreachable",
@@ -464,39 +452,38 @@ impl Metrics {
         self.link_errors.get_or_create(&LinkErrorLabels { peer: peer.to_string(), kind }).inc();
     }
 
-    /// A member can, or cannot, be reached.
+    /// Records whether a member is reachable.
     pub fn peer_up(&self, peer: &NodeId, up: bool) {
         self.peers.get_or_create(&PeerLabel { peer: peer.to_string() }).set(i64::from(up));
     }
 
-    /// A member is one no more.
+    /// Removes the gauge of a former member.
     pub fn forget_peer(&self, peer: &NodeId) {
         self.peers.remove(&PeerLabel { peer: peer.to_string() });
     }
 
-    /// A replica that was behind has, or has not, been brought up to date.
+    /// Counts a read repair, successful or not.
     pub fn read_repair(&self, repaired: bool) {
         self.read_repairs.get_or_create(&ResultLabel { result: if repaired { "ok" } else { "failed" } }).inc();
     }
 
-    /// A hint is not kept, or kept no longer, although its owner has not got it.
+    /// Counts a hint that was dropped or never stored.
     pub fn hint_lost(&self, why: HintLoss) {
         self.hints_dropped.get_or_create(&ReasonLabel { reason: why.label() }).inc();
     }
 
-    /// How old the oldest hint for a node is.
+    /// Records the age of the oldest hint for a node.
     pub fn hints_oldest(&self, target: &NodeId, age_s: u64) {
         self.hint_ages.get_or_create(&TargetLabel::of(target)).set(i64::try_from(age_s).unwrap_or(i64::MAX));
     }
 
-    /// How fast hints may be handed over, per second, and of how many ranges a node misses
-    /// something.
+    /// Records the allowed handoff rate in hints per second, and the number of dirty ranges.
     pub fn handing_over(&self, rate: f64, dirty_ranges: usize) {
         self.handoff_rate.set(rate as i64);
         self.dirty_ranges.set(i64::try_from(dirty_ranges).unwrap_or(i64::MAX));
     }
 
-    /// How long all gets, and all puts and deletes, so far took.
+    /// Returns the latencies of all gets, and of all puts and deletes, so far.
     pub fn served(&self) -> Served {
         let counts = |of: fn(&str) -> bool| {
             let counted = || self.requests.iter().filter(move |(op, _)| of(op)).map(|(_, metrics)| metrics);
@@ -505,24 +492,25 @@ impl Metrics {
         Served { reads: counts(|op| op == GET), writes: counts(|op| ![GET, SCAN, QUERY, MODIFY].contains(&op)) }
     }
 
-    /// The hints that wait for a node have become more, or fewer.
+    /// Adjusts the number and size of the pending hints for a node.
     pub fn hints_changed(&self, target: &NodeId, keys: i64, bytes: i64) {
         let label = TargetLabel::of(target);
         self.hint_keys.get_or_create(&label).inc_by(keys);
         self.hint_bytes.get_or_create(&label).inc_by(bytes);
     }
 
-    /// Room used and left on the disk.
+    /// Records the used and free disk space.
     pub fn disk(&self, used_bytes: u64, free_bytes: u64, read_only: bool) {
         self.disk.room(used_bytes, free_bytes, read_only);
     }
 
-    /// The storage engine's journals, and how often it was opened anew since the start.
+    /// Records the size of the storage engine's journals, and how often the engine was reopened
+    /// since the process started.
     pub fn engine(&self, journal_bytes: u64, reopenings: u64) {
         self.disk.engine(journal_bytes, reopenings);
     }
 
-    /// What there is, in the order of the names.
+    /// Returns the descriptions of all metrics, sorted by name.
     pub fn described(&self) -> Vec<Described> {
         let mut described = self.registry.lock().unwrap_or_else(PoisonError::into_inner).described().to_vec();
         described.sort_unstable();
@@ -569,12 +557,12 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// It has ended.
+    /// Records the end of the request.
     pub fn finish(self, outcome: Outcome) {
         self.count(outcome);
     }
 
-    /// One of several that began together has ended.
+    /// Records the end of one of several requests that began together.
     pub fn count(&self, outcome: Outcome) {
         let Some(metrics) = &self.metrics else { return };
         let elapsed = self.elapsed();
@@ -593,7 +581,7 @@ mod tests {
     use super::Metrics;
 
     #[test]
-    fn what_alerts_watch_is_there_from_the_start() {
+    fn counters_that_alerts_watch_start_at_zero() {
         let text = Metrics::new().render();
         for zero in [
             "slipring_read_repairs_total{result=\"failed\"} 0",

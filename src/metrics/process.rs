@@ -1,15 +1,15 @@
-//! What is counted of the process itself: its log, its open files, the connections and pages that
-//! HTTP refuses.
+//! Metrics of the process itself: its log, its open files, and the HTTP connections and requests
+//! that it refuses.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
 
-/// From this part of the open files on an operator is told, in percent.
-const FILES_ARE_SCARCE: i64 = 90;
+/// The percentage of the open file limit from which the operator is warned.
+const OPEN_FILES_WARNING_PERCENT: i64 = 90;
 
-/// Signs of a process that lacks something of its system.
+/// Metrics that show when the process is short of system resources.
 #[derive(Clone, Debug)]
 pub struct ProcessMetrics {
     /// Log lines that were never written, because the log was full, closed or not read.
@@ -18,17 +18,17 @@ pub struct ProcessMetrics {
     pub log_failing: Gauge,
     /// Files that are open now, connections included.
     pub open_files: Gauge,
-    /// How many may be.
+    /// The limit on open files.
     pub open_files_max: Gauge,
-    /// How many more would have to be allowed for `limits.connections` at both listeners.
+    /// How many more open files `limits.connections` needs on both listeners.
     pub open_files_missing: Gauge,
-    /// Connections of HTTP now open.
+    /// The HTTP connections that are open now.
     pub http_connections: Gauge,
-    /// How many of them are served; one more is refused.
+    /// The limit on HTTP connections. Further ones are refused.
     pub http_connections_max: Gauge,
-    /// Connections of HTTP that were refused for that.
+    /// HTTP connections that were refused because of that limit.
     pub http_refused_connections: Counter,
-    /// Requests that were refused for the web page or the host name that they came by.
+    /// Requests that were refused because of their origin or host name.
     pub http_refused_pages: Counter,
     /// 1 from the signal that stops the node until it has ended.
     pub stopping: Gauge,
@@ -86,7 +86,7 @@ impl ProcessMetrics {
                 self.http_connections_max.get()
             ));
         }
-        if max > 0 && open.saturating_mul(100) >= max.saturating_mul(FILES_ARE_SCARCE) {
+        if max > 0 && open.saturating_mul(100) >= max.saturating_mul(OPEN_FILES_WARNING_PERCENT) {
             warnings.push(format!("{open} of {max} files that this process may have open are open"));
         }
         if self.log_failing.get() > 0 {
@@ -104,7 +104,7 @@ mod tests {
     use crate::metrics::Metrics;
 
     #[test]
-    fn an_operator_is_told_what_a_process_lacks_and_nothing_else() {
+    fn warnings_appear_only_for_resources_that_are_short() {
         let process = Metrics::new().process.clone();
         process.open_files.set(100);
         process.open_files_max.set(1024);

@@ -1,4 +1,4 @@
-//! A registry that also remembers what it was told of each metric, for the page about them.
+//! A registry that also keeps the description of each metric, for the generated reference page.
 
 use std::fmt;
 
@@ -6,14 +6,13 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{self, Metric, Unit};
 
-/// What a metric is called, and what it says.
+/// The name, type and help text of a metric.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Described {
-    /// Its whole name, as Prometheus shows it.
+    /// The full name, as Prometheus shows it.
     pub name: String,
     /// `counter`, `gauge`, `histogram` or `info`.
     pub kind: &'static str,
-    /// A sentence.
     pub help: String,
 }
 
@@ -51,7 +50,7 @@ impl Registry {
         &self.described
     }
 
-    /// The text that Prometheus scrapes.
+    /// Writes the text that Prometheus scrapes.
     pub(super) fn write_to(&self, text: &mut String) -> fmt::Result {
         encode(text, &self.registry)
     }

@@ -1,4 +1,4 @@
-//! What anti-entropy counts.
+//! Metrics of anti-entropy.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -10,25 +10,26 @@ use super::registry::Registry;
 pub struct RepairMetrics {
     /// Comparisons of a partition with a peer that ended with two equal copies.
     pub ranges_verified: Counter,
-    /// Records brought to this node or to a peer.
+    /// Records copied to this node or to a peer.
     pub keys_repaired: Counter,
-    /// Their bytes.
+    /// The size of those records, in bytes.
     pub bytes_repaired: Counter,
     /// Records read and checked against their digest.
     pub records_audited: Counter,
-    /// Leaves of trees that said other than the records.
+    /// Leaves of trees that disagreed with the records.
     pub leaves_corrected: Counter,
-    /// Trees that had to be made anew from the records.
+    /// Trees that had to be rebuilt from the records.
     pub trees_rebuilt: Counter,
-    /// Age of the oldest comparison that counts, in seconds.
+    /// The seconds since the least recently verified range was verified.
     pub oldest_unverified_s: Gauge,
-    /// Ranges known to differ, or that may.
+    /// Ranges that differ or may differ.
     pub ranges_dirty: Gauge,
     /// Partitions that this node lost with its disk and has not fetched yet.
     pub partitions_unfilled: Gauge,
-    /// 1 while an operator has paused it.
+    /// 1 while an operator has paused anti-entropy.
     pub paused: Gauge,
-    /// The part of its speed at which it works now, in percent. Peers are told, and go no faster.
+    /// The percentage of full speed at which anti-entropy works now. Peers learn this value and go
+    /// no faster.
     pub speed_percent: Gauge,
 }
 

@@ -1,4 +1,4 @@
-//! What a node counts of the ring and of partitions that move.
+//! Metrics of the ring and of moving partitions.
 
 use prometheus_client::metrics::gauge::Gauge;
 
@@ -26,17 +26,18 @@ impl RingMetrics {
         metrics
     }
 
-    /// The ring is known up to this epoch.
+    /// Records the newest ring epoch that this node knows.
     pub fn knows(&self, epoch: u64) {
         self.epoch.set(epoch.cast_signed());
     }
 
-    /// So many nodes put no writes in order.
+    /// Records the number of sidelined nodes, which act as no partition's sequencer.
     pub fn sidelines(&self, nodes: usize) {
         self.sidelined.set(i64::try_from(nodes).unwrap_or(i64::MAX));
     }
 
-    /// So many copies are awaited, by so many nodes that get none.
+    /// Records the partition copies that have not arrived yet, and the nodes whose fetching has
+    /// stalled.
     pub fn moves(&self, awaited: usize, stalled: usize) {
         self.awaited.set(i64::try_from(awaited).unwrap_or(i64::MAX));
         self.stalled.set(i64::try_from(stalled).unwrap_or(i64::MAX));

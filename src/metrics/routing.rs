@@ -1,4 +1,4 @@
-//! What is counted of the choice of replicas for reads.
+//! Metrics of the choice of replicas for reads.
 
 use std::sync::atomic::AtomicU64;
 
@@ -17,7 +17,7 @@ struct FirstLabel {
     first: &'static str,
 }
 
-/// Whom reads ask. Reads that go together are one choice.
+/// Which replicas reads choose. A batch of reads counts as one choice.
 #[derive(Clone)]
 pub struct RoutingMetrics {
     /// Choices whose first replica was the one that is nearest on the ring.
@@ -28,12 +28,12 @@ pub struct RoutingMetrics {
     passed_over: Family<PeerLabel, Counter>,
 }
 
-/// What concerns one peer, looked up once.
+/// The routing metrics of one peer, looked up once.
 #[derive(Clone)]
 pub struct PeerRouting {
-    /// In which time it is expected to answer, in seconds.
+    /// The peer's expected response time, in seconds.
     pub expected_s: Gauge<f64, AtomicU64>,
-    /// Choices against it because another one was expected to answer sooner.
+    /// Choices that skipped the peer because another was expected to reply sooner.
     pub passed_over: Counter,
 }
 
@@ -52,7 +52,7 @@ impl RoutingMetrics {
         Self { nearest_first: first("nearest"), other_first: first("other"), expected, passed_over }
     }
 
-    /// What concerns one peer.
+    /// Returns the routing metrics of one peer.
     pub fn of_peer(&self, peer: &NodeId) -> PeerRouting {
         let label = PeerLabel { peer: peer.to_string() };
         let expected_s = self.expected.get_or_create(&label).clone();

@@ -1,4 +1,4 @@
-//! What is counted of transactions.
+//! Metrics of transactions.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -12,10 +12,10 @@ struct OutcomeLabel {
     outcome: &'static str,
 }
 
-/// What became of transactions.
+/// The outcomes of transactions.
 #[derive(Clone)]
 pub struct TransactionMetrics {
-    /// Brought to an end here because their coordinator was gone.
+    /// Transactions that this node finished because their coordinator was gone.
     pub recovered: Counter,
     committed: Counter,
     cancelled: Counter,
@@ -36,7 +36,7 @@ impl TransactionMetrics {
         Self { recovered, committed, cancelled, aborted, unknown }
     }
 
-    /// Of one transaction.
+    /// Counts a transaction by the reply that its client got.
     pub fn count(&self, told: &Result<Transacted, TransactError>) {
         match told {
             Ok(_) => &self.committed,

@@ -1,5 +1,5 @@
-//! Log lines on their way out. One thread writes them, so no other thread ever waits for the
-//! program or the disk that takes the log.
+//! A queue of log lines. A dedicated thread writes them, so no other thread ever blocks on the
+//! program or disk that receives the log.
 //!
 //! ```text
 //!   any thread ── line ──▶ queue, at most 4 MiB ──▶ writing thread ──▶ standard error
@@ -7,9 +7,9 @@
 //!                  └────────────▶ dropped, counted ◀────┘
 //! ```
 //!
-//! `tracing-appender` does nearly this. It does not count lines that could not be written, it can
-//! only be flushed once, and it prints to the standard output, which may be stuck as well, when it
-//! ends with a full queue.
+//! `tracing-appender` is similar, but has three problems. It does not count lines that could not be
+//! written. It can be flushed only once. And if it ends with a full queue, it prints to standard
+//! output, which may be stuck too.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
@@ -21,13 +21,13 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tracing::warn;
 
-/// Lines that wait may take so many bytes. It is what a reader may fall behind in a burst.
+/// The maximum size of the queued lines. The log's reader may fall this far behind in a burst.
 pub const QUEUE_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// The pause before a descriptor that does not block, and takes nothing now, is tried again.
+/// The pause before retrying a non-blocking descriptor that is full.
 const FULL_PAUSE: Duration = Duration::from_millis(10);
 
-/// What is counted of the log.
+/// The metrics of the log.
 #[derive(Clone, Debug, Default)]
 pub struct LogSigns {
     /// Lines that were never written.
@@ -36,7 +36,7 @@ pub struct LogSigns {
     pub failing: Gauge,
 }
 
-/// Takes log lines, each in one `write`. Clones fill the same queue.
+/// A writer that queues each `write` as one log line. Clones share the queue.
 #[derive(Clone)]
 pub struct LogQueue(Arc<Shared>);
 
@@ -44,7 +44,7 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the writing thread.
     filled: Condvar,
-    /// Wakes those who wait for it.
+    /// Wakes the callers of `flush`.
     settled: Condvar,
     signs: LogSigns,
 }
@@ -54,10 +54,10 @@ struct State {
     lines: VecDeque<Vec<u8>>,
     /// Bytes of the lines that wait, and of the one that is being written.
     bytes: usize,
-    /// How many lines have ever been queued, and how many of these have been written or given up.
+    /// The total number of lines queued, and how many of them have been written or dropped.
     queued: u64,
     settled: u64,
-    /// Dropped since the last line that was written.
+    /// The number of lines dropped since the last line that was written.
     missing: u64,
 }
 
@@ -66,7 +66,7 @@ impl LogQueue {
     ///
     /// # Errors
     ///
-    /// The system has no thread left.
+    /// The thread cannot be spawned.
     pub fn start(output: impl Write + Send + 'static, signs: LogSigns) -> io::Result<Self> {
         let shared =
             Arc::new(Shared { state: Mutex::default(), filled: Condvar::new(), settled: Condvar::new(), signs });
@@ -75,17 +75,17 @@ impl LogQueue {
         Ok(Self(shared))
     }
 
-    /// Waits until all lines so far have been written or given up, and no longer than `patience`.
-    pub fn flush(&self, patience: Duration) {
+    /// Waits until all lines queued so far have been written or dropped, for at most `timeout`.
+    pub fn flush(&self, timeout: Duration) {
         let state = self.0.lock();
         let queued = state.queued;
-        // Too late is an answer, too: the process does not stay for a log that is stuck.
-        let _ = self.0.settled.wait_timeout_while(state, patience, |state| state.settled < queued);
+        // Ignore a timeout, because a stuck log must not keep the process alive.
+        let _ = self.0.settled.wait_timeout_while(state, timeout, |state| state.settled < queued);
     }
 }
 
 impl Write for LogQueue {
-    /// Never waits and never fails: a log line is not worth a request.
+    /// Never blocks and never fails, because losing a log line is better than stalling a request.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut state = self.0.lock();
         if state.bytes + line.len() > QUEUE_MAX_BYTES {
@@ -124,7 +124,7 @@ impl Shared {
     }
 
     fn write_to(&self, mut output: impl Write) {
-        // The last line ended in its middle, as on a disk that became full.
+        // Whether the last line was written only in part, for example because the disk became full.
         let mut torn = false;
         loop {
             let line = self.next();
@@ -139,7 +139,8 @@ impl Shared {
         }
     }
 
-    /// How many lines are missing before this one, where it is the first that was written again.
+    /// Records that a line was written or dropped. For a written line, returns how many lines were
+    /// dropped directly before it.
     fn settle(&self, bytes: usize, is_written: bool) -> u64 {
         let mut state = self.lock();
         state.bytes -= bytes;
@@ -163,8 +164,8 @@ fn write_line(output: &mut impl Write, line: &[u8], torn: &mut bool) -> io::Resu
     write_whole(output, line, torn)
 }
 
-/// As `write_all`, but for a descriptor that does not block: another program on the same terminal
-/// or pipe may have made it so.
+/// Like `write_all`, but also handles a non-blocking descriptor. Another program on the same
+/// terminal or pipe may have set that flag.
 fn write_whole(output: &mut impl Write, mut rest: &[u8], torn: &mut bool) -> io::Result<()> {
     while !rest.is_empty() {
         match output.write(rest) {
@@ -190,12 +191,12 @@ mod tests {
 
     use super::{LogQueue, LogSigns, QUEUE_MAX_BYTES};
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-    /// What the reader of the log does with each write: takes so many bytes, or fails.
+    /// The result of one write, which accepts this many bytes or fails.
     type Step = Result<usize, ErrorKind>;
 
-    /// A log whose reader follows a plan, and then takes everything.
+    /// An output that follows a scripted plan, and then accepts everything.
     #[derive(Clone, Default)]
     struct Plan {
         steps: Arc<Mutex<Vec<Step>>>,
@@ -220,7 +221,7 @@ mod tests {
         plan.steps.lock().unwrap().extend(steps.iter().rev());
         let mut queue = LogQueue::start(plan.clone(), signs.clone()).unwrap();
         lines.iter().for_each(|line| queue.write_all(line.as_bytes()).unwrap());
-        LogQueue::flush(&queue, PATIENCE);
+        LogQueue::flush(&queue, TEST_TIMEOUT);
         let text = String::from_utf8(plan.taken.lock().unwrap().clone()).unwrap();
         (text, signs.dropped.get(), signs.failing.get())
     }
@@ -240,7 +241,7 @@ mod tests {
         assert_eq!(written(&[Err(full), Err(full)], &["one\n", "two\n"]), (String::new(), 2, 1));
     }
 
-    /// Takes a line for each permit.
+    /// An output that accepts one line for each permit.
     struct Stuck {
         permits: Receiver<()>,
         taken: SyncSender<Vec<u8>>,
@@ -272,9 +273,9 @@ mod tests {
         LogQueue::flush(&queue, Duration::from_millis(10));
         for _ in 0..4 {
             permit.send(()).unwrap();
-            assert_eq!(lines.recv_timeout(PATIENCE).unwrap().len(), line.len());
+            assert_eq!(lines.recv_timeout(TEST_TIMEOUT).unwrap().len(), line.len());
         }
-        LogQueue::flush(&queue, PATIENCE);
+        LogQueue::flush(&queue, TEST_TIMEOUT);
         assert_eq!((signs.dropped.get(), signs.failing.get()), (3, 0));
     }
 }

@@ -1,5 +1,5 @@
-//! LAYER 2. What the operating system lends a process, and how a node does with little of it: a log
-//! that may be stuck, and few open files.
+//! How a node copes with limits of the operating system: a log that may be stuck, and a low limit
+//! on open files.
 
 pub mod log_queue;
 pub mod open_files;

@@ -1,4 +1,4 @@
-//! How many files a process may have open, and who gets them.
+//! The limit on open files, and how it is divided.
 //!
 //! ```text
 //!   the process itself   64, and 16 for each worker
@@ -8,51 +8,52 @@
 //!   bridge               the rest
 //! ```
 //!
-//! Each connection is an open file. Clients are refused first: without a file the engine could not
-//! write, and without peers there is no quorum.
+//! Each connection is an open file. Clients are refused first, because the engine cannot write
+//! without files, and there is no quorum without peers.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// A process is given no more, because some systems refuse to lend without any bound.
+/// The highest limit to request, because some systems refuse an unlimited one.
 const LIMIT_MAX: u64 = 1 << 20;
 
-/// What macOS lends at most where its limit says "unlimited".
+/// The highest limit that macOS grants when its hard limit is "unlimited".
 const LIMIT_OF_MACOS: u64 = 10_240;
 
-/// Standard streams, locks, journals, listeners and what an operator's command opens.
+/// Files for standard streams, locks, journals, listeners and operator commands.
 const OWN: usize = 64;
 
-/// Event queues and wakers of one thread that serves.
+/// Files for the event queues and wakers of one worker.
 const PER_WORKER: usize = 16;
 
-/// The engine keeps no more files open, however many it has.
+/// The most files that the engine keeps open, however many it has.
 const ENGINE_MAX: usize = 900;
 
-/// Links in both directions: enough for a hundred nodes with four workers each.
+/// The most files for links in both directions. It is enough for a hundred nodes with four workers
+/// each.
 const PEERS_MAX: usize = 1024;
 
-/// With fewer an operator could not even ask.
+/// The fewest connections per listener, so that an operator can still connect.
 const CONNECTIONS_MIN: usize = 8;
 
-/// What becomes of the files that a process may have open.
+/// The division of the process's open file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenFiles {
-    /// How many there may be in all.
+    /// The total limit.
     pub limit: u64,
     /// For the tables of the engine.
     pub engine: usize,
     /// For links with other nodes, in both directions.
     pub peers: usize,
-    /// For connections of HTTP.
+    /// For HTTP connections.
     pub http: usize,
     /// For clients on the bridge.
     pub bridge: usize,
-    /// How many more there would have to be for all that is configured.
+    /// How many more files the configured connections would need.
     pub missing: u64,
 }
 
 impl OpenFiles {
-    /// Divides `limit` files. `connections` is what each listener takes at most.
+    /// Divides `limit` files. `connections` is the configured maximum for each listener.
     pub fn divide(limit: u64, workers: usize, connections: usize) -> Self {
         let own = OWN + PER_WORKER * workers;
         let rest = usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(own);
@@ -65,10 +66,11 @@ impl OpenFiles {
     }
 }
 
-/// Raises the limit of this process as far as the system lets it, and says what it is then.
+/// Raises this process's limit on open files as far as the system allows, and returns the resulting
+/// limit.
 ///
-/// Shells and service managers start programs with 1,024, for the sake of those that cannot deal
-/// with more.
+/// Shells and service managers start programs with a limit of 1,024, because some programs cannot
+/// handle more.
 pub fn raise_limit() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let most = maximum.unwrap_or(LIMIT_MAX).min(LIMIT_MAX);
@@ -81,7 +83,7 @@ pub fn raise_limit() -> u64 {
     current.unwrap_or(LIMIT_MAX)
 }
 
-/// How many files this process has open; `None` where the system does not tell.
+/// Returns the number of files that this process has open, if the system reports it.
 pub fn count() -> Option<u64> {
     let entries = std::fs::read_dir("/dev/fd").ok()?;
     // The folder itself is open while it is read.
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn of_1024_files_clients_get_less_and_the_others_their_part() {
+    fn with_1024_files_clients_get_fewer_connections() {
         let files = OpenFiles::divide(1024, 1, 1024);
         let OpenFiles { engine, peers, http, bridge, .. } = files;
         assert_eq!((engine, peers, http, bridge), (236, 118, 392, 198));
@@ -110,7 +112,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_more_is_given_away_than_there_is(
+        fn the_shares_never_exceed_the_limit(
             limit in 128_u64..2_000_000, workers in 1_usize..4, connections in 1_usize..1_000_000,
         ) {
             let files = OpenFiles::divide(limit, workers, connections);
@@ -123,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_tells_what_is_open() {
+    fn count_includes_newly_opened_files() {
         let limit = raise_limit();
         let before = count().unwrap();
         let files: Vec<_> = (0..50).map(|_| std::fs::File::open("/dev/null").unwrap()).collect();

@@ -1,4 +1,4 @@
-//! Released names for what actix has.
+//! Deprecated aliases for actix and standard items, kept because released versions export them.
 
 use tokio::task::JoinHandle;
 
