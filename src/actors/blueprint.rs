@@ -86,17 +86,12 @@ pub enum ViewError {
     #[error(
         "the cluster keeps {found} copies of each item, replication.n = {configured}: the number is fixed once the cluster is founded"
     )]
-    OtherReplicas {
-        found: usize,
-        configured: usize,
-    },
+    OtherReplicas { found: usize, configured: usize },
     /// This node has left the cluster.
     #[error(
         "this node has left the cluster `{cluster}`: to have it joined again, start it with an empty node.data_dir and cluster.seeds"
     )]
-    Left {
-        cluster: String,
-    },
+    Left { cluster: String },
     /// The stored metadata cannot be read.
     #[error("the storage cannot be read: {0}")]
     Storage(#[from] ReadError),

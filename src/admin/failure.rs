@@ -37,10 +37,7 @@ pub enum Failure {
     },
     /// The secret file cannot be used; nothing was sent.
     #[error("the secret file {path} {source}")]
-    Secret {
-        path: String,
-        source: SecretError,
-    },
+    Secret { path: String, source: SecretError },
     /// A put or delete was refused, or its outcome is unknown.
     #[error(transparent)]
     Write(#[from] CallError<PutError>),
@@ -73,10 +70,7 @@ pub enum Failure {
     CheckIndex(#[from] CallError<CheckIndexError>),
     /// The table has no index of that name; nothing was sent.
     #[error("the table `{table}` has no index `{index}`; `index list {table}` shows those that it has")]
-    NoSuchIndex {
-        table: String,
-        index: String,
-    },
+    NoSuchIndex { table: String, index: String },
     /// No table has that name; nothing was sent.
     #[error("there is no table `{table}`; {hint}")]
     NoSuchTable {
@@ -86,14 +80,10 @@ pub enum Failure {
     },
     /// No task has that name; nothing was sent.
     #[error("there is no task `{task}`: it is over, or there never was one; `tasks` lists them")]
-    NoSuchTask {
-        task: String,
-    },
+    NoSuchTask { task: String },
     /// The task has nothing to retry; nothing was sent.
     #[error("nothing of `{task}` waits for its next try: what can be fetched is being fetched")]
-    NothingWaits {
-        task: String,
-    },
+    NothingWaits { task: String },
     /// A backup task failed on the node.
     #[error("{reason}")]
     Backup {
@@ -113,10 +103,7 @@ pub enum Failure {
     BadItem(#[from] CodecError),
     /// A local file or stream failed.
     #[error("{path}: {source}")]
-    File {
-        path: String,
-        source: io::Error,
-    },
+    File { path: String, source: io::Error },
     /// The program that read the output has gone.
     #[error("the output was closed")]
     OutputClosed,

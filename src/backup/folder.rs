@@ -53,27 +53,16 @@ pub struct Folder {
 pub enum FolderError {
     /// An error from the operating system or the server.
     #[error("{}: {error}", .path.display())]
-    Io {
-        path: PathBuf,
-        error: io::Error,
-    },
+    Io { path: PathBuf, error: io::Error },
     /// There is no such backup.
     #[error("there is no backup {name} in {}", .path.display())]
-    NoSuchBackup {
-        name: BackupName,
-        path: PathBuf,
-    },
+    NoSuchBackup { name: BackupName, path: PathBuf },
     /// A backup is never replaced.
     #[error("there is a backup {name} already in {}", .path.display())]
-    NameTaken {
-        name: BackupName,
-        path: PathBuf,
-    },
+    NameTaken { name: BackupName, path: PathBuf },
     /// The name of a file belongs to a folder, a link or a pipe.
     #[error("{} is no ordinary file", .path.display())]
-    NoFile {
-        path: PathBuf,
-    },
+    NoFile { path: PathBuf },
     /// The folder was used before and now lacks its marker, so its disk may not be mounted.
     #[error(
         "{} is not the folder that backups were written to before: is its disk mounted? If it is meant to be a new one, create the file {}",
@@ -94,10 +83,7 @@ pub enum FolderError {
     },
     /// A manifest that cannot be used.
     #[error("{}: {error}", .path.display())]
-    Manifest {
-        path: PathBuf,
-        error: ManifestError,
-    },
+    Manifest { path: PathBuf, error: ManifestError },
     /// A piece that cannot be used.
     #[error(transparent)]
     Piece(#[from] PieceError),

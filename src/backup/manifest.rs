@@ -64,14 +64,10 @@ pub enum ManifestError {
     Changed,
     /// The hash matches, but the content cannot be parsed.
     #[error("it cannot be read: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// A newer version wrote the file.
     #[error("it has format {found}, and this version reads formats up to {FORMAT}: use a later version")]
-    LaterFormat {
-        found: u32,
-    },
+    LaterFormat { found: u32 },
     /// The file was renamed, or copied over another manifest.
     #[error("it is the backup {found}")]
     OtherName {
@@ -80,11 +76,7 @@ pub enum ManifestError {
     },
     /// The manifest refers to a piece outside the packs that it lists.
     #[error("it needs {bytes} bytes at {offset} of {pack}, which it does not list")]
-    NotListed {
-        pack: PackName,
-        offset: u64,
-        bytes: u32,
-    },
+    NotListed { pack: PackName, offset: u64, bytes: u32 },
 }
 
 impl Manifest {

@@ -46,18 +46,10 @@ pub enum PieceError {
     },
     /// The length or the hash does not match.
     #[error("{pack} was changed: {bytes} bytes at {offset} are not what was written")]
-    Changed {
-        pack: PackName,
-        offset: u64,
-        bytes: u32,
-    },
+    Changed { pack: PackName, offset: u64, bytes: u32 },
     /// The hash matches, but the content cannot be decoded.
     #[error("{pack} holds something at {offset} that this version cannot read: {reason}")]
-    Unreadable {
-        pack: PackName,
-        offset: u64,
-        reason: String,
-    },
+    Unreadable { pack: PackName, offset: u64, reason: String },
 }
 
 /// Collects pieces into packs in memory. The caller stores the packs.

@@ -35,7 +35,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(4);
 const ERROR_BYTES_MAX: u64 = 64 * 1024;
 
 /// Error codes that call for a retry although their HTTP status does not.
-const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ConditionalRequestConflict", "OperationAborted"];
+const TRANSIENT_CODES: [&str; 4] =
+    ["RequestTimeout", "IncompleteBody", "ConditionalRequestConflict", "OperationAborted"];
 
 /// The characters that AWS Signature Version 4 escapes in a query and in a path.
 const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

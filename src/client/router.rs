@@ -106,7 +106,8 @@ impl Router {
             let failure = match client.request_within(&message, left + TRAVEL_TIME).await {
                 Ok(reply) => return Ok(reply),
                 Err(CallError::Refused(error)) => {
-                    let ends = !M::reached_no_replica(&error) || Instant::now() >= deadline || !shared.may_retry_elsewhere();
+                    let ends =
+                        !M::reached_no_replica(&error) || Instant::now() >= deadline || !shared.may_retry_elsewhere();
                     last = Some(RouteError::Refused(error));
                     if ends {
                         break;

@@ -61,9 +61,7 @@ pub enum Origin {
         line: usize,
     },
     /// An environment variable.
-    Environment {
-        variable: String,
-    },
+    Environment { variable: String },
 }
 
 impl fmt::Display for Origin {
@@ -107,9 +105,7 @@ impl fmt::Display for Suggestion {
 pub enum Fault {
     /// The file cannot be read, or the file or variable is not UTF-8.
     #[error("cannot be read: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// The file is not TOML.
     #[error("is not valid TOML: {reason}")]
     Malformed {
@@ -118,10 +114,7 @@ pub enum Fault {
     },
     /// No such section.
     #[error("unknown section [{section}]: {suggestion}")]
-    UnknownSection {
-        section: String,
-        suggestion: Suggestion,
-    },
+    UnknownSection { section: String, suggestion: Suggestion },
     /// No such key.
     #[error("unknown key {key}: {suggestion}")]
     UnknownKey {
@@ -131,9 +124,7 @@ pub enum Fault {
     },
     /// The environment variable overrides no key.
     #[error("overrides no key: {suggestion}")]
-    UnknownVariable {
-        suggestion: Suggestion,
-    },
+    UnknownVariable { suggestion: Suggestion },
     /// The name of a section has a value of its own.
     #[error("{section} = {value} has the wrong type: must be a section [{section}] with keys")]
     NotASection {
@@ -185,9 +176,7 @@ pub enum Fault {
         "http.cors_origins = {value} lets any web page that somebody opens read and change everything: set http.access_keys_file, or name \
          the origins that may"
     )]
-    UnsafeOrigins {
-        value: String,
-    },
+    UnsafeOrigins { value: String },
     /// The bridge listens on every address and does not say which one others should use.
     #[error(
         "bridge.listen = {value} is no address to connect to: set bridge.advertise to the \"host:port\" that others reach"
@@ -208,10 +197,7 @@ pub enum Fault {
     #[error(
         "cluster.seeds = {seeds} and cluster.founders = {founders} exclude each other: a node with seeds is joined to a cluster, founders make a new one"
     )]
-    SeedsAndFounders {
-        seeds: String,
-        founders: String,
-    },
+    SeedsAndFounders { seeds: String, founders: String },
     /// The list of founders does not name this node.
     #[error(
         "cluster.founders = {value} lacks this node's own address {own} ({own_key}): list every founder, this one included"
@@ -225,42 +211,25 @@ pub enum Fault {
     },
     /// Backups are scheduled, but `backup.directory` is not set.
     #[error("backup.interval_s = {value} needs backup.directory, the folder that the backups go to")]
-    BackupsWithoutFolder {
-        value: String,
-    },
+    BackupsWithoutFolder { value: String },
     /// The `s3://` address has no valid bucket name.
     #[error("backup.directory = {value} is no bucket: write it as \"s3://BUCKET/PREFIX\"")]
-    NoBucket {
-        value: String,
-    },
+    NoBucket { value: String },
     /// The folder for backups looks like the address of a server.
     #[error(
         "backup.directory = {value} looks like an address: write a bucket as \"s3://BUCKET/PREFIX\" with its server in backup.s3_endpoint, and begin a folder of this name with \"./\""
     )]
-    AddressAsFolder {
-        value: String,
-    },
+    AddressAsFolder { value: String },
     /// Backups go to a bucket, but `backup.s3_key_file` is not set.
     #[error("backup.directory = {value} needs backup.s3_key_file, the file with the access key of the bucket")]
-    BucketWithoutKey {
-        value: String,
-    },
+    BucketWithoutKey { value: String },
     /// The file with the access key of the bucket cannot be used.
     #[error("backup.s3_key_file = {value} {source}")]
-    BucketKey {
-        value: String,
-        source: AccessKeysError,
-    },
+    BucketKey { value: String, source: AccessKeysError },
     /// The file of access keys cannot be used.
     #[error("http.access_keys_file = {value} {source}")]
-    AccessKeys {
-        value: String,
-        source: AccessKeysError,
-    },
+    AccessKeys { value: String, source: AccessKeysError },
     /// The secret file cannot be used.
     #[error("cluster.secret_file = {value} {source}")]
-    Secret {
-        value: String,
-        source: SecretError,
-    },
+    Secret { value: String, source: SecretError },
 }

@@ -17,15 +17,9 @@ pub enum Rule {
     /// `true` or `false`.
     Switch,
     /// A whole number in `min..=max`.
-    Integer {
-        min: i64,
-        max: i64,
-    },
+    Integer { min: i64, max: i64 },
     /// A power of two in `min..=max`.
-    PowerOfTwo {
-        min: i64,
-        max: i64,
-    },
+    PowerOfTwo { min: i64, max: i64 },
     /// One of these texts.
     Choice(&'static [&'static str]),
     /// At most 63 characters `a-z`, `0-9` and `-`, as in a DNS label.

@@ -49,9 +49,7 @@ impl fmt::Debug for Secret {
 pub enum SecretError {
     /// The file is missing or cannot be read.
     #[error("cannot be read: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// The path is a directory, a pipe or a device.
     #[error("is not a regular file")]
     NotAFile,
@@ -71,9 +69,7 @@ pub enum SecretError {
     },
     /// The secret is short enough to be guessed.
     #[error("holds {bytes} bytes: must be {SECRET_MIN_BYTES}..={SECRET_MAX_BYTES}, not counting a line ending")]
-    TooShort {
-        bytes: usize,
-    },
+    TooShort { bytes: usize },
     /// The file is too long to be a secret.
     #[error("holds more than {SECRET_MAX_BYTES} bytes: must be {SECRET_MIN_BYTES}..={SECRET_MAX_BYTES}")]
     TooLong,

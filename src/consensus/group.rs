@@ -52,10 +52,7 @@ pub enum Effect {
     /// Send this message.
     Send(Message),
     /// Apply this committed command.
-    Apply {
-        index: u64,
-        command: Bytes,
-    },
+    Apply { index: u64, command: Bytes },
     /// Replace the applied state with this snapshot.
     Restore {
         /// The last entry that the snapshot covers.
@@ -70,9 +67,7 @@ pub enum LogRole {
     /// It decides the order.
     Leader,
     /// It follows this leader.
-    Follower {
-        leader: u64,
-    },
+    Follower { leader: u64 },
     /// It knows of no leader.
     Leaderless,
 }

@@ -161,7 +161,10 @@ impl<E: Clone> WriteTally<E> {
     }
 }
 
-fn count<'a, E: 'a>(places: impl Iterator<Item = &'a WriteSlot<E>>, which: impl Fn(&ReplicaState<(), E>) -> bool) -> usize {
+fn count<'a, E: 'a>(
+    places: impl Iterator<Item = &'a WriteSlot<E>>,
+    which: impl Fn(&ReplicaState<(), E>) -> bool,
+) -> usize {
     places.filter(|place| place.counts && which(&place.asked)).count()
 }
 

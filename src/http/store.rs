@@ -106,7 +106,10 @@ impl Store {
 
     /// Returns the current view, after waiting briefly for the table's restore to end.
     pub(super) async fn view_with_restored(&self, table: &str) -> Arc<View> {
-        self.wait_for(TABLE_PROPAGATION_WAIT, |view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await;
+        self.wait_for(TABLE_PROPAGATION_WAIT, |view| {
+            view.table(table).is_none_or(|table| !table.settings.later.is_restoring)
+        })
+        .await;
         self.view()
     }
 

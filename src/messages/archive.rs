@@ -113,9 +113,7 @@ pub enum ChangeLogError {
     #[error("it does not log the changes of this table")]
     NotLogging,
     #[error("{reason}")]
-    Storage {
-        reason: String,
-    },
+    Storage { reason: String },
     /// The node was not reached.
     #[error(transparent)]
     Link(#[from] LinkError),

@@ -133,9 +133,7 @@ pub enum HeldError {
     Gone,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// The node was not reached.
     #[error(transparent)]
     Link(#[from] LinkError),
@@ -154,9 +152,7 @@ pub enum BackupTask {
         title: String,
     },
     /// Reads a whole backup and checks every hash and count.
-    Verify {
-        name: String,
-    },
+    Verify { name: String },
     /// Restores the tables of a backup.
     Restore {
         name: String,
@@ -168,9 +164,7 @@ pub enum BackupTask {
         settings: Option<Box<TableSettings>>,
     },
     /// Deletes a backup.
-    Delete {
-        name: String,
-    },
+    Delete { name: String },
     /// Starts or stops archiving the changes of a table.
     Archive {
         table: String,
@@ -178,9 +172,7 @@ pub enum BackupTask {
         days: Option<u16>,
     },
     /// Reads a table's whole archive and checks every hash.
-    VerifyArchive {
-        table: String,
-    },
+    VerifyArchive { table: String },
     /// Restores a table from its archive (point-in-time recovery).
     RestoreTime {
         table: String,
@@ -192,9 +184,7 @@ pub enum BackupTask {
         settings: Option<Box<TableSettings>>,
     },
     /// Runs an export or an import.
-    Transfer {
-        id: u64,
-    },
+    Transfer { id: u64 },
     /// Resumes an interrupted restore or import. Nodes start this task by themselves.
     Resume {
         /// The id of the restore, as the schemas of its tables record it.

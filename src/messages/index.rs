@@ -77,15 +77,10 @@ pub struct IndexedItem {
 pub enum QueryIndexError {
     /// The table has no index of that name.
     #[error("the table `{table}` has no index `{index}`")]
-    NoSuchIndex {
-        table: String,
-        index: String,
-    },
+    NoSuchIndex { table: String, index: String },
     /// The index does not have all items yet.
     #[error("the index `{index}` is still being built; `tasks` shows how far it is")]
-    Building {
-        index: String,
-    },
+    Building { index: String },
     /// The items could not be read.
     #[error(transparent)]
     Read(#[from] GetError),
@@ -388,10 +383,7 @@ pub struct CheckIndex {
 pub enum CheckIndexError {
     /// The table has no index of that name.
     #[error("the table `{table}` has no index `{index}`")]
-    NoSuchIndex {
-        table: String,
-        index: String,
-    },
+    NoSuchIndex { table: String, index: String },
     /// The node cannot answer.
     #[error(transparent)]
     Admin(#[from] AdminError),

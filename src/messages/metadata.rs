@@ -157,9 +157,7 @@ pub struct Recovery {
 pub enum RecoverError {
     /// The log has a leader, so there is nothing to recover from.
     #[error("{leader} decides about metadata: nothing has to be recovered")]
-    HasLeader {
-        leader: NodeId,
-    },
+    HasLeader { leader: NodeId },
     /// A majority of the voters is reachable and will elect a leader.
     #[error("most voters answer: they elect a leader within seconds, or once their disks have room")]
     MajorityAnswers,
@@ -169,19 +167,13 @@ pub enum RecoverError {
         names(nodes, ", "),
         names(nodes, ",")
     )]
-    MayComeBack {
-        nodes: Vec<NodeId>,
-    },
+    MayComeBack { nodes: Vec<NodeId> },
     /// A node that was declared lost is reachable and has its disk.
     #[error("{node} is reached and has its disk: it is not lost")]
-    NotLost {
-        node: NodeId,
-    },
+    NotLost { node: NodeId },
     /// A node that was declared lost is not a voter.
     #[error("{node} does not vote on metadata: it need not be given up")]
-    NoVoter {
-        node: NodeId,
-    },
+    NoVoter { node: NodeId },
     /// The receiver has no log to recover from.
     #[error("{node} has no log of metadata, because its disk is a new one: ask a node that kept its disk")]
     NoLog {

@@ -53,15 +53,11 @@ pub struct Modified {
 pub enum ModifyError {
     /// No such table. Nothing was written.
     #[error("there is no table `{table}`")]
-    NoSuchTable {
-        table: String,
-    },
+    NoSuchTable { table: String },
     /// The table keeps siblings, so an item can have several values at once. Nothing was written.
     /// Use a put with a context instead.
     #[error("the table `{table}` keeps siblings: its items are changed by a put with the context of a get")]
-    KeepsSiblings {
-        table: String,
-    },
+    KeepsSiblings { table: String },
     /// The key is not valid for the table. Nothing was written.
     #[error("{reason}")]
     InvalidKey {

@@ -139,9 +139,7 @@ pub enum RepairError {
     Unsettled,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// Anti-entropy is switched off on the replica (`anti_entropy.enabled`).
     #[error("anti-entropy is switched off")]
     Disabled,
@@ -185,9 +183,7 @@ pub enum ControlRepairError {
     Stopping,
     /// The action is in effect but could not be written to disk, so a restart undoes it.
     #[error("done, but not written down, so that a restart of the node undoes it: {reason}")]
-    NotDurable {
-        reason: String,
-    },
+    NotDurable { reason: String },
 }
 
 /// The answer to [`DescribeRepair`].

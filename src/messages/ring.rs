@@ -44,10 +44,7 @@ pub struct StageNode {
 pub enum StageError {
     /// No node that can join replies at the address. Nothing was changed.
     #[error("{address} cannot be joined: {reason}")]
-    NotWaiting {
-        address: String,
-        reason: String,
-    },
+    NotWaiting { address: String, reason: String },
     /// The change of the metadata failed, or its outcome is unknown.
     #[error(transparent)]
     Change(#[from] ChangeError),

@@ -62,14 +62,10 @@ pub enum TransactError {
     },
     /// One of the tables does not exist. Nothing was written.
     #[error("there is no table `{table}`")]
-    NoSuchTable {
-        table: String,
-    },
+    NoSuchTable { table: String },
     /// The request is invalid. Nothing was written.
     #[error("{reason}")]
-    Invalid {
-        reason: String,
-    },
+    Invalid { reason: String },
     /// A request with the same token is in progress. Retry later.
     #[error("the transaction with this token is in progress")]
     InProgress,
@@ -81,14 +77,10 @@ pub enum TransactError {
     Overloaded(#[from] Overloaded),
     /// An item could not be read or written. No part of the transaction is or will be visible.
     #[error("the transaction was aborted: {reason}")]
-    Aborted {
-        reason: String,
-    },
+    Aborted { reason: String },
     /// The commit got no reply. The transaction takes effect either completely or not at all.
     #[error("the transaction may be committed or not: {reason}")]
-    Unknown {
-        reason: String,
-    },
+    Unknown { reason: String },
 }
 
 /// Why one item caused a transaction to be cancelled.

@@ -56,9 +56,7 @@ pub enum TableChange {
         changes: Vec<SettingChange>,
     },
     /// Drops a table with all its items.
-    Drop {
-        table: TableName,
-    },
+    Drop { table: TableName },
     /// Makes all of these changes, or none.
     Guarded {
         /// Each of these must hold, or the change is refused with `NoSuchTable`.
@@ -119,9 +117,7 @@ pub enum RingChange {
         began: u64,
     },
     /// Removes a member that owns no partitions and keeps no hints.
-    Dismiss {
-        node: NodeId,
-    },
+    Dismiss { node: NodeId },
     /// Changes a member's address.
     Readdress {
         node: NodeId,

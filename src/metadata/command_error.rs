@@ -12,35 +12,22 @@ use crate::item::{SchemaError, SettingError, TableName};
 pub enum CommandError {
     /// A table of that name exists. Drop it first, or choose another name.
     #[error("there is a table `{table}` already")]
-    TableExists {
-        table: TableName,
-    },
+    TableExists { table: TableName },
     /// No table has that name.
     #[error("there is no table `{table}`")]
-    NoSuchTable {
-        table: TableName,
-    },
+    NoSuchTable { table: TableName },
     /// A built-in table cannot be created or dropped.
     #[error("the table `{table}` is built in: it can neither be created nor dropped")]
-    BuiltIn {
-        table: TableName,
-    },
+    BuiltIn { table: TableName },
     /// A change of the table's DynamoDB settings is invalid.
     #[error("the table `{table}`: {reason}")]
-    Setting {
-        table: TableName,
-        reason: SettingError,
-    },
+    Setting { table: TableName, reason: SettingError },
     /// The table has deletion protection.
     #[error("the table `{table}` is protected from being deleted: change that first")]
-    Protected {
-        table: TableName,
-    },
+    Protected { table: TableName },
     /// The key schema is invalid.
     #[error("{reason}")]
-    Schema {
-        reason: String,
-    },
+    Schema { reason: String },
     /// N, R and W are inconsistent.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
@@ -49,26 +36,18 @@ pub enum CommandError {
     TooManyTables,
     /// No member has this name.
     #[error("{node} is no member")]
-    NotAMember {
-        node: NodeId,
-    },
+    NotAMember { node: NodeId },
     /// A member has this name already.
     #[error("{node} is a member already")]
-    IsAMember {
-        node: NodeId,
-    },
+    IsAMember { node: NodeId },
     /// A member has this address already.
     #[error("a member is reached at {address} already")]
-    AddressTaken {
-        address: String,
-    },
+    AddressTaken { address: String },
     /// A change of the same node is already staged.
     #[error(
         "a change of {node} is staged already: `cluster commit` does it, `cluster abort` forgets all that is staged"
     )]
-    StagedAlready {
-        node: NodeId,
-    },
+    StagedAlready { node: NodeId },
     /// No change is staged.
     #[error("nothing is staged: stage a join, leave or replace first")]
     NothingStaged,
@@ -98,9 +77,7 @@ pub enum CommandError {
     OneGoes,
     /// The member owns partitions, or is about to.
     #[error("{node} owns partitions: let it leave first")]
-    StillOwns {
-        node: NodeId,
-    },
+    StillOwns { node: NodeId },
     /// A member's weight must be at least 1.
     #[error("a weight is at least 1: to take everything from a node, let it leave")]
     NoWeight,
@@ -112,14 +89,10 @@ pub enum CommandError {
     ExchangeAlone,
     /// Owners cannot be exchanged in this way.
     #[error("these owners cannot be exchanged: {reason}")]
-    BadExchange {
-        reason: String,
-    },
+    BadExchange { reason: String },
     /// No ring can be made of these members.
     #[error("no ring can be made of these members: {reason}")]
-    NoRing {
-        reason: String,
-    },
+    NoRing { reason: String },
 }
 
 impl From<SchemaError> for CommandError {

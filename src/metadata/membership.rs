@@ -37,9 +37,7 @@ pub enum StagedChange {
     /// A node that waits to be joined becomes a member.
     Join(Enrolled),
     /// A member hands over what it owns, and leaves.
-    Leave {
-        node: NodeId,
-    },
+    Leave { node: NodeId },
     /// A new node replaces a member that will not come back.
     Replace {
         /// The member that is lost, with its copies.

@@ -132,8 +132,13 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let bank = actix::spawn(bank.work());
     let last_write_wins = actix::spawn(write_pages(stage.clone(), plan.clone(), fork_rng(&mut rng)));
     let (folder, model) = (backups.path().to_owned(), TableModel::default());
-    let point_in_time =
-        PointInTimeWorkload::new(stage.clone(), plan, folder.clone(), model.clone(), StdRng::seed_from_u64(seed ^ 1 << 63));
+    let point_in_time = PointInTimeWorkload::new(
+        stage.clone(),
+        plan,
+        folder.clone(),
+        model.clone(),
+        StdRng::seed_from_u64(seed ^ 1 << 63),
+    );
     // This workload would slow down the search for defects that do not concern it.
     let point_in_time = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(point_in_time.work()));
     let backup_workload = BackupWorkload::new(stage.clone(), plan, folder, model, fork_rng(&mut rng));
@@ -176,12 +181,18 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let concluding = concluded(bank, &stage, "the tellers", BankWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(clients) = api_clients {
-        supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude)).await;
+        supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude))
+            .await;
     }
     let concluding = concluded(backup_workload, &stage, "the archivists", BackupWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(point_in_time) = point_in_time {
-        supervise(&mut cluster, &mut disk_checker, concluded(point_in_time, &stage, "a historian", PointInTimeWorkload::conclude)).await;
+        supervise(
+            &mut cluster,
+            &mut disk_checker,
+            concluded(point_in_time, &stage, "a historian", PointInTimeWorkload::conclude),
+        )
+        .await;
     }
     sleep(QUIET).await;
     disk_checker.check(&cluster);
@@ -260,7 +271,13 @@ async fn serves(session: &mut Session, key: &str) -> Option<()> {
 
 /// Reads every key from all replicas twice, then compares the replicas. The first read may fail
 /// because of a damaged copy.
-pub(super) async fn compare(plan: &Plan, cluster: &Cluster, disk_checker: &mut DiskChecker, stage: &Stage, rng: &mut StdRng) {
+pub(super) async fn compare(
+    plan: &Plan,
+    cluster: &Cluster,
+    disk_checker: &mut DiskChecker,
+    stage: &Stage,
+    rng: &mut StdRng,
+) {
     let mut session = Session::new(stage.clone(), "reader".to_owned(), fork_rng(rng));
     let keys = stage.history.borrow().keys();
     let node = stage.roster.serving().first().copied().unwrap_or_default();

@@ -22,10 +22,7 @@ pub enum ReadError {
     NotHeld,
     /// The device or the file system failed. The value may be intact.
     #[error("reading {} failed: {source}", space.name())]
-    Io {
-        space: Space,
-        source: Arc<io::Error>,
-    },
+    Io { space: Space, source: Arc<io::Error> },
 }
 
 impl ReadError {
@@ -79,9 +76,7 @@ pub enum CommitError {
     Closed,
     /// Unknown whether it was applied, or will be after a restart. The node must stop.
     #[error("writing failed, it may or may not have been applied: {source}; restart the node")]
-    Io {
-        source: Arc<io::Error>,
-    },
+    Io { source: Arc<io::Error> },
 }
 
 impl CommitError {
@@ -107,9 +102,7 @@ impl CommitError {
 pub enum OpenError {
     /// Another process holds the lock.
     #[error("{} is in use by another process: stop it, or choose another data directory", path.display())]
-    Locked {
-        path: PathBuf,
-    },
+    Locked { path: PathBuf },
     /// A later release wrote it.
     #[error("{} has format {found}, this release reads up to {supported}: install a release that reads format {found}", path.display())]
     NewerFormat {
@@ -164,10 +157,7 @@ pub enum OpenError {
     },
     /// The device, the file system or the system's random source failed.
     #[error("{}: {source}", path.display())]
-    Io {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
 }
 
 impl OpenError {
@@ -187,14 +177,8 @@ impl OpenError {
 pub enum StateFileError {
     /// Nothing is known of its contents.
     #[error("reading {} failed: {source}", path.display())]
-    Read {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// The file holds either its old or its new contents, whole.
     #[error("writing {} failed, it holds its old or its new contents: {source}", path.display())]
-    Write {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Write { path: PathBuf, source: io::Error },
 }

@@ -352,7 +352,11 @@ impl Range<'_> {
     }
 
     /// Merges this node's copies into the peer's, except those that equal the copies just fetched.
-    async fn push(&self, keys: Vec<RecordKey>, fetched: &BTreeMap<RecordKey, Siblings>) -> Result<usize, ExchangeError> {
+    async fn push(
+        &self,
+        keys: Vec<RecordKey>,
+        fetched: &BTreeMap<RecordKey, Siblings>,
+    ) -> Result<usize, ExchangeError> {
         let mut pushed = 0;
         for keys in keys.chunks(MOVE_SLICE) {
             let own = &self.state.shard(self.partition).read;

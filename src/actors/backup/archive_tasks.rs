@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::archives::{OpenArchive, maintain_archive, begin_archive, configure, find, is_on, open, open_place};
+use super::archives::{OpenArchive, begin_archive, configure, find, is_on, maintain_archive, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
 use super::lost_archives::{is_lost, replace};

@@ -50,7 +50,8 @@ impl ReceivedRequests {
 
     /// Whether the connection may be closed, at time `since` after the farewell.
     fn is_over(&self, replies: u64, since: Duration) -> bool {
-        replies >= self.count.get() && (self.last.get().elapsed() >= QUIET && since >= QUIET || since >= FAREWELL_TIMEOUT)
+        replies >= self.count.get()
+            && (self.last.get().elapsed() >= QUIET && since >= QUIET || since >= FAREWELL_TIMEOUT)
     }
 }
 

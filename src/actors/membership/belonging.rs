@@ -208,7 +208,7 @@ impl Handler<MetadataChanged> for Belonging {
 
 #[cfg(test)]
 mod tests {
-    use super::{NodeId, MemberReport};
+    use super::{MemberReport, NodeId};
 
     #[test]
     fn only_newer_metadata_can_exclude_a_node() {

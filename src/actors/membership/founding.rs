@@ -52,39 +52,25 @@ pub enum FoundingError {
     #[error(
         "the data directory belongs to the cluster `{found}`, cluster.name = `{configured}`: use another node.data_dir, or correct the name"
     )]
-    OtherName {
-        found: String,
-        configured: String,
-    },
+    OtherName { found: String, configured: String },
     /// This node is known under another name or address.
     #[error(
         "the cluster knows no member `{name}` at {address}: node.name is fixed once a node belongs to a cluster, and its address as long as its disk is empty"
     )]
-    NotAMember {
-        name: String,
-        address: String,
-    },
+    NotAMember { name: String, address: String },
     /// The configured number of partitions, Q, differs from the cluster's.
     #[error(
         "the ring has {found} partitions, ring.partitions = {configured}: the number is fixed once the cluster is founded"
     )]
-    OtherPartitions {
-        found: u32,
-        configured: u32,
-    },
+    OtherPartitions { found: u32, configured: u32 },
     /// The configured N differs from the cluster's.
     #[error(
         "the cluster keeps {found} copies of each item, replication.n = {configured}: the number is fixed once the cluster is founded"
     )]
-    OtherReplicas {
-        found: usize,
-        configured: usize,
-    },
+    OtherReplicas { found: usize, configured: usize },
     /// Two founders have the same name.
     #[error("two members go by the name `{name}`: every node.name must be its own")]
-    SameName {
-        name: String,
-    },
+    SameName { name: String },
     /// No ring can be made of these members.
     #[error(transparent)]
     Claim(#[from] ClaimError),
@@ -438,7 +424,7 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
 
-    use super::{Decision, FoundingError, LocalIdentity, Membership, Founder, admit, check_founded, decide, found};
+    use super::{Decision, Founder, FoundingError, LocalIdentity, Membership, admit, check_founded, decide, found};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::ring::Member;
     use crate::messages::cluster::{FoundedCluster, MemberAddress};

@@ -49,23 +49,16 @@ pub enum UsageError {
     #[error(
         "items of `{table}` do not expire by an attribute: choose one with `alter {table} --ttl-attribute ATTRIBUTE`"
     )]
-    NothingExpires {
-        table: String,
-    },
+    NothingExpires { table: String },
     /// A table that keeps siblings cannot have a TTL attribute.
     #[error("`{table}` keeps siblings: its items expire by `put --ttl SECONDS`, not by an attribute")]
-    NoTtlAttribute {
-        table: String,
-    },
+    NoTtlAttribute { table: String },
     /// The key does not fit the table's schema.
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The item's key attribute differs from the key on the command line.
     #[error("the item's {attribute:?} is not the KEY given, {given}: leave it out, or give the same")]
-    OtherKey {
-        attribute: String,
-        given: String,
-    },
+    OtherKey { attribute: String, given: String },
     /// The text is not a valid node name.
     #[error(transparent)]
     Node(#[from] NodeIdError),
@@ -92,30 +85,19 @@ pub enum UsageError {
     TableName(#[from] TableNameError),
     /// `drop` needs `--confirm` with the table's name.
     #[error("nothing was dropped: --confirm must repeat the table's name, `{table}`, and says `{confirmed}`")]
-    NotConfirmed {
-        table: String,
-        confirmed: String,
-    },
+    NotConfirmed { table: String, confirmed: String },
     /// `watch` repeats only commands that display something.
     #[error("`watch` repeats commands that show something, not `{command}`")]
-    NotWatchable {
-        command: String,
-    },
+    NotWatchable { command: String },
     /// Standard input cannot be a file argument, because it supplies the commands.
     #[error("`-` cannot be the file here: commands are read from the standard input; give a file's name")]
     InputTaken,
     /// The file has none of the three JSON shapes that `import` reads.
     #[error("{path} is neither JSON Lines, nor an array of objects, nor an object with one array of objects: {reason}")]
-    NotRecords {
-        path: String,
-        reason: JsonTextError,
-    },
+    NotRecords { path: String, reason: JsonTextError },
     /// The columns of a CSV file do not fit the import.
     #[error("{path}: {reason}")]
-    BadColumns {
-        path: String,
-        reason: String,
-    },
+    BadColumns { path: String, reason: String },
     /// The file has an error after which its records cannot be told apart.
     #[error("{path}: nothing was imported: {reason}")]
     Malformed {

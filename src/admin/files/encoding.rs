@@ -155,9 +155,7 @@ pub enum NotText {
     #[error(
         "holds bytes that mean nothing in {encoding}: is that the encoding of the file? `--encoding NAME` takes another one"
     )]
-    NotDecoded {
-        encoding: &'static str,
-    },
+    NotDecoded { encoding: &'static str },
 }
 
 /// Validates text line by line, and guesses the encoding of lines that are not UTF-8. The guess

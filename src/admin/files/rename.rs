@@ -8,9 +8,7 @@ use thiserror::Error;
 pub enum RenameError {
     /// There is no such attribute.
     #[error("has no attribute {name:?}, which is to be the key")]
-    Missing {
-        name: String,
-    },
+    Missing { name: String },
     /// There is an attribute with the new name.
     #[error("has an attribute {name:?} already, which {from:?} is to be renamed to")]
     Taken {

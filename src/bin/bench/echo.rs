@@ -18,7 +18,7 @@ use slipring::wire::handshake::{Welcome, accept};
 
 use super::failure::Failure;
 use super::frames::{FRAME_MAX_BYTES, success_marker};
-use super::requests::{ReplyEvent, Outcome, Requests};
+use super::requests::{Outcome, ReplyEvent, Requests};
 use super::tally::Kind;
 use super::target::{blocking, runtime};
 
@@ -146,7 +146,7 @@ mod tests {
     use bytes::BytesMut;
 
     use super::super::frames::Inbox;
-    use super::super::requests::{ReplyEvent, Outcome, Requests};
+    use super::super::requests::{Outcome, ReplyEvent, Requests};
     use super::{EchoRequests, turn_into_replies};
 
     #[test]

@@ -11,7 +11,7 @@ use super::args::{Peer, Shape};
 use super::failure::Failure;
 use super::http::Response;
 use super::keys::name;
-use super::peers::{ParsedReply, Dialect, connect, measure};
+use super::peers::{Dialect, ParsedReply, connect, measure};
 use super::tally::Kind;
 
 struct Etcd {
@@ -58,7 +58,7 @@ impl Dialect for Etcd {
 
 #[cfg(test)]
 mod tests {
-    use super::{ParsedReply, Dialect, Etcd};
+    use super::{Dialect, Etcd, ParsedReply};
 
     #[test]
     fn any_status_but_200_is_a_failure() {

@@ -10,14 +10,10 @@ use thiserror::Error;
 pub enum Failure {
     /// The arguments contradict each other.
     #[error("{reason}")]
-    Usage {
-        reason: String,
-    },
+    Usage { reason: String },
     /// The target cannot be reached.
     #[error("cannot connect: {reason}")]
-    NoConnection {
-        reason: String,
-    },
+    NoConnection { reason: String },
     /// The keys could not be read or written before the measurement.
     #[error("the keys could not be prepared: {refused} of {keys} requests failed, the first with {first}")]
     NotPrepared {
@@ -37,9 +33,7 @@ pub enum Failure {
     },
     /// The disk's limit could not be measured.
     #[error("the disk's limit was not measured: {reason}")]
-    Disk {
-        reason: String,
-    },
+    Disk { reason: String },
 }
 
 impl Failure {

@@ -8,7 +8,7 @@
 use super::args::{DynamoDb, Peer};
 use super::http::{Response, find};
 use super::keys::name;
-use super::peers::{ParsedReply, Dialect};
+use super::peers::{Dialect, ParsedReply};
 use super::tally::Kind;
 
 /// The name of the partition key.
@@ -173,7 +173,7 @@ mod tests {
     use super::super::args::{Arguments, Command, DynamoDb};
     use super::super::http::Response;
     use super::super::tally::Kind;
-    use super::{ParsedReply, Dialect, Requests};
+    use super::{Dialect, ParsedReply, Requests};
 
     fn options_of(line: &str) -> DynamoDb {
         let line = format!("slipring-bench dynamodb --connect 127.0.0.1:8000 {line}");

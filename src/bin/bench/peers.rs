@@ -301,7 +301,7 @@ mod tests {
     use std::net::TcpListener;
     use std::time::{Duration, Instant};
 
-    use super::{ParsedReply, Dialect, Kind, Session, connect};
+    use super::{Dialect, Kind, ParsedReply, Session, connect};
 
     /// A protocol whose replies can announce the end of the connection.
     struct Ping {

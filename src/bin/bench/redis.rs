@@ -8,7 +8,7 @@ use std::io::Write;
 use super::args::{Peer, Shape};
 use super::failure::Failure;
 use super::keys::name;
-use super::peers::{ParsedReply, Dialect, Session, connect, measure};
+use super::peers::{Dialect, ParsedReply, Session, connect, measure};
 use super::run::NEVER;
 use super::tally::Kind;
 
@@ -115,7 +115,7 @@ fn reply(bytes: &[u8]) -> Option<(usize, Result<(), String>)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ParsedReply, Dialect, Redis, Verb};
+    use super::{Dialect, ParsedReply, Redis, Verb};
 
     #[test]
     fn replies_are_told_apart() {

@@ -222,7 +222,11 @@ impl Requests for TableRequests {
         self.take_context(asked, payload);
         // A `GetReply` without versions begins with an array of two fields, then an empty array.
         let nothing = [0x92, 0x90];
-        if !matches!(asked, InFlight::Put(_)) && content.starts_with(&nothing) { Outcome::NotFound } else { Outcome::Done }
+        if !matches!(asked, InFlight::Put(_)) && content.starts_with(&nothing) {
+            Outcome::NotFound
+        } else {
+            Outcome::Done
+        }
     }
 
     fn kind(asked: InFlight) -> Kind {
@@ -299,7 +303,7 @@ mod tests {
     use super::super::distribution::Distribution;
     use super::super::frames::FRAME_MAX_BYTES;
     use super::super::keys::{Keys, OwnKeys};
-    use super::{ReplyEvent, InFlight, Outcome, Requests, Script, TableRequests, TableShape};
+    use super::{InFlight, Outcome, ReplyEvent, Requests, Script, TableRequests, TableShape};
 
     fn shape() -> TableShape {
         let (table, key_attribute) = ("kv".to_owned(), "key".to_owned());
@@ -369,7 +373,12 @@ mod tests {
         requests.follow(Script::Mix { reads_percent: 0 });
         let refused = rmp_serde::to_vec(&Err::<PutReply, _>(PutError::InvalidItem { reason: String::new() })).unwrap();
         let two = written(2);
-        for bad in [ReplyEvent::TimedOut, ReplyEvent::ConnectionLost, ReplyEvent::Received(&two), ReplyEvent::Received(&refused)] {
+        for bad in [
+            ReplyEvent::TimedOut,
+            ReplyEvent::ConnectionLost,
+            ReplyEvent::Received(&two),
+            ReplyEvent::Received(&refused),
+        ] {
             let (read, _) = ask(&mut requests).unwrap();
             assert!(matches!(read, InFlight::Read(0)));
             requests.take(read, ReplyEvent::Received(&nothing()));

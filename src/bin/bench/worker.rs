@@ -9,7 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::frames::Inbox;
 use super::pacer::{Pacer, Turn};
-use super::requests::{ReplyEvent, Outcome, Requests};
+use super::requests::{Outcome, ReplyEvent, Requests};
 use super::tally::Tally;
 
 /// The limit of one write, because the replies that arrive meanwhile must be read too.

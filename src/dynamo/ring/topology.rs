@@ -133,10 +133,7 @@ pub enum MoveError {
     Moving,
     /// The number of partitions is fixed.
     #[error("the ring has {present} partitions and keeps them, not {asked}")]
-    Partitions {
-        present: u32,
-        asked: u32,
-    },
+    Partitions { present: u32, asked: u32 },
 }
 
 /// Why a move cannot be cancelled.
@@ -150,9 +147,7 @@ pub enum CancelError {
     Returns,
     /// A lost node would have to fetch partitions back.
     #[error("partitions of {node} have gone to others for good, and {node} is lost: let it come to its end")]
-    Lost {
-        node: NodeId,
-    },
+    Lost { node: NodeId },
 }
 
 impl Topology {

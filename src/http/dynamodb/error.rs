@@ -37,9 +37,7 @@ const BARE: [&str; 5] = [
 #[derive(Clone, Debug, PartialEq)]
 pub enum ApiError {
     /// A parameter is missing, malformed or inconsistent with the others. Correct the request.
-    Validation {
-        message: Message,
-    },
+    Validation { message: Message },
     /// The body is not JSON, or a value in it has the wrong JSON type. Correct the request.
     Serialization {
         /// Describes the type mismatch. `None` if the body is not JSON at all.
@@ -55,77 +53,41 @@ pub enum ApiError {
     /// The access key is not known here.
     UnrecognizedClient,
     /// The signature cannot be checked: parts of it are missing or malformed.
-    IncompleteSignature {
-        message: Message,
-    },
+    IncompleteSignature { message: Message },
     /// The signature does not match the secret key, or has expired.
-    InvalidSignature {
-        message: Message,
-    },
+    InvalidSignature { message: Message },
     /// The caller is not allowed to make this request.
-    AccessDenied {
-        message: Message,
-    },
+    AccessDenied { message: Message },
     /// There is no such table or index, or it is not `ACTIVE`.
-    ResourceNotFound {
-        message: Message,
-    },
+    ResourceNotFound { message: Message },
     /// There is no such backup.
-    BackupNotFound {
-        message: Message,
-    },
+    BackupNotFound { message: Message },
     /// The table has no archive.
-    PointInTimeRecoveryUnavailable {
-        message: Message,
-    },
+    PointInTimeRecoveryUnavailable { message: Message },
     /// The archive does not hold the time that is to be restored.
-    InvalidRestoreTime {
-        message: Message,
-    },
+    InvalidRestoreTime { message: Message },
     /// The archive does not hold the time that is to be exported.
-    InvalidExportTime {
-        message: Message,
-    },
+    InvalidExportTime { message: Message },
     /// There is no such export.
-    ExportNotFound {
-        message: Message,
-    },
+    ExportNotFound { message: Message },
     /// There is no such import.
-    ImportNotFound {
-        message: Message,
-    },
+    ImportNotFound { message: Message },
     /// The client token belongs to another export.
-    ExportConflict {
-        message: Message,
-    },
+    ExportConflict { message: Message },
     /// The client token belongs to another import.
-    ImportConflict {
-        message: Message,
-    },
+    ImportConflict { message: Message },
     /// The table to back up does not exist.
-    TableNotFound {
-        message: Message,
-    },
+    TableNotFound { message: Message },
     /// The target table of a restore already exists.
-    TableAlreadyExists {
-        message: Message,
-    },
+    TableAlreadyExists { message: Message },
     /// The table is being restored, so it cannot be backed up or restored to.
-    TableInUse {
-        message: Message,
-    },
+    TableInUse { message: Message },
     /// Another backup has that name, or another operation is working on the backup.
-    BackupInUse {
-        message: Message,
-    },
+    BackupInUse { message: Message },
     /// The table exists already, or is being created or deleted.
-    ResourceInUse {
-        message: Message,
-    },
+    ResourceInUse { message: Message },
     /// Too many tables, indexes or changes at once.
-    LimitExceeded {
-        message: Message,
-    },
+    LimitExceeded { message: Message },
     /// The condition of a write is not met.
     ConditionalCheckFailed {
         /// The current item, if the request asked for it with
@@ -150,9 +112,7 @@ pub enum ApiError {
     /// Requests exceed the throughput limit of the account. Retried by clients.
     RequestLimitExceeded,
     /// The server is overloaded. Retried by clients.
-    Throttling {
-        message: Message,
-    },
+    Throttling { message: Message },
     /// An item with this key exists already (PartiQL's `INSERT`).
     DuplicateItem,
     /// The body is larger than 16 MiB.
@@ -161,13 +121,9 @@ pub enum ApiError {
     RequestTimeout,
     /// The server failed through no fault of the client. A write may have been applied. Retried by
     /// clients.
-    InternalServerError {
-        message: Message,
-    },
+    InternalServerError { message: Message },
     /// Too few replicas can be reached. A write may have been applied to some. Retried by clients.
-    ServiceUnavailable {
-        message: Message,
-    },
+    ServiceUnavailable { message: Message },
 }
 
 /// The outcome of one action of a cancelled transaction.

@@ -125,7 +125,7 @@ pub(super) fn percent_decoded(text: &str) -> Result<String, String> {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Address, BASE64URL, AddressedItems, percent_decoded};
+    use super::{Address, AddressedItems, BASE64URL, percent_decoded};
     use crate::item::{Key, KeyAttribute, KeyKind, KeyValue, TableSchema};
     use base64::Engine as _;
 

@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use super::failure::KvError;
 use super::long_poll::Waiters;
-use super::operations::{KvRequest, KvReply};
+use super::operations::{KvReply, KvRequest};
 use super::precondition::Precondition;
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Unread};
@@ -584,7 +584,8 @@ mod tests {
             tokio::time::pause();
             // Without a context, any write ends the poll.
             let (found, written) =
-                join(fixture.ask(wait("/kv/kv/a?wait_ms=9000", None)), later(fixture.put("/kv/kv/a", None, "{}"))).await;
+                join(fixture.ask(wait("/kv/kv/a?wait_ms=9000", None)), later(fixture.put("/kv/kv/a", None, "{}")))
+                    .await;
             assert_eq!((found.status, &found.json()["siblings"]), (StatusCode::OK, &json!([{"key": "a"}])));
             let context = written.context();
             let (found, _) = join(

@@ -26,32 +26,19 @@ use crate::messages::{LinkError, Overloaded};
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum KvError {
     /// The path is malformed. The message explains the correct form.
-    InvalidPath {
-        reason: String,
-    },
+    InvalidPath { reason: String },
     /// A query parameter is unknown, malformed, out of range, or inconsistent with the others.
-    InvalidParameter {
-        name: String,
-        reason: String,
-    },
+    InvalidParameter { name: String, reason: String },
     /// The body is not a valid item.
-    InvalidItem {
-        reason: String,
-    },
+    InvalidItem { reason: String },
     /// The key does not match the table's schema.
-    InvalidKey {
-        reason: String,
-    },
+    InvalidKey { reason: String },
     /// The context cannot be used. Get the item again.
-    InvalidContext {
-        reason: String,
-    },
+    InvalidContext { reason: String },
     /// The cursor was not issued for this range. Restart without a cursor.
     InvalidCursor,
     /// The table does not support the requested N, R or W.
-    InvalidQuorum {
-        reason: String,
-    },
+    InvalidQuorum { reason: String },
     /// The signature is missing or wrong.
     Signature(ApiError),
     /// The request comes, or may come, from a web page that is not allowed (`http.cors_origins`,
@@ -60,13 +47,9 @@ pub(super) enum KvError {
     /// There is nothing at this path.
     NoSuchResource,
     /// There is no such table.
-    NoSuchTable {
-        table: String,
-    },
+    NoSuchTable { table: String },
     /// The table is still being restored.
-    TableRestoring {
-        reason: String,
-    },
+    TableRestoring { reason: String },
     /// There is no such item. The context covers what is known of the key, including any delete.
     NoSuchItem {
         /// The context for the next write of this key.
@@ -79,14 +62,10 @@ pub(super) enum KvError {
     /// The body could not be read.
     Body(BodyError),
     /// The item exceeds the size limit.
-    ItemTooLarge {
-        reason: String,
-    },
+    ItemTooLarge { reason: String },
     /// The key's siblings are too many or too large. Get them, merge them, and put the result with
     /// their context.
-    TooManySiblings {
-        reason: String,
-    },
+    TooManySiblings { reason: String },
     /// A limit was reached before any work was done. Retry later.
     Overloaded(Overloaded),
     /// The node is not serving yet, or is stopping. Retry later or on another node.

@@ -22,7 +22,9 @@ use super::address::{self, Address, AddressedItems};
 use super::document::{self, Form};
 use super::failure::KvError;
 use super::long_poll::{Pauses, Waiters};
-use super::parameters::{SharedParameters, DeleteParameters, PutParameters, RangeParameters, ReadParameters, SearchParameters};
+use super::parameters::{
+    DeleteParameters, PutParameters, RangeParameters, ReadParameters, SearchParameters, SharedParameters,
+};
 use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
@@ -121,7 +123,13 @@ impl KvRequest<'_> {
     }
 
     /// Sends a conditional write to the key's sequencer.
-    async fn modify(&self, table: &TableSchema, key: &Key, step: Step, basics: SharedParameters) -> Result<(), KvError> {
+    async fn modify(
+        &self,
+        table: &TableSchema,
+        key: &Key,
+        step: Step,
+        basics: SharedParameters,
+    ) -> Result<(), KvError> {
         let modify = Modify {
             trace: self.trace,
             table: table.name.to_string(),
@@ -174,7 +182,13 @@ impl KvRequest<'_> {
 
     /// Reads repeatedly until it finds a version that the context has not seen, or `wait` has
     /// passed. An error of the first read is returned at once. Later transient errors are retried.
-    async fn poll_for_change(self, get: &Get, wait: Duration, form: Form, conflict: Conflict) -> Result<KvReply, KvError> {
+    async fn poll_for_change(
+        self,
+        get: &Get,
+        wait: Duration,
+        form: Form,
+        conflict: Conflict,
+    ) -> Result<KvReply, KvError> {
         let _waiter = self.waiters.enter()?;
         let deadline = Instant::now() + wait;
         let mut pauses = Pauses::begin();

@@ -229,7 +229,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{
-        SharedParameters, DeleteParameters, Duration, Form, PutParameters, RangeParameters, ReadParameters, SearchParameters,
+        DeleteParameters, Duration, Form, PutParameters, RangeParameters, ReadParameters, SearchParameters,
+        SharedParameters,
     };
 
     #[test]

@@ -81,7 +81,11 @@ fn assemble(parts: Vec<Part<'_>>) -> Result<Condition, PartsError> {
     }
 }
 
-fn take(stack: &mut Vec<ConditionWithDepth>, count: u32, join: fn(Vec<Condition>) -> Condition) -> Result<ConditionWithDepth, PartsError> {
+fn take(
+    stack: &mut Vec<ConditionWithDepth>,
+    count: u32,
+    join: fn(Vec<Condition>) -> Condition,
+) -> Result<ConditionWithDepth, PartsError> {
     let first = usize::try_from(count).ok().and_then(|count| stack.len().checked_sub(count));
     let taken = stack.split_off(first.ok_or(PartsError::Missing)?);
     let depth = taken.iter().map(|(_, depth)| *depth).max().unwrap_or_default() + 1;

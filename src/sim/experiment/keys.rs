@@ -18,9 +18,7 @@ pub enum KeyChoice {
         hot_requests_percent: f64,
     },
     /// The k-th key gets 1 / k^`exponent` as many requests as the first.
-    Zipf {
-        exponent: f64,
-    },
+    Zipf { exponent: f64 },
 }
 
 /// Draws keys.

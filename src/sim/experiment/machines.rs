@@ -60,7 +60,8 @@ impl CostModel for Machines {
         let times = if self.is_slow(at) { self.slow.cpu_times } else { 1.0 };
         let Some(busy_until) = self.busy_until.get_mut(at) else { return arrived };
         let messages = count_frames(bytes).unwrap_or(1);
-        *self.message_counts.lock().unwrap_or_else(PoisonError::into_inner).entry(at.to_owned()).or_default() += messages;
+        *self.message_counts.lock().unwrap_or_else(PoisonError::into_inner).entry(at.to_owned()).or_default() +=
+            messages;
         let done = busy_until.map_or(arrived, |until| until.max(arrived))
             + work(self.cpu, messages, bytes.len()).mul_f64(times);
         *busy_until = Some(done);
@@ -91,7 +92,7 @@ mod tests {
     use rand::rngs::StdRng;
     use tokio::time::Instant;
 
-    use super::{Machines, CostModel as _, delay_ms, work};
+    use super::{CostModel as _, Machines, delay_ms, work};
     use crate::sim::experiment::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
 
     proptest! {
@@ -138,7 +139,8 @@ mod tests {
         let cpu = Cpu { per_message_us: 300.0, per_kib_us: 0.0 };
         let slow_node = SlowNode { node: 1, cpu_times: 10.0, link_times: 5.0 };
         let setup = Setup { link, client_link: link, cpu, slow_node, ..Setup::default() };
-        let mut machines = Machines::new(&setup, &["n0", "n1", "n2"].map(str::to_owned), super::MessageCounts::default());
+        let mut machines =
+            Machines::new(&setup, &["n0", "n1", "n2"].map(str::to_owned), super::MessageCounts::default());
         let (now, rng) = (Instant::now(), &mut StdRng::seed_from_u64(1));
         for (at, took_us) in [("n0", 300), ("n1", 3_000), ("n2", 300)] {
             assert_eq!(machines.done(at, now, &[0; 100]), now + Duration::from_micros(took_us), "{at}");

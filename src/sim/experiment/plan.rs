@@ -17,10 +17,7 @@ pub struct Experiment {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Subject {
     /// Simulates one cluster per case, in virtual time.
-    Cluster {
-        cases: Vec<Case>,
-        plot: Plot,
-    },
+    Cluster { cases: Vec<Case>, plot: Plot },
     /// Measures how evenly rings spread load, without running a cluster.
     Balance(Balance),
     /// Measures what joins and leaves move on a ring, without running a cluster.

@@ -10,7 +10,7 @@ use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::load::{Load, Measured, seeded_rng};
-use super::machines::{MessageCounts, Machines};
+use super::machines::{Machines, MessageCounts};
 use super::outcome::{Figures, Trial};
 use super::plan::{Case, FaultKind, Operation, Order, PlannedFault, Setup};
 use super::statistics::Sample;

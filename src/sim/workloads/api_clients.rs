@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::api_request::{RequestOutcome, ItemRequest, TABLE, table_schema};
+use super::api_request::{ItemRequest, RequestOutcome, TABLE, table_schema};
 use super::stage::Stage;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
@@ -176,7 +176,9 @@ impl ApiClients {
         let body = request.body(&item.id, number).to_string();
         let response = timeout(REQUEST_TIMEOUT, port.call(request.operation(), body)).await.ok().flatten();
         let answer = response.as_ref().map_or(RequestOutcome::Unknown, |response| request.answer(response));
-        let error = response.and_then(Result::err).filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
+        let error = response
+            .and_then(Result::err)
+            .filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
         let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
         self.stage.trace.tell(Some(&item.id), format!("#{number}: {answer}{reason}"));
         let (returned, precondition, effect) = match answer {

@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep};
 
-use super::backup_tasks::{run_task, items_of, restored};
+use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};

@@ -121,7 +121,8 @@ pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
     if !is_created(&stage, table.clone(), &plan, &mut rng).await {
         return;
     }
-    let index_changer = index_changes::add_and_drop(stage.clone(), table, crate::sim::world::cluster::fork_rng(&mut rng));
+    let index_changer =
+        index_changes::add_and_drop(stage.clone(), table, crate::sim::world::cluster::fork_rng(&mut rng));
     let index_changer = actix::spawn(index_changer);
     let pages = Rc::new(RefCell::new(Pages::default()));
     let clients: Vec<_> = (0..CLIENTS)

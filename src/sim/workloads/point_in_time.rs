@@ -15,7 +15,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 
-use super::backup_tasks::{run_task, items_of, restored};
+use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
@@ -57,8 +57,7 @@ impl PointInTimeWorkload {
 
     /// Writes the modelled table and turns archiving on, until the run ends.
     pub(crate) async fn work(mut self) -> Self {
-        let writing =
-            self.model.clone().write(self.stage.clone(), crate::sim::world::cluster::fork_rng(&mut self.rng));
+        let writing = self.model.clone().write(self.stage.clone(), crate::sim::world::cluster::fork_rng(&mut self.rng));
         tokio::join!(writing, self.turn_archives_on());
         self
     }

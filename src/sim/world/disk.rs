@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
 use super::defect::Defect;
-use super::device::{DiskFaults, Device};
+use super::device::{Device, DiskFaults};
 use crate::dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use crate::storage::{
     Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Space, Storage,

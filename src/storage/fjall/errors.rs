@@ -13,15 +13,10 @@ use crate::storage::{CommitError, ReadError, Space};
 pub enum EngineOpenError {
     /// Another process has the engine open. Nothing was changed.
     #[error("the engine in {} is in use by another process", path.display())]
-    Locked {
-        path: PathBuf,
-    },
+    Locked { path: PathBuf },
     /// The device or the file system failed. The files are as a crash would have left them.
     #[error("opening the engine in {} failed: {source}", path.display())]
-    Io {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     /// A journal is damaged before batches that may have been acknowledged. Nothing was changed.
     #[error("{} is damaged at byte {offset}: move the data directory away and let the node copy its partitions from the others", journal.display())]
     RottenJournal {
@@ -32,10 +27,7 @@ pub enum EngineOpenError {
     },
     /// Its files are damaged, or of an unknown version. Nothing was changed that was acknowledged.
     #[error("the engine in {} is damaged: {source}; move the data directory away and let the node copy its partitions from the others", path.display())]
-    Damaged {
-        path: PathBuf,
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
+    Damaged { path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
 }
 
 /// The engine's error as an I/O error, when the device caused it.

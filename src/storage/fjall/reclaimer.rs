@@ -109,7 +109,8 @@ impl Reclaimer {
             stopped: (Mutex::default(), Condvar::new()),
         });
         let maintainer = Arc::clone(&collector);
-        let rounds = std::thread::Builder::new().name("upkeep".to_owned()).spawn(move || maintainer.run_maintenance())?;
+        let rounds =
+            std::thread::Builder::new().name("upkeep".to_owned()).spawn(move || maintainer.run_maintenance())?;
         Ok(Self { collector, thread: Mutex::default(), rounds: Some(rounds) })
     }
 
@@ -285,7 +286,8 @@ impl Collector {
             }
             self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
             let merged = merge_down(&self.database, keyspace, &self.is_stopping);
-            let merged = merged.and_then(|is_merged| if is_merged { self.drop_old_versions().map(|()| true) } else { Ok(false) });
+            let merged = merged
+                .and_then(|is_merged| if is_merged { self.drop_old_versions().map(|()| true) } else { Ok(false) });
             self.claimed_bytes.store(0, Ordering::Relaxed);
             self.schedule().end(self.created_at.elapsed(), self.situation()?);
             if !merged? {

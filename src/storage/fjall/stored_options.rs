@@ -18,7 +18,7 @@ use std::path::Path;
 use fjall::{AbstractTree, Keyspace, UserKey, UserValue};
 use lsm_tree::{Guard as _, SeqNo, SequenceNumberCounter};
 
-use super::options::{PIN_BLOCKS, PARTITION_BLOCKS, TABLE_BYTES};
+use super::options::{PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES};
 use super::reclaim::REWRITTEN_PART;
 use crate::storage::Space;
 

@@ -50,9 +50,7 @@ pub enum RecordError {
     Malformed(JsonTextError),
     /// JSON that is not an object.
     #[error("is {found}, not an object")]
-    NotAnObject {
-        found: &'static str,
-    },
+    NotAnObject { found: &'static str },
     /// A CSV row with fewer or more fields than the header.
     #[error("has {found} fields, and the first line names {named} columns")]
     OtherColumns {
@@ -99,9 +97,7 @@ pub enum FileError {
     },
     /// A CSV file has two columns with the same name.
     #[error("two columns are called {name:?}")]
-    ColumnTwice {
-        name: String,
-    },
+    ColumnTwice { name: String },
     /// A JSON document or a CSV header is not valid in the file's encoding.
     #[error("line {line} {reason}")]
     NotText {

@@ -52,9 +52,7 @@ pub enum RumourError {
     Decode(#[from] rmp_serde::decode::Error),
     /// It is about a node that does not belong to this cluster.
     #[error("{node} is no member of this cluster")]
-    Stranger {
-        node: NodeId,
-    },
+    Stranger { node: NodeId },
 }
 
 /// Reads and writes rumours.

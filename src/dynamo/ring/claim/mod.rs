@@ -109,14 +109,10 @@ pub enum ClaimError {
     },
     /// Two members have the same name.
     #[error("the name {id} is given to more than one member")]
-    DuplicateMember {
-        id: NodeId,
-    },
+    DuplicateMember { id: NodeId },
     /// A member has weight 0 and could own nothing. Leave it out instead.
     #[error("the weight of {id} is 0; give at least 1, or leave the member out")]
-    ZeroWeight {
-        id: NodeId,
-    },
+    ZeroWeight { id: NodeId },
     /// The number of partitions is not a power of two, or is too large.
     #[error("a ring has a power of two of partitions, at most {max}, not {partitions}")]
     Partitions {

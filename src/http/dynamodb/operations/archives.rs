@@ -1,6 +1,6 @@
 //! Continuous backups (point-in-time recovery), which the rest of this crate calls archives.
 
-use super::backups::{no_such_table, from_backup_location};
+use super::backups::{from_backup_location, no_such_table};
 use super::overrides::overridden;
 use crate::calendar::utc;
 use crate::http::dynamodb::endpoint::{Caller, Reply};

@@ -122,7 +122,8 @@ impl Store {
         let mut costs: BTreeMap<&str, Cost> = BTreeMap::new();
         for (reading, item) in readings.iter().zip(&items) {
             let size = item.as_ref().map_or(0, Item::size);
-            *costs.entry(&reading.table).or_default() += Cost::from(CAPACITY_FACTOR * capacity::of_read(size, Some(true)));
+            *costs.entry(&reading.table).or_default() +=
+                Cost::from(CAPACITY_FACTOR * capacity::of_read(size, Some(true)));
         }
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {

@@ -157,7 +157,11 @@ impl Store {
     }
 
     async fn transfers(&self, asked: AskTransfers) -> Result<Vec<Transfer>, ApiError> {
-        if self.backups.is_ready { from_backup_location(self.backups.transfers.send(asked).await?) } else { Ok(Vec::new()) }
+        if self.backups.is_ready {
+            from_backup_location(self.backups.transfers.send(asked).await?)
+        } else {
+            Ok(Vec::new())
+        }
     }
 }
 

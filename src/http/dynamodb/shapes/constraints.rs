@@ -190,7 +190,14 @@ fn pattern() -> String {
     format!("Member must satisfy regular expression pattern: {NAME_PATTERN}")
 }
 
-fn check_range(json: &Json<'_>, number: &str, shape: Shape, range: Range, place: &ValuePath<'_>, faults: &mut Violations) {
+fn check_range(
+    json: &Json<'_>,
+    number: &str,
+    shape: Shape,
+    range: Range,
+    place: &ValuePath<'_>,
+    faults: &mut Violations,
+) {
     if let Some(constraint) = whole_of(number).and_then(|value| broken_constraint(value, range)) {
         faults.add(place, json, shape, constraint);
     }
@@ -249,7 +256,13 @@ fn at_most(lengths: Lengths) -> String {
     format!("Member must have length less than or equal to {}", lengths.max)
 }
 
-fn check_list(json: &Json<'_>, elements: &[Json<'_>], list: &'static List, place: &ValuePath<'_>, faults: &mut Violations) {
+fn check_list(
+    json: &Json<'_>,
+    elements: &[Json<'_>],
+    list: &'static List,
+    place: &ValuePath<'_>,
+    faults: &mut Violations,
+) {
     check_lengths(json, elements.len(), Shape::List(list), list.lengths, place, faults);
     for (index, element) in elements.iter().enumerate() {
         check_value(element, list.element, &place.index(index), faults);

@@ -1,8 +1,8 @@
 //! The shapes of requests on tables, tags and TTL.
 
 use super::words::{
-    BOOLEAN, INDEX, LONG, TEXT, integer, list, list_of, long, named, one_of, optional, required, structure, table_name,
-    text, required_first,
+    BOOLEAN, INDEX, LONG, TEXT, integer, list, list_of, long, named, one_of, optional, required, required_first,
+    structure, table_name, text,
 };
 use super::{Kind, List, Member, Shape, Structure};
 

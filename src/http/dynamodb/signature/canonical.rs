@@ -17,7 +17,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_e
 use sha2::{Digest, Sha256};
 
 use super::SignedRequest;
-use super::presented::{SignatureLocation, Presented};
+use super::presented::{Presented, SignatureLocation};
 use super::query::raw_query;
 
 /// What a client may send in place of the hash of the body.

@@ -34,7 +34,7 @@ use canonical::canonical_request;
 use date::Date;
 use hmac::Mac as _;
 use key::{sign, string_to_sign};
-use presented::{SignatureLocation, Presented};
+use presented::{Presented, SignatureLocation};
 
 use super::error::{ApiError, Message};
 

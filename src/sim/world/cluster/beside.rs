@@ -9,7 +9,7 @@ use rand::RngExt as _;
 use super::Cluster;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::sim::world::disk::Disk;
-use crate::sim::world::process::{ProcessSetup, Process};
+use crate::sim::world::process::{Process, ProcessSetup};
 
 /// A running clone.
 pub(super) struct Beside {

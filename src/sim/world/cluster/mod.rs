@@ -18,7 +18,7 @@ use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
 use super::network::Network;
-use super::process::{ProcessSetup, ClusterFile, EndRecipients, Process};
+use super::process::{ClusterFile, EndRecipients, Process, ProcessSetup};
 use super::roster::Roster;
 use super::swarm::Plan;
 use super::trace::Trace;
