@@ -20,7 +20,7 @@ pub enum QuorumChoice {
 }
 
 impl QuorumChoice {
-    pub(super) fn of(self, present: Option<u8>) -> Option<u8> {
+    pub(crate) fn of(self, present: Option<u8>) -> Option<u8> {
         match self {
             Self::Keep => present,
             Self::Default => None,
@@ -69,6 +69,10 @@ pub enum TableChange {
         /// The changes, in order.
         changes: Vec<TableChange>,
     },
+    /// Like [`Alter`](Self::Alter), but if W rises, reads keep their old quorum until every replica
+    /// holds the earlier writes. `Alter` cannot do that itself, because a log that an earlier
+    /// version has written must give the same metadata when it is replayed.
+    RaiseW(Alteration),
 }
 
 impl TableChange {

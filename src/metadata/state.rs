@@ -431,7 +431,8 @@ impl Metadata {
     fn change_tables(&mut self, change: &TableChange) -> Result<bool, CommandError> {
         match change {
             TableChange::Create(schema) => self.create(schema),
-            TableChange::Alter(alteration) => self.alter(alteration),
+            TableChange::Alter(alteration) => self.alter(alteration, false),
+            TableChange::RaiseW(alteration) => self.alter(alteration, true),
             TableChange::Configure { table, changes } => self.configure(table, changes),
             TableChange::Drop { table } => self.drop_table(table),
             TableChange::Guarded { bindings, changes } => self.change_guarded(bindings, changes),
@@ -472,7 +473,7 @@ impl Metadata {
         }
     }
 
-    fn alter(&mut self, alteration: &Alteration) -> Result<bool, CommandError> {
+    fn alter(&mut self, alteration: &Alteration, copies_for_w: bool) -> Result<bool, CommandError> {
         let at = self.existing(&alteration.table)?;
         let present = &self.tables[at];
         let n = alteration.n.of(present.n);
@@ -484,21 +485,22 @@ impl Metadata {
         }
         let [before, now] = [self.numbers(present), self.numbers(&altered)];
         let resizing = self.topology.transition().is_some_and(|moving| moving.resized().contains_key(&present.id.0));
-        if resizing || before[0] != now[0] {
+        let raises_w = copies_for_w && before[0] == now[0] && before[2] < now[2];
+        let level = Level { before: before[0].into(), now: now[0].into(), raises_w };
+        if resizing || level.changes() {
             self.check_settled()?;
         }
         let id = present.id;
         self.tables[at] = altered;
-        if before[0] != now[0] {
-            self.resize(id, before, now)?;
+        if level.changes() {
+            self.resize(id, before, level)?;
         }
         Ok(true)
     }
 
     /// The owners stay. Each partition has another number of replicas in the end, for this table.
-    fn resize(&mut self, id: TableId, before: [u8; 3], now: [u8; 3]) -> Result<(), CommandError> {
+    fn resize(&mut self, id: TableId, before: [u8; 3], own: Level) -> Result<(), CommandError> {
         let levels = self.levels().into_iter().map(Level::same);
-        let own = Level { before: before[0].into(), now: now[0].into() };
         let mut topology = Topology::clone(&self.topology);
         let ring = Ring::clone(topology.ring());
         let begun =

@@ -428,3 +428,19 @@ fn metadata_that_begin_anew_keep_everything_and_leave_no_room_for_what_is_lost()
         assert_eq!((topology.epoch(), topology.fence(partition), topology.tenure(partition)), (epoch, epoch, epoch));
     }
 }
+
+#[test]
+fn a_higher_w_has_the_replicas_copy_and_a_lower_one_holds_at_once() {
+    let with_w = |w| {
+        let (table, keep) = (TableName::kv(), QuorumChoice::Keep);
+        Command::ChangeTables(TableChange::RaiseW(Alteration { table, n: keep, r: keep, w: QuorumChoice::Exactly(w) }))
+    };
+    let mut metadata = founded();
+    metadata.apply(1, &with_w(1)).expect("lowered");
+    assert_eq!(metadata.topology().transition(), None);
+    metadata.apply(2, &with_w(3)).expect("raised");
+    let moving = metadata.topology().transition().expect("replicas copy");
+    assert_eq!(moving.resized().values().next(), Some(&[3, 2, 1]));
+    assert_eq!(metadata.topology().awaited(PartitionId(0)).len(), 3);
+    assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata));
+}

@@ -50,7 +50,9 @@ pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epo
 fn table_event(change: &TableChange) -> Event<'_> {
     match change {
         TableChange::Create(schema) => Event::about_table("table created", &schema.name),
-        TableChange::Alter(alteration) => Event::about_table("table replication changed", &alteration.table),
+        TableChange::Alter(alteration) | TableChange::RaiseW(alteration) => {
+            Event::about_table("table replication changed", &alteration.table)
+        }
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));

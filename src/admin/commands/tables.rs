@@ -16,6 +16,7 @@ use crate::item::{Conflict, KeyAttribute, SettingChange, TableId, TableName, Tab
 use crate::messages::admin::{DescribeStatus, Status};
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::{ChangeTables, DescribeMetadata};
+use crate::messages::ring::DescribeTasks;
 use crate::metadata::{Alteration, QuorumChoice, TableChange};
 
 /// The longest wait until a change is shown that has been made. Another client may have changed the
@@ -24,6 +25,11 @@ const SHOWN_MAX: Duration = Duration::from_secs(2);
 
 /// The pause before the node is asked again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long `alter` waits for the replicas after it has raised W.
+const COPY_WAIT: Duration = Duration::from_secs(15);
+
+const COPY_LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// All tables.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
@@ -86,29 +92,61 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
     if arguments.end_restore {
         end_restore(session, &arguments.table).await?;
     }
-    let resizes = alteration.n != QuorumChoice::Keep;
-    let numbers = [alteration.n, alteration.r, alteration.w];
-    if numbers.iter().any(|choice| *choice != QuorumChoice::Keep) {
-        let is_altered = |table: &TableSchema| {
-            numbers.into_iter().zip([table.n, table.r, table.w]).all(|(choice, number)| match choice {
-                QuorumChoice::Keep => true,
-                QuorumChoice::Default => number.is_none(),
-                QuorumChoice::Exactly(count) => number == Some(count),
-            })
-        };
-        session.link.change(&ChangeTables { change: TableChange::Alter(alteration) }).await?;
-        until_shown(session, &arguments.table, |shown| shown.is_none_or(&is_altered)).await?;
-    }
+    let keeps_quorum = [alteration.n, alteration.r, alteration.w] == [QuorumChoice::Keep; 3];
+    let moves = !keeps_quorum && change_quorum(session, alteration).await?;
+    let has_hidden = hides_expired(&session.table(&arguments.table).await?).map(str::to_owned);
     if arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() {
         expire_by(session, &arguments.table, arguments.ttl_attribute.as_deref()).await?;
     }
     if let Some(expired) = arguments.expired {
         show_expired(session, &arguments.table, expired).await?;
     }
-    let answer = describe(session, &arguments.table, format).await?;
-    let note =
-        "partitions move where N has changed: `watch 2 tasks` shows how far they are, `task cancel` takes it back";
-    Ok(if resizes { answer.note(note) } else { answer })
+    let mut answer = describe(session, &arguments.table, format).await?;
+    if moves {
+        answer = answer.note(
+            "replicas copy the table's items: `watch 2 tasks` shows the progress, `task cancel` undoes the change",
+        );
+    }
+    let table = session.table(&arguments.table).await?;
+    if let Some(attribute) = has_hidden.filter(|attribute| hides_expired(&table) != Some(attribute)) {
+        answer = answer.note(format!(
+            "items that were written with `--expired hidden` still expire by `{attribute}`: write them again to keep them"
+        ));
+    }
+    Ok(answer)
+}
+
+/// The attribute by which writes to the table get an expiry of their own.
+fn hides_expired(table: &TableSchema) -> Option<&str> {
+    table.settings.ttl_attribute.as_deref().filter(|_| table.settings.later.hides_expired)
+}
+
+/// Changes N, R and W. Returns whether replicas may still be copying for that.
+async fn change_quorum(session: &Session, alteration: Alteration) -> Result<bool, Failure> {
+    let (table, choices) = (alteration.table.to_string(), [alteration.n, alteration.r, alteration.w]);
+    let (present, [.., default_w]) = (session.table(&table).await?, status(session).await?.quorum);
+    let raises_w = alteration.w.of(present.w).unwrap_or(default_w) > present.w.unwrap_or(default_w);
+    let resizes = alteration.n.of(present.n) != present.n;
+    let change = if raises_w { TableChange::RaiseW(alteration) } else { TableChange::Alter(alteration) };
+    session.link.change(&ChangeTables { change }).await?;
+    let is_altered = |shown: &TableSchema| {
+        choices.into_iter().zip([shown.n, shown.r, shown.w]).all(|(choice, number)| choice.of(number) == number)
+    };
+    until_shown(session, &table, |shown| shown.is_none_or(is_altered)).await?;
+    Ok(resizes || (raises_w && !ring_comes_to_rest(session).await?))
+}
+
+/// Replicas that are in step confirm that within seconds. A script's next change of the ring would
+/// be refused until then.
+async fn ring_comes_to_rest(session: &Session) -> Result<bool, Failure> {
+    let deadline = Instant::now() + COPY_WAIT;
+    while !session.link.ask(&DescribeTasks::default()).await?.is_empty() {
+        if Instant::now() >= deadline {
+            return Ok(false);
+        }
+        tokio::time::sleep(COPY_LOOK_INTERVAL).await;
+    }
+    Ok(true)
 }
 
 /// Serves a table with the items that it has so far. A table that is served already stays as it is.

@@ -86,21 +86,25 @@ pub struct Level {
     pub before: usize,
     /// By the newer one.
     pub now: usize,
+    /// W rises while N stays. The new read quorum may be too small to meet the writes made so far,
+    /// so every replica must first hold all of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raises_w: bool,
 }
 
 impl Level {
     /// The number stays.
     pub fn same(n: usize) -> Self {
-        Self { before: n, now: n }
+        Self { before: n, now: n, raises_w: false }
     }
 
     /// Whether it changes.
     pub fn changes(self) -> bool {
-        self.before != self.now
+        self.before != self.now || self.raises_w
     }
 
     fn reversed(self) -> Self {
-        Self { before: self.now, now: self.before }
+        Self { before: self.now, now: self.before, ..self }
     }
 }
 

@@ -82,7 +82,8 @@ impl Transfers {
             };
             quorums.iter().all(|&MovingQuorum { before: [n, _, w], n_now }| {
                 let all: Vec<&NodeId> = moving.from().primaries(partition, n).collect();
-                if n == n_now && all.contains(&local) {
+                let raises_w = moving.levels().iter().any(|level| level.raises_w && level.now == n);
+                if n == n_now && !raises_w && all.contains(&local) {
                     return true;
                 }
                 let (n, w) = (all.len(), w.min(all.len()));
@@ -348,10 +349,11 @@ mod tests {
 
         fn resize(&mut self, to: Quorum) {
             let (mut next, from) = (self.newest().clone(), self.quorum());
-            if next.transition().is_some() || from.n() == to.n() {
+            let raises_w = from.n() == to.n() && from.w() < to.w();
+            if next.transition().is_some() || (from.n() == to.n() && !raises_w) {
                 return;
             }
-            let level = Level { before: from.n(), now: to.n() };
+            let level = Level { before: from.n(), now: to.n(), raises_w };
             let ring = Ring::clone(next.ring());
             let before = [(TABLE, [from.n(), from.r(), from.w()].map(|number| number as u8))].into();
             next.begin_resizing(ring, vec![level], before, BTreeSet::new()).expect("nothing moves");
