@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 
 use tracing::warn;
 
+use super::backup_name::BackupName;
 use super::catalog::Catalog;
-use super::folder::{Folder, FolderError};
+use super::folder::{Finding, Folder, FolderError};
 use super::layers::{Known, Layer};
 use super::manifest::Manifest;
 use super::piece::PackName;
@@ -29,6 +30,8 @@ pub(super) struct Base {
     pub(super) is_checkpoint: bool,
     /// The packs that must not be built on.
     damaged: BTreeSet<PackName>,
+    /// The backups that keep its packs from being deleted, each with the time of its snapshot.
+    keepers: Vec<(BackupName, u64)>,
 }
 
 impl Base {
@@ -49,7 +52,27 @@ impl Base {
                 Ok(_) | Err(_) => damaged.extend([*pack]),
             }
         }
-        Ok(Some(Self { manifest: manifest.clone(), is_checkpoint, damaged }))
+        let keeps = |backup: &&Manifest| match is_checkpoint {
+            true => backup.packs.keys().any(|pack| manifest.packs.contains_key(pack)),
+            false => backup.name == manifest.name,
+        };
+        let keepers = catalog.manifests.iter().filter(keeps).map(|backup| (backup.name.clone(), backup.taken_at_ms));
+        Ok(Some(Self { manifest: manifest.clone(), is_checkpoint, damaged, keepers: keepers.collect() }))
+    }
+
+    /// Fails if another node may be deleting the packs of this base.
+    ///
+    /// A deletion removes its manifest first, and then reads which packs the other backups list. So
+    /// a backup that passes this check after it has stored its own manifest keeps its packs.
+    pub(super) fn check_kept(&self, folder: &Folder) -> Result<(), FolderError> {
+        for (name, taken_at_ms) in &self.keepers {
+            match folder.manifest(name) {
+                Ok(found) if found.taken_at_ms == *taken_at_ms => {}
+                Err(error) if error.finding() == Finding::Unknown => return Err(error),
+                Ok(_) | Err(_) => return Err(FolderError::BaseDeleted { base: name.clone() }),
+            }
+        }
+        Ok(())
     }
 
     /// The layers of each partition of a table. A partition that should be written anew has none.

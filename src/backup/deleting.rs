@@ -31,10 +31,10 @@ pub fn delete_backup(folder: &Folder, name: &BackupName) -> Result<Manifest, Fol
         Err(error) if error.finding() == Finding::Damaged => return delete_damaged(folder, name),
         manifest => manifest?,
     };
-    let mut others = Catalog::read(folder)?;
-    others.manifests.retain(|other| other.name != *name);
-    let unneeded = unneeded(folder, &others, deleted.packs.keys().copied())?;
+    // In this order, a backup that is being taken either shows in the catalog, or notices that its
+    // base is gone. See `Base::check_kept`.
     folder.delete_manifest(name)?;
+    let unneeded = unneeded(folder, &Catalog::read(folder)?, deleted.packs.keys().copied())?;
     delete_packs(folder, &unneeded)?;
     Ok(deleted)
 }

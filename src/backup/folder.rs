@@ -100,6 +100,12 @@ pub enum FolderError {
         /// Why the manifest is not known to be stored.
         error: Box<Self>,
     },
+    /// The backup whose packs a new one reuses is gone, so the new one was not stored.
+    #[error("the backup {base} was deleted while this one was building on it: take the backup again")]
+    BaseDeleted {
+        /// The deleted backup.
+        base: BackupName,
+    },
     /// A manifest that cannot be used.
     #[error("{}: {error}", .path.display())]
     Manifest {
@@ -132,9 +138,11 @@ impl FolderError {
             Self::Io { .. } if self.is(io::ErrorKind::InvalidData) => Finding::Damaged,
             Self::Manifest { error: ManifestError::LaterFormat { .. }, .. } => Finding::Unknown,
             Self::Manifest { .. } | Self::NoFile { .. } | Self::Piece(_) => Finding::Damaged,
-            Self::Io { .. } | Self::NameTaken { .. } | Self::Exchanged { .. } | Self::Unconfirmed { .. } => {
-                Finding::Unknown
-            }
+            Self::Io { .. }
+            | Self::NameTaken { .. }
+            | Self::Exchanged { .. }
+            | Self::Unconfirmed { .. }
+            | Self::BaseDeleted { .. } => Finding::Unknown,
         }
     }
 

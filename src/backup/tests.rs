@@ -274,3 +274,32 @@ fn a_sound_table_passes_its_check_beside_a_damaged_one() {
     let found = |table| check_tables(&on_disk(directory.path()), &manifest, &[table]).unwrap().problems.len();
     assert_eq!((found(0), found(1)), (1, 0));
 }
+
+/// The bucket pretends that the manifest `key` is missing: until it has seen the request `turn`, or
+/// from then on.
+fn hide_manifest(mock: &MockBucket, key: &'static str, turn: [&'static str; 2], mut is_hidden: bool) {
+    mock.fail(move |request| {
+        is_hidden ^= [request.method.as_str(), request.key.as_str()] == turn;
+        (is_hidden && request.key == key).then_some(Fault::Error(404, "NoSuchKey"))
+    });
+}
+
+#[test]
+fn a_backup_whose_base_is_deleted_at_the_last_moment_is_not_acknowledged() {
+    let mock = MockBucket::start();
+    take(in_bucket(&mock), 1);
+    let writer = begun(in_bucket(&mock), 2);
+    hide_manifest(&mock, "p/b1.backup", ["PUT", "p/b2.backup"], false);
+    assert!(matches!(writer.finish(), Err(FolderError::BaseDeleted { .. })));
+    assert_eq!(in_bucket(&mock).contents().unwrap().backups, [name("b1")]);
+}
+
+#[test]
+fn a_deletion_keeps_the_packs_of_a_backup_that_ends_at_the_last_moment() {
+    let mock = MockBucket::start();
+    take(in_bucket(&mock), 1);
+    take(in_bucket(&mock), 2);
+    hide_manifest(&mock, "p/b2.backup", ["DELETE", "p/b1.backup"], true);
+    delete_backup(&in_bucket(&mock), &name("b1")).unwrap();
+    assert_eq!(problems(&in_bucket(&mock), "b2"), [""; 0]);
+}

@@ -200,13 +200,18 @@ impl BackupWriter {
 
     fn write_manifest(&mut self) -> Result<(Manifest, u64), FolderError> {
         let mut manifest = self.store_tables()?;
-        // The backup before may have been deleted meanwhile, and its packs.
+        let reuses_packs = manifest.packs.keys().any(|pack| pack.id() != self.id);
+        let base = self.base.as_ref().filter(|_| reuses_packs);
+        let check_base = || base.map_or(Ok(()), |base| base.check_kept(&self.folder));
+        check_base()?;
         for (pack, bytes) in manifest.packs.iter().filter(|(pack, _)| pack.id() != self.id) {
-            if self.folder.pack_bytes(*pack)? != *bytes {
+            let found = self.folder.pack_bytes(*pack).or_else(|error| check_base().and(Err(error)))?;
+            if found != *bytes {
                 return Err(self.folder.unwritable(&format!("{pack} was changed meanwhile")));
             }
         }
         self.publish(&mut manifest)?;
+        check_base().map_err(|error| self.withdraw(&manifest.name, error))?;
         if let Some(name) = &self.checkpoint {
             checkpoint::delete(&self.folder, name);
         }
@@ -230,6 +235,13 @@ impl BackupWriter {
             }
         }
         Ok(())
+    }
+
+    /// Takes back a manifest whose base was deleted. Any other `error` leaves the outcome open.
+    fn withdraw(&self, name: &BackupName, error: FolderError) -> FolderError {
+        let is_withdrawn =
+            matches!(error, FolderError::BaseDeleted { .. }) && self.folder.delete_manifest(name).is_ok();
+        if is_withdrawn { error } else { FolderError::Unconfirmed { name: name.clone(), error: Box::new(error) } }
     }
 
     /// Stores all that is written so far, and returns its manifest. Partitions that are not done

@@ -35,6 +35,8 @@ pub(super) enum BackupError {
     SourceDropped { backup: String },
     #[error("the table `{table}` is still being restored")]
     TableRestoring { table: String },
+    #[error("the table `{table}` is being restored from the backup {backup}: wait for that, or drop the table")]
+    BackupRestoring { backup: String, table: TableName },
     #[error("the table `{table}` cannot be changed: {error}")]
     TableNotChanged { table: TableName, error: ChangeError },
     #[error(
@@ -175,6 +177,7 @@ impl BackupError {
                 FailureKind::TableNotFound
             }
             Self::TableRestoring { .. } => FailureKind::TableInUse,
+            Self::BackupRestoring { .. } => FailureKind::BackupInUse,
             Self::TableNotChanged { error, .. } => kind_of_change(error),
             Self::DamagedItem { .. } => FailureKind::Damaged,
             Self::TooFewSnapshots { .. } | Self::Barrier(_) | Self::Starting | Self::Stopping => {

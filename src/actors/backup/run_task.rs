@@ -14,6 +14,7 @@ use super::take_backup::{BackupRequest, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{BackupName, Catalog, Folder, FolderError, check, delete_backup, delete_own_left_over};
+use crate::item::{RestoreSource, TableSchema};
 use crate::messages::admin::AdminError;
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 use crate::messages::cluster::View;
@@ -74,6 +75,7 @@ async fn work_on(
         BackupTask::Transfer { id } => run_transfer(backups, *id, None, progress).await,
         BackupTask::Resume { restore } => resume_restore(backups, *restore, progress).await,
         BackupTask::Delete { name } => {
+            refuse_if_restoring(&backups.view(), name)?;
             in_folder(backups, name, |folder, name| Ok(summary(&delete_backup(folder, name)?))).await
         }
     }
@@ -84,9 +86,26 @@ async fn create(
     request: BackupRequest<'_>,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
-    let taken = take_backup(backups, request, progress).await?;
+    let taken = loop {
+        match take_backup(backups, request, progress).await {
+            Err(BackupError::Location(FolderError::BaseDeleted { base })) => {
+                info!(%base, "the backup that this one built on was deleted: starting again");
+            }
+            taken => break taken?,
+        }
+    };
     clear_up(backups).await;
     Ok(taken)
+}
+
+/// A restore may run on another node, or wait to be resumed.
+fn refuse_if_restoring(view: &View, backup: &str) -> Result<(), BackupError> {
+    let source = RestoreSource::Backup(backup.to_owned());
+    let needs_it = |table: &&TableSchema| table.unfinished_restore().is_some_and(|it| it.origin.source == source);
+    match view.tables.iter().find(needs_it) {
+        Some(table) => Err(BackupError::BackupRestoring { backup: backup.to_owned(), table: table.name.clone() }),
+        None => Ok(()),
+    }
 }
 
 async fn in_folder<T: Send + 'static>(

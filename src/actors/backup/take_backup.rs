@@ -21,6 +21,7 @@ use crate::messages::backup::{BackupSummary, HeldSlice};
 use crate::messages::cluster::View;
 
 /// Asks for a new backup.
+#[derive(Clone, Copy)]
 pub(super) struct BackupRequest<'a> {
     pub(super) name: &'a str,
     /// The name that a client of the DynamoDB API has given it.
