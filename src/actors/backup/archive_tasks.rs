@@ -121,6 +121,12 @@ pub(super) async fn holding(
         if let Some(damage) = archive.head.damage.as_ref().filter(|_| at_ms.is_none()) {
             return Err(ArchiveError::DamagedEnd { damage: damage.clone() }.into());
         }
+        if let Some(until_ms) = archive.head.heading.timeline.latest_ms()
+            && at_ms.is_some_and(|at_ms| until_ms < at_ms && at_ms <= backups.now_ms())
+            && let Some(problem) = obstacle(backups, archive.id)
+        {
+            return Err(ArchiveError::Behind { table: name.to_owned(), until_ms, problem }.into());
+        }
         for [from, until] in archive.head.heading.timeline.spans().into_iter().rev() {
             if at_ms.is_none_or(|at_ms| (from..=until).contains(&at_ms)) {
                 return Ok((archive, at_ms.unwrap_or(until)));
@@ -137,6 +143,11 @@ pub(super) async fn holding(
         Some(at_ms) => ArchiveError::TimeNotHeld { table, at_ms, spans: held }.into(),
         None => ArchiveError::Empty { table }.into(),
     })
+}
+
+/// Why the last round of an archive that is on has failed.
+fn obstacle(backups: &Backups, id: u64) -> Option<String> {
+    is_on(backups, id).then(|| backups.archive(id).failure.borrow().clone())?
 }
 
 /// The archive with this id, if it holds the time. No other archive of a `table` stands in for it.
@@ -199,6 +210,7 @@ pub(super) async fn restore_time(
         Some((id, origin)) => (holding_by_id(backups, &origin.table, id, origin.at_ms).await?, origin.at_ms),
         None => holding(backups, name, at_ms).await?,
     };
+    let problems = obstacle(backups, archive.id).into_iter().collect();
     let original = archive.head.heading.table.clone();
     let origin = RestoreOrigin { source: RestoreSource::Archive(archive.id), table: original.name.clone(), at_ms };
     let settings = settings.unwrap_or(&original.settings).clone();
@@ -209,7 +221,7 @@ pub(super) async fn restore_time(
         Ok(vec![replayed.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)))?])
     };
     let tables = restore_tables(backups, &plan, entries, progress).await?;
-    Ok(BackupSummary { name: name.to_owned(), taken_at_ms: at_ms, tables, ..BackupSummary::default() })
+    Ok(BackupSummary { name: name.to_owned(), taken_at_ms: at_ms, tables, problems, ..BackupSummary::default() })
 }
 
 /// The archive and the origin of the unfinished restore of `target`, if it restores `table`.

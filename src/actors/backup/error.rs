@@ -101,6 +101,8 @@ pub(super) enum ArchiveError {
     Empty { table: String },
     #[error("the archive of `{table}` does not hold {}: it holds {}", utc(*at_ms), each_span(spans))]
     TimeNotHeld { table: String, at_ms: u64, spans: Vec<[u64; 2]> },
+    #[error("the archive of `{table}` ends at {}, and newer changes wait on the nodes: {problem}", utc(*until_ms))]
+    Behind { table: String, until_ms: u64, problem: String },
     #[error("{damage}: name an earlier time, see `archive list`")]
     DamagedEnd { damage: String },
     #[error("{node}: {error}")]
@@ -202,7 +204,7 @@ impl ArchiveError {
             Self::TimeNotHeld { .. } => FailureKind::TimeNotArchived,
             Self::DamagedEnd { .. } | Self::DamagedSegment { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
             Self::ChangedMeanwhile { .. } => FailureKind::TableInUse,
-            Self::Vanished => FailureKind::LocationUnavailable,
+            Self::Vanished | Self::Behind { .. } => FailureKind::LocationUnavailable,
             Self::Member { .. } | Self::MembersDiffer { .. } | Self::Unfilled { .. } | Self::Stalled { .. } => {
                 FailureKind::ClusterUnavailable
             }

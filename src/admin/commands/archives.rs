@@ -48,5 +48,7 @@ pub(crate) async fn restore(
     let done = watch_task(session, task, format).await?;
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
     let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format);
+    let is_behind = |problem| format!("newer changes are missing, because they could not be archived: {problem}");
+    let answer = done.problems.iter().filter(|_| arguments.at.is_none()).map(is_behind).fold(answer, Answer::note);
     Ok(with_expiry_notes(session, &[&target], answer).await)
 }

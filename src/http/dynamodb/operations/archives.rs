@@ -2,6 +2,7 @@
 
 use super::backups::{no_such_table, of_place};
 use super::overrides::overridden;
+use super::table::refuse_siblings;
 use crate::calendar::utc;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -74,6 +75,7 @@ impl Store {
         let target = restore.target_table_name;
         let invalid = |message: String| ApiError::InvalidRestoreTime { message: message.into() };
         let (table, at_ms) = self.archived_time(table_of(source), restore.restore_date_time, invalid).await?;
+        refuse_siblings(&table)?;
         self.refuse_if_there(&target).await?;
         let overrides = RestoreTableFromBackup {
             target_table_name: target.clone(),
@@ -98,7 +100,11 @@ impl Store {
         invalid: fn(String) -> ApiError,
     ) -> Result<(TableSchema, u64), ApiError> {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
-        let archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
+        let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
+        // The latest time of a table is never that of a dropped table of the same name.
+        if let Some(present) = self.view_with(name).await.table(name).filter(|_| at_ms.is_none()) {
+            archives.retain(|archive| archive.table.id == present.id);
+        }
         self.time_in(name, &archives, at_ms, invalid)
     }
 

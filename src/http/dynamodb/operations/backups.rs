@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::describe::{self, backup_arn};
 use super::overrides::overridden;
+use super::table::refuse_siblings;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
@@ -264,6 +265,7 @@ impl Store {
         let (arn, target) = (restore.backup_arn.as_str(), restore.target_table_name.as_str());
         let named = Named::by(arn)?;
         let (summary, source) = self.finished(&named).await?.ok_or_else(|| no_such_backup(arn))?;
+        refuse_siblings(&source)?;
         self.refuse_if_there(target).await?;
         let settings = overridden(&source, &restore)?;
         let tables = vec![[source.name.to_string(), target.to_owned()]];

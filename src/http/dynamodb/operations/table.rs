@@ -24,16 +24,23 @@ impl Deref for Table {
     }
 }
 
+/// This API serves only tables in which the last write wins.
+pub(super) fn refuse_siblings(table: &TableSchema) -> Result<(), ApiError> {
+    match table.conflict {
+        Conflict::Lww => Ok(()),
+        Conflict::Siblings => Err(ApiError::validation(format!(
+            "The table {} keeps siblings, which this API cannot show: use a table with conflict = lww",
+            table.name
+        ))),
+    }
+}
+
 impl Table {
     /// The table of transactions is none of this API's.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
         let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
         let at = at.map_err(|_| ApiError::table_not_found())?;
-        if view.tables[at].conflict != Conflict::Lww {
-            return Err(ApiError::validation(format!(
-                "The table {name} keeps siblings, which this API cannot show: use a table with conflict = lww"
-            )));
-        }
+        refuse_siblings(&view.tables[at])?;
         Ok(Self { view, at })
     }
 
