@@ -55,6 +55,9 @@ impl Source {
         }
         let mut file = File::open(path)?;
         let metadata = file.metadata()?;
+        if metadata.is_file() {
+            check_if_packed(&mut file)?;
+        }
         let mut source = Self::read(Box::new(BufReader::new(file.try_clone()?)), options)?;
         if metadata.is_file() && !matches!(source.kind, Kind::JsonLines) {
             source.contents.records.try_for_each(|record| record.map(drop))?;
@@ -87,4 +90,16 @@ impl Source {
         let kind = if records.is_lines() { Kind::JsonLines } else { Kind::JsonDocument };
         Ok(source(Box::new(records), kind))
     }
+}
+
+/// Damaged gzip can unpack to plausible values, and only the checksum at its end gives it away.
+fn check_if_packed(file: &mut File) -> io::Result<()> {
+    let Text { mut reader, is_unpacked, .. } = encoding::open(Box::new(BufReader::new(file.try_clone()?)), None)?;
+    if is_unpacked {
+        io::copy(&mut reader, &mut io::sink()).map_err(|error| match error.raw_os_error() {
+            Some(_) => error,
+            None => io::Error::new(io::ErrorKind::InvalidData, format!("its gzip is damaged or cut off ({error})")),
+        })?;
+    }
+    file.rewind()
 }
