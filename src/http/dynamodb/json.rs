@@ -118,7 +118,8 @@ impl<'de> Visitor<'de> for TreeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Json<'de>, A::Error> {
-        let mut fields = Vec::new();
+        // Most objects are typed values with one field, and a large body has a million of them.
+        let mut fields = Vec::with_capacity(1);
         while let Some(Name(name)) = entries.next_key()? {
             let value = entries.next_value()?;
             match value {

@@ -9,6 +9,7 @@ use super::failure::KvError;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json};
+use crate::record_reader::has_too_many_values;
 
 /// A dialect of JSON for items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +40,9 @@ impl Form {
         let invalid = |reason: String| KvError::InvalidItem { reason };
         if body.trim_ascii().is_empty() {
             return Err(invalid("there is no body: send the item as a JSON object".to_owned()));
+        }
+        if has_too_many_values(body) {
+            return Err(invalid("the body has more values than an item of 400 KB can hold".to_owned()));
         }
         let UniqueJson(json) = serde_json::from_slice(body).map_err(|error| match error.is_data() {
             true => invalid(error.to_string()),
@@ -102,6 +106,12 @@ mod tests {
             let json: serde_json::Value = serde_json::from_str(text).unwrap();
             assert_eq!(form.write(&item), json);
         }
+    }
+
+    #[test]
+    fn a_wide_body_is_refused_before_it_is_parsed() {
+        let body = format!(r#"{{"a": [{}0]}}"#, "0,".repeat(500_000));
+        assert!(Form::Plain.read(body.as_bytes()).unwrap_err().message().contains("more values than an item"));
     }
 
     #[test]
