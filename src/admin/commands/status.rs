@@ -11,6 +11,7 @@ use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks};
 use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
 /// A member that has not answered within this time is left out.
@@ -30,7 +31,15 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     disks.sort_by(|a, b| a.node.cmp(&b.node));
     let mut view = StatusView { clocks: clocks(&metrics), disks, ..status.into() };
     view.warnings.extend(refills.into_iter().flatten());
+    view.warnings.extend(too_few_voters(view.members, session.link.ask(&DescribeMetadata).await?.voters.len()));
     Ok(Answer::of(&view, format))
+}
+
+/// A node with a new disk votes again only once it has caught up with the metadata log.
+fn too_few_voters(members: u32, voters: usize) -> Option<String> {
+    (members >= 3 && voters < 3).then(|| {
+        format!("only {voters} of {members} members vote on tables and members: stop no other node until `metadata` shows three voters")
+    })
 }
 
 /// `None`: the member cannot be asked from here.
@@ -66,5 +75,16 @@ fn disk(status: &Status) -> DiskRow {
         used_bytes: status.disk_used_bytes,
         free_bytes: status.disk_free_bytes,
         read_only: status.read_only,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::too_few_voters;
+
+    #[test]
+    fn a_cluster_that_cannot_lose_a_voter_is_warned() {
+        assert!(too_few_voters(3, 2).unwrap().starts_with("only 2 of 3 members vote"));
+        assert_eq!([too_few_voters(1, 1), too_few_voters(3, 3), too_few_voters(7, 4)], [None, None, None]);
     }
 }

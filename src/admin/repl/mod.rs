@@ -80,7 +80,7 @@ async fn carry_out(session: &Session, command: &Command, format: Format, timing:
     let started = Instant::now();
     let outcome = tokio::select! {
         biased;
-        _ = tokio::signal::ctrl_c() => Err(cancelled(command)),
+        _ = tokio::signal::ctrl_c() => interrupted(command),
         outcome = run(session, command, format) => outcome,
     };
     conclude(outcome);
@@ -89,8 +89,13 @@ async fn carry_out(session: &Session, command: &Command, format: Format, timing:
     }
 }
 
-fn cancelled(command: &Command) -> Failure {
-    if command.writes() { Failure::Cancelled } else { Failure::CancelledRead }
+fn interrupted(command: &Command) -> Result<Answer, Failure> {
+    match command {
+        // Ctrl-C is how a watch is meant to end.
+        Command::Watch(_) => Ok(Answer::silent(Exit::Ok)),
+        _ if command.writes() => Err(Failure::Cancelled),
+        _ => Err(Failure::CancelledRead),
+    }
 }
 
 fn toggled(name: &str, now: bool, setting: Option<bool>) -> bool {

@@ -243,7 +243,7 @@ fn check_n(view: &View, table: &TableSchema, basics: Basics) -> Result<(), KvErr
     match basics.n {
         Some(asked) if usize::from(asked) != n => Err(KvError::InvalidQuorum {
             reason: format!(
-                "n = {asked}: items of the table {} have n = {n} replicas, which is decided when it is created; leave n out",
+                "n = {asked}: items of the table {} have n = {n} replicas, which only `slipring-admin alter` changes; leave n out",
                 table.name
             ),
         }),
