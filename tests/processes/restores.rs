@@ -159,6 +159,8 @@ fn a_restore_that_cannot_go_on_can_be_given_up() {
     ask(site.node(), &["backup", "create", "nightly"]);
     site.begin(restore_nightly(&[["notes", "kv"]]));
     site.restart_without_the_backup("kv");
+    let (_, said) = refusal(site.node(), &["backup", "delete", "nightly", "--confirm", "nightly"]);
+    assert!(said.contains("is being restored from the backup nightly"), "{said}");
     ask(site.node(), &["alter", "kv", "--end-restore"]);
     assert!((1..ITEMS).contains(&site.count("kv")));
 }
