@@ -35,6 +35,8 @@ pub(super) enum BackupError {
     SourceDropped { backup: String },
     #[error("the table `{table}` is still being restored")]
     TableRestoring { table: String },
+    #[error("the table `{table}` is being restored from the backup {backup}: wait for that, or drop the table")]
+    BackupRestoring { backup: String, table: TableName },
     #[error("the table `{table}` cannot be changed: {error}")]
     TableNotChanged { table: TableName, error: ChangeError },
     #[error(
@@ -99,6 +101,8 @@ pub(super) enum ArchiveError {
     Empty { table: String },
     #[error("the archive of `{table}` does not hold {}: it holds {}", utc(*at_ms), each_span(spans))]
     TimeNotHeld { table: String, at_ms: u64, spans: Vec<[u64; 2]> },
+    #[error("the archive of `{table}` ends at {}, and newer changes wait on the nodes: {problem}", utc(*until_ms))]
+    Behind { table: String, until_ms: u64, problem: String },
     #[error("{damage}: name an earlier time, see `archive list`")]
     DamagedEnd { damage: String },
     #[error("{node}: {error}")]
@@ -175,6 +179,7 @@ impl BackupError {
                 FailureKind::TableNotFound
             }
             Self::TableRestoring { .. } => FailureKind::TableInUse,
+            Self::BackupRestoring { .. } => FailureKind::BackupInUse,
             Self::TableNotChanged { error, .. } => kind_of_change(error),
             Self::DamagedItem { .. } => FailureKind::Damaged,
             Self::TooFewSnapshots { .. } | Self::Barrier(_) | Self::Starting | Self::Stopping => {
@@ -199,7 +204,7 @@ impl ArchiveError {
             Self::TimeNotHeld { .. } => FailureKind::TimeNotArchived,
             Self::DamagedEnd { .. } | Self::DamagedSegment { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
             Self::ChangedMeanwhile { .. } => FailureKind::TableInUse,
-            Self::Vanished => FailureKind::LocationUnavailable,
+            Self::Vanished | Self::Behind { .. } => FailureKind::LocationUnavailable,
             Self::Member { .. } | Self::MembersDiffer { .. } | Self::Unfilled { .. } | Self::Stalled { .. } => {
                 FailureKind::ClusterUnavailable
             }

@@ -85,21 +85,25 @@ pub struct Level {
     pub before: usize,
     /// Under the new ring.
     pub now: usize,
+    /// W rises while N stays. The new read quorum may be too small to meet the writes made so far,
+    /// so every replica must first hold all of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raises_w: bool,
 }
 
 impl Level {
     /// Returns the level of a table whose N does not change.
     pub fn same(n: usize) -> Self {
-        Self { before: n, now: n }
+        Self { before: n, now: n, raises_w: false }
     }
 
     /// Whether N changes.
     pub fn changes(self) -> bool {
-        self.before != self.now
+        self.before != self.now || self.raises_w
     }
 
     fn reversed(self) -> Self {
-        Self { before: self.now, now: self.before }
+        Self { before: self.now, now: self.before, ..self }
     }
 }
 
