@@ -411,6 +411,12 @@ impl From<crate::item::KeyError> for GetError {
     }
 }
 
+/// A [`Get`] for which only the item's primaries count. A fallback holds only the writes that it
+/// has received, so it would report an older item as missing.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<GetReply, GetError>")]
+pub struct GetFromPrimaries(pub Get);
+
 #[cfg(test)]
 mod tests {
     use super::{FailureReason, GetError, ReplicaFailure};
@@ -435,9 +441,3 @@ mod tests {
         assert_eq!(error(0, &all), "quorum not reached: 3 answers needed, 0 came (a: down; b: down; c: down)");
     }
 }
-
-/// A [`Get`] for which only the item's primaries count. A fallback holds only the writes that it
-/// has received, so it would report an older item as missing.
-#[derive(Clone, Debug, PartialEq, Message)]
-#[rtype(result = "Result<GetReply, GetError>")]
-pub struct GetFromPrimaries(pub Get);

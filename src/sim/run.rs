@@ -174,23 +174,23 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         }
     }
     if let Err(error) = last_write_wins.await {
-        stage.report(format!("the scribes have ended early: {error}"));
+        stage.report(format!("the clients of the pages have ended early: {error}"));
     }
     let concluding = concluded(table_changes, &stage, "the operator", TableChangeWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
-    let concluding = concluded(bank, &stage, "the tellers", BankWorkload::conclude);
+    let concluding = concluded(bank, &stage, "the bank's clients", BankWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(clients) = api_clients {
         supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude))
             .await;
     }
-    let concluding = concluded(backup_workload, &stage, "the archivists", BackupWorkload::conclude);
+    let concluding = concluded(backup_workload, &stage, "the backups", BackupWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(point_in_time) = point_in_time {
         supervise(
             &mut cluster,
             &mut disk_checker,
-            concluded(point_in_time, &stage, "a historian", PointInTimeWorkload::conclude),
+            concluded(point_in_time, &stage, "a point-in-time restore", PointInTimeWorkload::conclude),
         )
         .await;
     }

@@ -99,7 +99,7 @@ impl BackupWorkload {
             }
             Some(Err(why)) => {
                 self.has_unreadable_item = why.contains("no replica can read an item");
-                self.stage.trace.tell(None, format!("archivist: no {name} through n{node}: {why}"));
+                self.stage.trace.tell(None, format!("backups: no {name} through n{node}: {why}"));
                 false
             }
             None => false,
@@ -117,7 +117,7 @@ impl BackupWorkload {
 
     fn compare(&self, name: &str, items: &[Item], instant: [u64; 2]) {
         match self.model.compare(items, instant) {
-            Ok(keys) => self.stage.trace.tell(None, format!("archivist: {name} equals the model in {keys} keys")),
+            Ok(keys) => self.stage.trace.tell(None, format!("backups: {name} equals the model in {keys} keys")),
             Err(difference) => self.stage.report(format!("the chronicle of {name} {difference}")),
         }
     }
@@ -140,7 +140,7 @@ impl BackupWorkload {
         let accounts = contents.get(bank::TABLE).map(Vec::as_slice).unwrap_or_default();
         let balances: Vec<i64> = accounts.iter().filter_map(bank::balance_of).collect();
         let expected = i64::try_from(balances.len()).unwrap_or(0) * bank::BALANCE;
-        self.stage.trace.tell(None, format!("archivist: {name} has {balances:?}"));
+        self.stage.trace.tell(None, format!("backups: {name} has {balances:?}"));
         if self.may_forget {
             return;
         }

@@ -99,7 +99,7 @@ impl BankWorkload {
             Some(Err(error)) => error.to_string(),
             None => "nothing was sent".to_owned(),
         };
-        self.stage.trace.tell(None, format!("teller: {amount} from {from} to {to} through n{node}: {said}"));
+        self.stage.trace.tell(None, format!("bank: {amount} from {from} to {to} through n{node}: {said}"));
         if let Some(Err(CallError::Refused(TransactError::Invalid { reason }))) = outcome {
             self.stage.report(format!("a transfer cannot be made: {reason}"));
         }
@@ -112,7 +112,7 @@ impl BankWorkload {
         let Some(Ok(items)) = self.ask(node, &get).await else { return false };
         let balances: Vec<Option<i64>> =
             items.iter().map(|item| item.as_ref().and_then(|item| balance(item))).collect();
-        self.stage.trace.tell(None, format!("teller: counted {balances:?} through n{node}"));
+        self.stage.trace.tell(None, format!("bank: counted {balances:?} through n{node}"));
         let sum: i64 = balances.iter().flatten().sum();
         let expected = i64::try_from(ACCOUNTS).unwrap_or(0) * BALANCE;
         if (sum != expected || balances.contains(&None)) && !self.may_forget {
@@ -147,7 +147,7 @@ impl BankWorkload {
             let reply = match self.ask(node, &scan).await? {
                 Ok(reply) => reply,
                 Err(error) => {
-                    self.stage.trace.tell(None, format!("teller: transactions through n{node}: {error}"));
+                    self.stage.trace.tell(None, format!("bank: transactions through n{node}: {error}"));
                     return None;
                 }
             };

@@ -134,7 +134,7 @@ pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
         .collect();
     for client in clients.into_iter().chain([index_changer]) {
         if let Err(error) = client.await {
-            stage.report(format!("a scribe has ended early: {error}"));
+            stage.report(format!("a client of the pages has ended early: {error}"));
         }
     }
 }

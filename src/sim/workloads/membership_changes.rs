@@ -163,7 +163,7 @@ impl MembershipWorkload {
             (0..4, Some(spare)) => self.stage_node(spare, None).await,
             // A dead node out of two could not be replaced, because it is half of the voters.
             (4, Some(spare)) if may_go && self.may_kill && staying > 2 && self.votes_suffice_without(member).await => {
-                self.stage.trace.tell(None, format!("movers: n{member} will not come back"));
+                self.stage.trace.tell(None, format!("membership: n{member} will not come back"));
                 self.dead = Some(member);
                 roster.retire(member, true);
                 sleep(SHUTDOWN_WAIT).await;
@@ -326,7 +326,7 @@ impl MembershipWorkload {
         if let Some(dead) =
             self.dead.filter(|dead| roster.newest().topology().ring().member(&roster.name(*dead)).is_some())
         {
-            self.stage.trace.tell(None, format!("movers: n{dead} was never replaced, and comes back"));
+            self.stage.trace.tell(None, format!("membership: n{dead} was never replaced, and comes back"));
             roster.revive(dead);
         }
         while roster.newest().topology().transition().is_some() {
@@ -402,7 +402,7 @@ impl MembershipWorkload {
             Some(Ok(reply)) => format!("{reply:?}"),
             Some(Err(error)) => error.to_string(),
         };
-        self.stage.trace.tell(None, format!("movers: {what}, through n{node}: {said}"));
+        self.stage.trace.tell(None, format!("membership: {what}, through n{node}: {said}"));
         answer
     }
 

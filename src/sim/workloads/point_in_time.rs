@@ -156,9 +156,10 @@ impl PointInTimeWorkload {
     fn compare(&self, which: &str, items: &[Item], at_ms: u64) {
         let at_ms = at_ms.saturating_sub(BEGINNING_MS.unsigned_abs());
         match self.model.compare(items, [at_ms.saturating_sub(CLOCK_ERROR_MS), at_ms + CLOCK_ERROR_MS]) {
-            Ok(keys) => {
-                self.stage.trace.tell(None, format!("historian: the {which} chronicle equals the model in {keys} keys"))
-            }
+            Ok(keys) => self
+                .stage
+                .trace
+                .tell(None, format!("point-in-time recovery: the {which} chronicle equals the model in {keys} keys")),
             Err(difference) => self.stage.report(format!("the {which} chronicle {difference}")),
         }
     }
