@@ -165,7 +165,7 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         return Ok(report(seed, plan, &cluster, &stage));
     }
     recover(plan, &stage, &mut rng).await;
-    let concluding = concluded(membership, &stage, "a mover", MembershipWorkload::conclude);
+    let concluding = concluded(membership, &stage, "the membership workload", MembershipWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     stage.over.set(true);
     for client in clients {
@@ -176,15 +176,15 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     if let Err(error) = last_write_wins.await {
         stage.report(format!("the clients of the pages have ended early: {error}"));
     }
-    let concluding = concluded(table_changes, &stage, "the operator", TableChangeWorkload::conclude);
+    let concluding = concluded(table_changes, &stage, "the table workload", TableChangeWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
-    let concluding = concluded(bank, &stage, "the bank's clients", BankWorkload::conclude);
+    let concluding = concluded(bank, &stage, "the bank workload", BankWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(clients) = api_clients {
         supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude))
             .await;
     }
-    let concluding = concluded(backup_workload, &stage, "the backups", BackupWorkload::conclude);
+    let concluding = concluded(backup_workload, &stage, "the backup workload", BackupWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     if let Some(point_in_time) = point_in_time {
         supervise(

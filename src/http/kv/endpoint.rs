@@ -111,7 +111,8 @@ impl KvEndpoint {
             path: request.uri().path(),
             query: request.uri().query().unwrap_or_default(),
             context: context(request)?,
-            precondition: Precondition::of(request.headers())?,
+            // A client with a cache adds `If-None-Match` when it repeats a GET, and accepts a full reply.
+            precondition: if is_write(request.method()) { Precondition::of(request.headers())? } else { None },
         };
         match *request.method() {
             Method::GET | Method::HEAD => asked.get().await,
@@ -382,6 +383,14 @@ mod tests {
         let again = fixture.put("/kv/kv/cart:1", Some(&merged.context()), r#"{"items": []}"#).await;
         assert_eq!(again.json()["siblings"], 1);
         assert_eq!(fixture.get("/kv/kv/cart:1").await.json()["siblings"], json!([{"key": "cart:1", "items": []}]));
+    }
+
+    #[actix::test]
+    async fn a_get_that_revalidates_a_cached_item_gets_the_item() {
+        let fixture = Fixture::set();
+        fixture.put("/kv/kv/a", None, "{}").await;
+        let request = TestRequest::get().uri("/kv/kv/a").insert_header(("if-none-match", r#""00""#));
+        assert_eq!(fixture.ask(request).await.status, StatusCode::OK);
     }
 
     #[actix::test]
