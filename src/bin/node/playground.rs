@@ -14,37 +14,96 @@ use super::log::{complain, show};
 use super::ports::{PortArguments, Ports};
 use super::stop::StopSignals;
 
-/// Nodes have letters for names.
+/// Nodes are named `a` to `z`.
 const NODES_MAX: u16 = 26;
 
-/// A playground that does not serve by then has failed.
+/// The size of a new playground without `--nodes`.
+const NODES_DEFAULT: u16 = 3;
+
+/// Holds the number of nodes that founded the cluster. Later nodes have to be joined.
+const FOUNDERS_FILE: &str = "founders";
+
+/// The playground gives up if its nodes are not serving after this time.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Longer than a node takes to finish what is under way.
+/// Longer than a node's graceful shutdown.
 const FORMER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// So much of a log's end is looked at for why a node has ended.
-const LAST_WORDS_BYTES: usize = 8 * 1024;
+/// How much of the end of a node's log is searched for the reason why it exited.
+const LOG_TAIL_BYTES: usize = 8 * 1024;
 
-/// An error further up is of an earlier time.
-const LAST_WORDS_LINES: usize = 5;
+/// An error further up in the log belongs to an earlier event.
+const LOG_TAIL_LINES: usize = 5;
 
 #[derive(Args)]
 pub struct Arguments {
-    /// How many nodes.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=26))]
-    nodes: u16,
-    /// Start one more node of a playground that runs: it waits to be joined
+    /// How many nodes to start [default: all that have data in the folder, or 3 in a new one]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=26))]
+    nodes: Option<u16>,
+    /// Start one more node for a running playground; it waits to be joined
     #[arg(long, conflicts_with = "nodes")]
     add: bool,
-    /// Where their data goes; it is there again at the next start.
+    /// The folder for the nodes' data and logs; it is kept for the next start
     #[arg(long, default_value = "./slipring-data/playground", value_name = "DIR")]
     dir: PathBuf,
     #[command(flatten)]
     ports: PortArguments,
 }
 
-/// Starts the nodes, says how to reach them, and stops them all on Ctrl-C or when one ends.
+/// Which nodes to start.
+#[derive(Debug, PartialEq, Eq)]
+struct Plan {
+    numbers: Range<u16>,
+    /// The nodes with lower numbers found the cluster, or have founded it.
+    founders: u16,
+    /// No node has data yet.
+    is_new: bool,
+}
+
+impl Plan {
+    fn new(dir: &Path, nodes: Option<u16>, add: bool) -> Result<Self, String> {
+        let last = (0..NODES_MAX).rfind(|number| dir.join(name(*number)).exists());
+        let Some(last) = last else {
+            if add {
+                return Err(format!(
+                    "there is no playground in {}: start one without --add, or name its folder with --dir",
+                    dir.display()
+                ));
+            }
+            let count = nodes.unwrap_or(NODES_DEFAULT);
+            return Ok(Self { numbers: 0..count, founders: count, is_new: true });
+        };
+        let saved = std::fs::read_to_string(dir.join(FOUNDERS_FILE)).ok().and_then(|text| text.trim().parse().ok());
+        // A wrong guess is harmless, because a member knows its cluster from its data.
+        let guess = NODES_DEFAULT.min(last + 1);
+        let founders = saved.filter(|count| (1..=NODES_MAX).contains(count)).unwrap_or(guess);
+        // A founder whose folder was deleted is still a member, and is refilled by the others.
+        let known = founders.max(last + 1);
+        let numbers = match add {
+            true if known == NODES_MAX => {
+                return Err(format!("there are already {NODES_MAX} nodes in {}", dir.display()));
+            }
+            true => known..known + 1,
+            false => 0..nodes.unwrap_or(known),
+        };
+        Ok(Self { numbers, founders, is_new: false })
+    }
+
+    fn save(&self, dir: &Path) -> std::io::Result<()> {
+        std::fs::write(dir.join(FOUNDERS_FILE), format!("{}\n", self.founders))
+    }
+
+    /// The setting that tells a node how to find its cluster.
+    fn membership(&self, number: u16, ports: Ports) -> (&'static str, String) {
+        if number < self.founders {
+            ("SLIPRING__CLUSTER__FOUNDERS", ports.addresses(0..self.founders))
+        } else {
+            ("SLIPRING__CLUSTER__SEEDS", ports.addresses(0..number))
+        }
+    }
+}
+
+/// Starts the nodes, prints their addresses, and stops them all on Ctrl-C.
 pub fn run(arguments: &Arguments) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -66,46 +125,31 @@ fn failed(reason: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Returns when every node has ended, or none can be had.
+/// Returns when every node has exited, or when the nodes cannot be started.
 async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, String> {
     let dir = &arguments.dir;
-    let has_data = |number: &u16| dir.join(name(*number)).exists();
-    let is_new = !has_data(&0);
     let ports = Ports::choose(&arguments.ports, dir)?;
-    let (numbers, belongs) = match arguments.add {
-        true if is_new => {
-            let dir = dir.display();
-            return Err(format!(
-                "there is no playground in {dir}: start one without --add, or name its folder with --dir"
-            ));
-        }
-        true => {
-            let Some(number) = (0..NODES_MAX).find(|number| !has_data(number)) else {
-                return Err(format!("there are {NODES_MAX} nodes in {} already", dir.display()));
-            };
-            (number..number + 1, ("SLIPRING__CLUSTER__SEEDS", ports.addresses(0..number)))
-        }
-        false => (0..arguments.nodes, ("SLIPRING__CLUSTER__FOUNDERS", ports.addresses(0..arguments.nodes))),
-    };
-    ports.check_free(numbers.clone())?;
-    ports.keep(dir).map_err(|error| format!("{} cannot be written: {error}", dir.display()))?;
-    wait_for_former_nodes(dir, numbers.clone()).await;
-    for number in numbers {
-        let started = start(number, dir, ports, &belongs);
-        let child = started.map_err(|error| format!("node {} does not start: {error}", name(number)))?;
-        nodes.0.push(Node { number, child });
+    let plan = Plan::new(dir, arguments.nodes, arguments.add)?;
+    ports.check_free(plan.numbers.clone())?;
+    let saved = ports.keep(dir).and_then(|()| plan.save(dir));
+    saved.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
+    wait_for_former_nodes(dir, plan.numbers.clone()).await;
+    for number in plan.numbers.clone() {
+        let started = start(number, dir, ports, plan.membership(number, ports));
+        let child = started.map_err(|error| format!("cannot start node {}: {error}", name(number)))?;
+        nodes.0.push(Node { number, child, is_waiting: arguments.add });
     }
     if arguments.add {
-        show(&greeting_of_one_more(&nodes.0, ports));
+        show(&greeting_of_added_node(&nodes.0, ports));
     } else {
-        wait_until_ready(&mut nodes.0, dir, ports, is_new).await?;
+        wait_until_ready(&mut nodes.0, dir, ports, &plan).await?;
         show(&greeting(dir, &nodes.0, ports));
     }
     Ok(watch(&mut nodes.0, dir).await)
 }
 
-/// The nodes of a playground that was killed end by themselves a moment later. Until then they have
-/// their folders. One that does not end is named by the node that takes its place.
+/// The nodes of a killed playground exit a moment after it, and keep their folders locked until
+/// then. If one never exits, its successor reports the lock.
 async fn wait_for_former_nodes(dir: &Path, numbers: Range<u16>) {
     let begun = Instant::now();
     let is_in_use = |number: u16| {
@@ -120,15 +164,17 @@ async fn wait_for_former_nodes(dir: &Path, numbers: Range<u16>) {
 struct Node {
     number: u16,
     child: Child,
+    /// The node is not a member yet: it waits to be joined.
+    is_waiting: bool,
 }
 
-/// Child processes that are stopped with their owner, all at the same time.
+/// Dropping this stops all nodes at the same time and waits for them.
 struct Nodes(Vec<Node>);
 
 impl Drop for Nodes {
     fn drop(&mut self) {
         for Node { child, .. } in &self.0 {
-            // One that has ended already cannot be told to; that does no harm.
+            // The signal fails for a node that has already exited, which is harmless.
             if let Some(pid) = rustix::process::Pid::from_raw(child.id().cast_signed()) {
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
             }
@@ -139,7 +185,7 @@ impl Drop for Nodes {
     }
 }
 
-fn start(number: u16, dir: &Path, ports: Ports, (key, value): &(&str, String)) -> std::io::Result<Child> {
+fn start(number: u16, dir: &Path, ports: Ports, (key, value): (&str, String)) -> std::io::Result<Child> {
     std::fs::create_dir_all(dir)?;
     let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(dir, number))?;
     Command::new(std::env::current_exe()?)
@@ -155,37 +201,41 @@ fn start(number: u16, dir: &Path, ports: Ports, (key, value): &(&str, String)) -
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log)
-        // Ctrl-C reaches the playground alone, which then stops its nodes. A second signal would
-        // cut off what they are finishing.
+        // Ctrl-C must reach only the playground, which then stops its nodes. A second signal would
+        // abort their graceful shutdown.
         .process_group(0)
         .spawn()
 }
 
-/// Returns once all nodes serve. Where there were data before, one may have left the cluster;
-/// without them all are needed.
-async fn wait_until_ready(nodes: &mut Vec<Node>, dir: &Path, ports: Ports, is_new: bool) -> Result<(), String> {
+/// Returns once every node is serving or waiting to be joined. A node of an existing playground may
+/// exit instead, because it may have left the cluster. A new playground needs all of its nodes.
+async fn wait_until_ready(nodes: &mut Vec<Node>, dir: &Path, ports: Ports, plan: &Plan) -> Result<(), String> {
     let begun = Instant::now();
     loop {
-        let mut ended = Vec::new();
+        let mut exits = Vec::new();
         nodes.retain_mut(|node| match node.child.try_wait() {
             Ok(Some(status)) => {
-                ended.push(why_it_ended(dir, node.number, status));
+                exits.push(exit_message(dir, node.number, status));
                 false
             }
             _ => true,
         });
-        if !ended.is_empty() && (is_new || nodes.is_empty()) {
-            return Err(ended.join("\n"));
+        if !exits.is_empty() && (plan.is_new || nodes.is_empty()) {
+            return Err(exits.join("\n"));
         }
-        ended.iter().for_each(|why| show(&format!("{why}\n")));
-        // Asked after the look at the children: another program could answer in the place of one
-        // that has ended.
-        if nodes.iter().all(|node| is_ready(&ports.http_of(node.number), nodes.len())) {
+        exits.iter().for_each(|message| show(&format!("{message}\n")));
+        // The ports are asked only after the check above, because another program could answer on
+        // the port of a node that has exited.
+        for node in nodes.iter_mut().filter(|node| node.number >= plan.founders) {
+            node.is_waiting = is_waiting(&ports.http_of(node.number));
+        }
+        let members = || nodes.iter().filter(|node| !node.is_waiting);
+        if members().all(|node| is_ready(&ports.http_of(node.number), members().count())) {
             return Ok(());
         }
         if begun.elapsed() > READY_TIMEOUT {
             let (seconds, dir) = (READY_TIMEOUT.as_secs(), dir.display());
-            return Err(format!("the nodes do not serve after {seconds} s; their logs are in {dir}"));
+            return Err(format!("the nodes are not serving after {seconds} s; their logs are in {dir}"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -195,35 +245,39 @@ fn log_of(dir: &Path, number: u16) -> PathBuf {
     dir.join(name(number)).with_extension("log")
 }
 
-fn why_it_ended(dir: &Path, number: u16, status: ExitStatus) -> String {
+fn exit_message(dir: &Path, number: u16, status: ExitStatus) -> String {
     let why = match (status.success(), status.code()) {
         (true, _) => "it was stopped, or has left the cluster".to_owned(),
-        // By a signal: the log knows nothing of it.
-        (false, None) => "it is back when the playground is started again".to_owned(),
-        (false, Some(_)) => last_words(dir, number),
+        // A signal killed the node, so its log does not say why.
+        (false, None) => "restart the playground to bring it back".to_owned(),
+        (false, Some(_)) => last_error(dir, number),
     };
-    format!("node {} has ended ({status}): {why}", name(number))
+    format!("node {} has exited ({status}): {why}", name(number))
 }
 
-/// Why a node has ended, as its log says: the last error, or else the last line.
-fn last_words(dir: &Path, number: u16) -> String {
+/// The last error in a node's log, or else its last line.
+fn last_error(dir: &Path, number: u16) -> String {
     let path = log_of(dir, number);
     let log = std::fs::read(&path).unwrap_or_default();
-    let log = String::from_utf8_lossy(&log[log.len().saturating_sub(LAST_WORDS_BYTES)..]);
+    let log = String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]);
     let lines = || log.lines().rev().filter(|line| !line.trim().is_empty());
-    let last = lines().take(LAST_WORDS_LINES).find(|line| line.contains("ERROR")).or_else(|| lines().next());
+    let last = lines().take(LOG_TAIL_LINES).find(|line| line.contains("ERROR")).or_else(|| lines().next());
     last.map_or_else(|| format!("its log is {}", path.display()), |line| line.trim().to_owned())
 }
 
-/// Whether a node serves, and sees so many members, itself included: until then it would refuse the
-/// first write.
+fn is_waiting(address: &str) -> bool {
+    ask(address, "/health").is_ok_and(|answer| answer.contains("waiting to be joined"))
+}
+
+/// Whether a node is serving and sees this many members, itself included. Until then it would
+/// refuse the first write.
 fn is_ready(address: &str, members: usize) -> bool {
     let is_up = |line: &&str| line.starts_with("slipring_peer_up{") && line.ends_with(" 1");
     let is_healthy = || ask(address, "/health").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"));
     is_healthy() && ask(address, "/metrics").is_ok_and(|answer| answer.lines().filter(is_up).count() >= members)
 }
 
-/// What is answered, in as little HTTP as there is.
+/// Sends a minimal HTTP GET and returns the raw response.
 fn ask(address: &str, path: &str) -> std::io::Result<String> {
     use std::io::{Read as _, Write as _};
     let mut stream = std::net::TcpStream::connect(address)?;
@@ -234,39 +288,39 @@ fn ask(address: &str, path: &str) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-fn greeting_of_one_more(nodes: &[Node], ports: Ports) -> String {
+fn greeting_of_added_node(nodes: &[Node], ports: Ports) -> String {
     let mut text = String::new();
-    for Node { number, child } in nodes {
+    for Node { number, child, .. } in nodes {
         let (name, own, http, pid) = (name(*number), ports.bridge_of(*number), ports.http_of(*number), child.id());
         let first = ports.bridge_of(0);
         // Writing to a String cannot fail, here and below.
         let _ = writeln!(text, "node {name} waits to be joined   bridge {own}   http://{http}   pid {pid}\n");
-        let _ = writeln!(text, "join it:          slipring-admin --connect {first} cluster join {own}");
-        let _ = writeln!(text, "let it happen:    slipring-admin --connect {first} cluster commit");
-        let _ = writeln!(text, "watch:            slipring-admin --connect {first} watch 1 tasks");
-        let _ =
-            writeln!(text, "stop:             Ctrl-C; `playground --nodes {}` starts it with the others", number + 1);
+        let _ = writeln!(text, "stage the join:   slipring-admin --connect {first} cluster join {own}");
+        let _ = writeln!(text, "commit it:        slipring-admin --connect {first} cluster commit");
+        let _ = writeln!(text, "watch progress:   slipring-admin --connect {first} watch 1 tasks");
     }
-    text
+    text + "stop:             Ctrl-C; the next `playground` starts this node with the others\n"
 }
 
 fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
-    let first = nodes.first().map_or_else(|| ports.bridge_of(0), |node| ports.bridge_of(node.number));
-    let mut text = format!("a cluster of {} node(s) is serving; its data is in {}\n\n", nodes.len(), dir.display());
-    for Node { number, child } in nodes {
+    let members = || nodes.iter().filter(|node| !node.is_waiting);
+    let first = ports.bridge_of(members().next().map_or(0, |node| node.number));
+    let count = members().count();
+    let mut text = format!("a cluster of {count} node(s) is serving; its data is in {}\n\n", dir.display());
+    for Node { number, child, is_waiting } in nodes {
         let (name, own, http, pid) = (name(*number), ports.bridge_of(*number), ports.http_of(*number), child.id());
-        let _ = writeln!(text, "  {name}   bridge {own}   http://{http}   pid {pid}");
+        let note = if *is_waiting { "   waits to be joined" } else { "" };
+        let _ = writeln!(text, "  {name}   bridge {own}   http://{http}   pid {pid}{note}");
     }
-    let _ = writeln!(text, "\nattach the admin REPL:  slipring-admin --connect {first}");
+    let _ = writeln!(text, "\nopen an admin session:  slipring-admin --connect {first}");
     let _ = writeln!(text, "  (from a checkout:     cargo run --release --bin slipring-admin -- --connect {first})");
-    if let Some(last) = nodes.last() {
-        let _ = writeln!(text, "lose a node:            kill -9 {}", last.child.id());
+    if let Some(last) = members().next_back() {
+        let _ = writeln!(text, "kill a node:            kill -9 {}", last.child.id());
     }
     text + "stop:                   Ctrl-C\n"
 }
 
-/// Returns when every node has ended. One that ends alone is reported; the others go on, as they
-/// should.
+/// Reports each node that exits while the others keep running. Returns when all have exited.
 async fn watch(nodes: &mut Vec<Node>, dir: &Path) -> ExitCode {
     let mut clean = true;
     while !nodes.is_empty() {
@@ -274,7 +328,7 @@ async fn watch(nodes: &mut Vec<Node>, dir: &Path) -> ExitCode {
         nodes.retain_mut(|node| match node.child.try_wait() {
             Ok(Some(status)) => {
                 clean &= status.success();
-                show(&format!("{}\n", why_it_ended(dir, node.number, status)));
+                show(&format!("{}\n", exit_message(dir, node.number, status)));
                 false
             }
             _ => true,
@@ -285,4 +339,27 @@ async fn watch(nodes: &mut Vec<Node>, dir: &Path) -> ExitCode {
 
 fn name(number: u16) -> String {
     char::from_u32(u32::from(b'a') + u32::from(number)).unwrap_or('z').to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Plan;
+
+    #[test]
+    fn a_restart_includes_added_nodes_and_founders_without_data() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path();
+        let create = |name: &str| std::fs::create_dir(dir.join(name)).unwrap();
+        let plan = |nodes, add| Plan::new(dir, nodes, add).unwrap();
+        let existing = |numbers| Plan { numbers, founders: 3, is_new: false };
+
+        assert_eq!(plan(None, false), Plan { numbers: 0..3, founders: 3, is_new: true });
+        plan(None, false).save(dir).unwrap();
+        create("b");
+        assert_eq!(plan(None, false), existing(0..3));
+        assert_eq!(plan(None, true), existing(3..4));
+        create("d");
+        assert_eq!(plan(None, false), existing(0..4));
+        assert_eq!(plan(Some(2), false), existing(0..2));
+    }
 }

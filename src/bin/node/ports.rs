@@ -1,4 +1,4 @@
-//! The ports of a playground: each node's follow those of the one before it.
+//! The ports of a playground. Its nodes use consecutive ports.
 
 use std::net::TcpListener;
 use std::ops::Range;
@@ -10,16 +10,16 @@ use clap::Args;
 const BRIDGE_PORT: u16 = 7400;
 const HTTP_PORT: u16 = 8000;
 
-/// Where a playground's folder keeps them: the nodes of a cluster know each other by their bridge
-/// addresses.
+/// The file in a playground's folder that remembers the ports, because the nodes know each other by
+/// their bridge addresses.
 const FILE: &str = "ports";
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct PortArguments {
-    /// The HTTP port of the first node; the others have the next ones [default: 8000, or as it was]
+    /// The first node's HTTP port; the others use the next ones [default: as last time, or 8000]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..=65000))]
     http_port: Option<u16>,
-    /// The bridge port of the first node, in the same way [default: 7400, or as it was]
+    /// The first node's port for other nodes and slipring-admin [default: as last time, or 7400]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..=65000))]
     bridge_port: Option<u16>,
 }
@@ -32,10 +32,10 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Those that are asked for, or that the playground in this folder had.
+    /// The requested ports, or else those that the playground in this folder used last time.
     pub fn choose(asked: &PortArguments, dir: &Path) -> Result<Self, String> {
         let kept = fs::read_to_string(dir.join(FILE)).ok().and_then(|text| Self::parse(&text));
-        // A playground from before there was such a file has the defaults.
+        // A playground that has data but no such file uses the defaults.
         let had = kept.or_else(|| dir.join("a").exists().then_some(Self { bridge: BRIDGE_PORT, http: HTTP_PORT }));
         if let (Some(had), Some(asked)) = (had, asked.bridge_port)
             && had.bridge != asked
@@ -55,23 +55,24 @@ impl Ports {
         Some(Self { bridge: numbers.next()?.ok()?, http: numbers.next()?.ok()? })
     }
 
-    /// For the next start.
+    /// Saves the ports for the next start.
     pub fn keep(self, dir: &Path) -> io::Result<()> {
         fs::create_dir_all(dir)?;
         fs::write(dir.join(FILE), format!("{} {}\n", self.bridge, self.http))
     }
 
-    /// Whether these nodes can have their ports. Another program that has one would be taken for a
-    /// node.
+    /// Checks that the ports of these nodes are free. Otherwise another program that listens on one
+    /// could be mistaken for a node.
     pub fn check_free(self, numbers: Range<u16>) -> Result<(), String> {
-        let of =
-            |port_of: fn(Self, u16) -> String, flag| numbers.clone().map(move |number| (port_of(self, number), flag));
-        for (address, flag) in of(Self::bridge_of, "--bridge-port").chain(of(Self::http_of, "--http-port")) {
-            TcpListener::bind(&address).map_err(|error| {
-                format!(
-                    "{address} cannot be had ({error}). If that is another playground, stop it first; or choose other ports with {flag}"
-                )
-            })?;
+        for (first, flag) in [(self.bridge, "--bridge-port"), (self.http, "--http-port")] {
+            for port in numbers.clone().map(|number| first + number) {
+                TcpListener::bind(("127.0.0.1", port)).map_err(|error| match error.kind() {
+                    io::ErrorKind::AddrInUse => format!(
+                        "port {port} is in use, perhaps by another playground. Stop that program, or choose other ports with {flag} PORT"
+                    ),
+                    _ => format!("cannot listen on port {port}: {error}. Choose other ports with {flag} PORT"),
+                })?;
+            }
         }
         Ok(())
     }
@@ -122,7 +123,7 @@ mod tests {
         let ports = Ports { bridge: http, http };
         let refused = ports.check_free(0..1).unwrap_err();
         assert!(
-            refused.starts_with(&format!("127.0.0.1:{http} cannot be had")) && refused.contains("--bridge-port"),
+            refused.starts_with(&format!("port {http} is in use")) && refused.contains("--bridge-port"),
             "{refused}"
         );
     }
