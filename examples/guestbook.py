@@ -1,29 +1,28 @@
 #!/usr/bin/env python3
 """A guest book: a web page that shows what its visitors have written.
 
-It asks any node over the KV API, and the next one when that does not answer. Nothing but Python is needed.
+It uses the KV API and tries the next node when one does not answer. It needs only Python.
 
     slipring-admin create guestbook --key page --sort at:N --conflict lww
-    python3 examples/guestbook.py [NODE ...]
+    python3 examples/guestbook.py [--port PORT] [NODE ...]
 """
+import argparse
 import html
 import http.server
 import json
-import sys
 import time
 import urllib.error
 import urllib.parse
 import urllib.request
 
-NODES = sys.argv[1:] or ["127.0.0.1:7480", "127.0.0.1:7481", "127.0.0.1:7482"]
-ADDRESS = ("127.0.0.1", 7490)
+PLAYGROUND = ["127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002"]
 FORM = '<form method="post"><input name="text" autofocus> <button>Write</button></form>'
 
 
-def ask(method, path, item=None):
-    """Every write has a key of its own, so that it may be sent again."""
+def ask(nodes, method, path, item=None):
+    """Every write has its own key, so a retry is safe."""
     body = None if item is None else json.dumps(item).encode()
-    for node in NODES:
+    for node in nodes:
         request = urllib.request.Request(f"http://{node}/kv/guestbook/{path}", body, method=method)
         try:
             return json.load(urllib.request.urlopen(request, timeout=5))
@@ -37,13 +36,14 @@ def ask(method, path, item=None):
 
 class GuestBook(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        entries = [row["siblings"][0] for row in ask("GET", "wall?descending=true&limit=20")["items"]]
+        page = ask(self.server.nodes, "GET", "wall?descending=true&limit=20")
+        entries = [row["siblings"][0] for row in page["items"]]
         lines = "".join(f"<p>{html.escape(entry['text'])}</p>\n" for entry in entries)
         self.answer(200, f"<!doctype html>\n<title>Guest book</title>\n{FORM}\n{lines}")
 
     def do_POST(self):
         fields = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
-        ask("PUT", f"wall/{time.time_ns()}", {"text": fields.get("text", [""])[0]})
+        ask(self.server.nodes, "PUT", f"wall/{time.time_ns()}", {"text": fields.get("text", [""])[0]})
         self.answer(303, "", Location="/")
 
     def answer(self, status, text, **headers):
@@ -59,8 +59,13 @@ class GuestBook(http.server.BaseHTTPRequestHandler):
 
 
 if __name__ == "__main__":
-    server = http.server.ThreadingHTTPServer(ADDRESS, GuestBook)
-    print("the guest book is at http://{}:{}".format(*ADDRESS), flush=True)
+    parser = argparse.ArgumentParser(description="A guest book on Slipring.")
+    parser.add_argument("--port", type=int, default=7490, help="the port of the web page")
+    parser.add_argument("nodes", nargs="*", default=PLAYGROUND, help="HTTP addresses of the nodes")
+    options = parser.parse_args()
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", options.port), GuestBook)
+    server.nodes = options.nodes
+    print(f"the guest book is at http://127.0.0.1:{options.port}", flush=True)
     try:
         server.serve_forever()
     except KeyboardInterrupt:

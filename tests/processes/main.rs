@@ -1,8 +1,8 @@
-//! Tests with real processes, by what they are about. A new one goes into the room that has its
-//! subject.
+//! Tests with real processes, in modules by subject.
 //!
-//! Several run at a time. One that measures how long something takes begins with
-//! [`machine::alone`].
+//! Several tests run at a time. A test that other clusters would disturb begins with
+//! [`machine::alone`]. A test that needs more than the Rust toolchain is ignored by default, and
+//! stands in a module such as `needs_python`, by which `scripts/test` selects it.
 
 mod archives;
 mod backup_folders;
@@ -16,6 +16,7 @@ mod history;
 mod hostile;
 mod http_client;
 mod machine;
+mod operator_cases;
 mod pages;
 mod python;
 mod restores;
@@ -124,6 +125,7 @@ mod shipped {
     mod alerts;
     mod containers;
     mod kv_page;
+    mod opening_examples;
     mod playground;
     mod quickstart_page;
     mod shop;

@@ -1,5 +1,6 @@
-//! `slipring-node playground`: several nodes that one command starts, finds again and ends.
+//! `slipring-node playground` starts, restarts and stops several nodes with one command.
 
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -7,14 +8,15 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
-use crate::cluster::{PATIENCE, PortLease, can_be_bound, lease_port_range};
+use crate::cluster::{PATIENCE, PortLease, can_be_bound, http_get, lease_port_range};
 use crate::machine;
+use crate::pages::Terminal;
 
-/// Of which all ports follow each other: first those of the bridges.
-struct Nodes(Vec<PortLease>);
+/// Consecutive ports for the nodes of a playground: first the bridge ports, then the HTTP ports.
+pub(super) struct Nodes(Vec<PortLease>);
 
 impl Nodes {
-    fn new(count: usize) -> Self {
+    pub(super) fn new(count: usize) -> Self {
         Self(lease_port_range(2 * count))
     }
 
@@ -27,15 +29,23 @@ impl Nodes {
     }
 
     fn start(&self, dir: &Path) -> Playground {
-        let count = self.0.len() / 2;
-        let [bridge, http] = [0, count].map(|at| self.0[at].port.to_string());
-        Playground::start(dir, &["--nodes", &count.to_string(), "--bridge-port", &bridge, "--http-port", &http])
+        self.start_with(dir, &["--nodes", &(self.0.len() / 2).to_string()])
+    }
+
+    pub(super) fn start_with(&self, dir: &Path, arguments: &[&str]) -> Playground {
+        let [bridge, http] = [0, self.0.len() / 2].map(|at| self.0[at].port.to_string());
+        Playground::start(dir, &[arguments, &["--bridge-port", &bridge, "--http-port", &http]].concat())
+    }
+
+    /// A terminal in which the documented addresses lead to these nodes.
+    pub(super) fn terminal(&self) -> Terminal {
+        Terminal::open((0..self.0.len() / 2).map(|node| (self.bridge(node), self.http(node))))
     }
 }
 
-struct Playground {
+pub(super) struct Playground {
     process: Child,
-    /// What it says goes to a file, so that it never waits for a reader.
+    /// The output goes to a file, so that the playground never blocks on a full pipe.
     said: NamedTempFile,
 }
 
@@ -49,15 +59,15 @@ impl Playground {
         Self { process: command.spawn().expect("the playground starts"), said }
     }
 
-    fn said(&self) -> String {
+    pub(super) fn said(&self) -> String {
         std::fs::read_to_string(&self.said).expect("what it said")
     }
 
-    fn wait_until_it_says(&self, text: &str) {
+    pub(super) fn wait_until_it_says(&self, text: &str) {
         wait_until(|| self.said().contains(text), || format!("{text:?} never came: {}", self.said()));
     }
 
-    /// Waits for its end. Returns its exit code and what it has said.
+    /// Waits until it exits. Returns its exit code and its output.
     fn end(mut self) -> (Option<i32>, String) {
         let code = self.process.wait().expect("it can be waited for").code();
         (code, self.said())
@@ -107,7 +117,7 @@ fn it_has_its_ports_for_itself_and_its_nodes_end_with_it() {
     for (dir, what) in [(&here, "the same folder"), (&elsewhere, "another folder")] {
         let (code, said) = nodes.start(dir).end();
         assert_eq!(code, Some(1), "{what}: {said}");
-        let cause = format!("{} cannot be had", nodes.bridge(0));
+        let cause = format!("port {} is in use", nodes.0[0].port);
         assert!(said.contains(&cause) && said.contains("--bridge-port"), "{what}: {said}");
     }
     let (code, said) = Playground::start(&elsewhere, &["--add"]).end();
@@ -120,8 +130,8 @@ fn it_has_its_ports_for_itself_and_its_nodes_end_with_it() {
         || "its nodes go on without it".to_owned(),
     );
 
-    // Its folder knows the ports.
-    let second = Playground::start(&here, &["--nodes", "2"]);
+    // The folder remembers the ports and the number of nodes.
+    let second = Playground::start(&here, &[]);
     second.wait_until_it_says("a cluster of 2 node(s) is serving");
     assert!(admin(&nodes.bridge(1), &["get", "kv", "kept"]).contains("\"n\""));
 }
@@ -136,11 +146,46 @@ fn a_node_that_has_left_does_not_keep_the_others_from_starting() {
     first.wait_until_it_says("a cluster of 4 node(s) is serving");
     admin(&nodes.bridge(0), &["cluster", "leave", "d"]);
     admin(&nodes.bridge(0), &["cluster", "commit"]);
-    first.wait_until_it_says("node d has ended (exit status: 0)");
+    first.wait_until_it_says("node d has exited (exit status: 0)");
     drop(first);
 
-    let second = Playground::start(&dir, &["--nodes", "4"]);
+    let second = Playground::start(&dir, &[]);
     second.wait_until_it_says("a cluster of 3 node(s) is serving");
     let said = second.said();
-    assert!(said.contains("node d has ended") && said.contains("has left the cluster"), "{said}");
+    assert!(said.contains("node d has exited") && said.contains("has left the cluster"), "{said}");
+}
+
+#[test]
+fn a_taken_http_port_is_named_with_the_flag_that_helps() {
+    let _share = machine::share();
+    let folder = tempfile::tempdir().expect("a folder");
+    let nodes = Nodes::new(1);
+    let _other_program = TcpListener::bind(nodes.http(0)).expect("a leased port");
+    let (code, said) = nodes.start(folder.path()).end();
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains(&format!("port {} is in use", nodes.0[1].port)) && said.contains("--http-port"), "{said}");
+}
+
+#[test]
+fn an_added_node_is_restarted_with_the_others_before_and_after_it_has_joined() {
+    let _share = machine::share();
+    let folder = tempfile::tempdir().expect("a folder");
+    let dir = folder.path().join("data");
+    let nodes = Nodes::new(4);
+    let first = nodes.start_with(&dir, &[]);
+    first.wait_until_it_says("a cluster of 3 node(s) is serving");
+    let added = Playground::start(&dir, &["--add"]);
+    let health = || http_get(&nodes.http(3), "/health").unwrap_or_default();
+    wait_until(|| health().1.contains("waiting to be joined"), || added.said());
+    drop((added, first));
+
+    let second = Playground::start(&dir, &[]);
+    second.wait_until_it_says("a cluster of 3 node(s) is serving");
+    second.wait_until_it_says("waits to be joined");
+    admin(&nodes.bridge(0), &["cluster", "join", &nodes.bridge(3)]);
+    admin(&nodes.bridge(0), &["cluster", "commit"]);
+    wait_until(|| health().0 == 200, || format!("d never serves: {:?}", health()));
+    drop(second);
+
+    Playground::start(&dir, &[]).wait_until_it_says("a cluster of 4 node(s) is serving");
 }

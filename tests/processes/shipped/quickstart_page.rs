@@ -1,41 +1,48 @@
-//! The command lines of `docs/quickstart.md` do what the page says, but for those that start, stop
-//! and kill the playground: other tests do that.
+//! The commands of `docs/quickstart.md` print what the page shows. The tests in `playground` cover
+//! the sections that restart the playground and add a node.
 
-use std::path::Path;
+use super::opening_examples::on_a_playground;
+use crate::pages::{Step, read, steps};
 
-use crate::cluster::{Cluster, Node};
-use crate::pages::{Step, follow, steps};
-
-/// What is done before a reader has typed the next line, but not always before a script runs it: a
-/// part of a command, and a check that succeeds once the command has had all its effect.
-const TAKES_A_MOMENT: [(&str, &str); 2] = [
-    // A put is answered when two of three replicas hold it.
-    ("put kv cart:1", "slipring-admin where kv cart:1 | grep -q 'primaries agree'"),
-    ("guestbook.py", "curl -s -o /dev/null 127.0.0.1:7490"),
-];
-
-fn at_a_readers_pace(mut step: Step) -> Step {
-    if let Some((_, is_done)) = TAKES_A_MOMENT.iter().find(|(part, _)| step.command.contains(part)) {
-        step.command += &format!("\nfor _ in $(seq 300); do {is_done} && break; sleep 0.1; done");
-    }
-    step
+/// The commands above the section that kills a node, and those of the application at the end.
+fn sections() -> (Vec<Step>, Vec<Step>) {
+    let page = read("docs/quickstart.md");
+    let (basics, rest) = page.split_once("## Kill a node").expect("a section that kills a node");
+    let (_, application) = rest.split_once("## A small application").expect("a section with an application");
+    let (basics, application) = (steps(basics), steps(application));
+    assert!(basics.len() > 6 && application.len() > 2, "the page has lost its commands");
+    (basics, application)
 }
 
-#[test]
-fn the_lines_of_the_page_do_what_it_says() {
-    let page =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/quickstart.md")).expect("the page");
-    let cluster = Cluster::start(3);
-    let nodes: Vec<&Node> = cluster.nodes.iter().collect();
-    // The application knows the playground's nodes; these have other addresses.
-    let addresses = nodes.iter().map(|node| format!(" {}", node.http)).collect::<String>();
-    let at_nodes = |step: Step| {
-        let command = step.command.replace("guestbook.py", &format!("guestbook.py{addresses}"));
-        Step { command, ..step }
-    };
-    // The playground's fourth node is not there.
-    let is_here = |step: &Step| !step.command.contains("cluster join");
-    let steps: Vec<Step> = steps(&page).into_iter().filter(is_here).map(at_nodes).map(at_a_readers_pace).collect();
-    assert!(follow(&steps, &nodes, 7480) > 12, "the page has lost its lines");
-    cluster.nodes.iter().for_each(Node::assert_unharmed);
+mod needs_curl {
+    use super::{on_a_playground, sections};
+
+    #[test]
+    #[ignore = "needs curl"]
+    fn items_are_written_read_and_merged_as_the_page_shows() {
+        on_a_playground(|terminal| terminal.follow(&sections().0)).unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
+mod needs_python {
+    use super::{on_a_playground, sections};
+    use crate::cluster::lease_port_range;
+
+    #[test]
+    #[ignore = "needs Python and curl"]
+    fn the_guest_book_works_as_the_page_shows() {
+        let lease = lease_port_range(1);
+        let port = lease[0].port;
+        // The terminal replaces the addresses in a command, but not the script's defaults.
+        let with_addresses = format!("guestbook.py --port {port} 127.0.0.1:8000 127.0.0.1:8001 127.0.0.1:8002");
+        let (_, mut steps) = sections();
+        for step in &mut steps {
+            step.command = step.command.replace("guestbook.py", &with_addresses);
+        }
+        let outcome = on_a_playground(|terminal| {
+            terminal.redirect("127.0.0.1:7490", &format!("127.0.0.1:{port}"));
+            terminal.follow(&steps)
+        });
+        outcome.unwrap_or_else(|failure| panic!("{failure}"));
+    }
 }

@@ -1,0 +1,147 @@
+//! The commands of the README, and the opening example of each page, work on a fresh playground.
+//!
+//! A page's opening example consists of the commands above its first `##` heading.
+
+use std::path::Path;
+
+use super::playground::Nodes;
+use crate::machine;
+use crate::pages::{Step, Terminal, read, steps};
+
+/// Pages that have no opening example to run, and why.
+const WITHOUT_EXAMPLE: [(&str, &str); 8] = [
+    ("alerts.md", "it configures Prometheus; `shipped::alerts` checks the rules"),
+    ("client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
+    ("dynamodb-compatibility.md", "it is a reference that `dynamodb_api::compatibility` generates"),
+    ("in-front.md", "it configures HAProxy"),
+    ("installing.md", "its commands install software on the machine"),
+    ("performance.md", "its commands are benchmarks that run for up to an hour"),
+    ("shop.md", "its command builds with cargo; `shipped::shop` runs the same code"),
+    ("sizing.md", "it gives formulas, and its only example is a benchmark"),
+];
+
+/// The last line of the playground's greeting.
+const READY: &str = "Ctrl-C";
+
+/// What an example needs besides bash and Slipring's own programs.
+#[derive(Clone, Copy, PartialEq)]
+enum Needs {
+    Nothing,
+    Curl,
+    AwsCli,
+}
+
+fn needs(steps: &[Step]) -> Needs {
+    let uses = |program: &str| steps.iter().any(|step| step.command.contains(program));
+    if uses("aws dynamodb ") {
+        Needs::AwsCli
+    } else if uses("curl ") {
+        Needs::Curl
+    } else {
+        Needs::Nothing
+    }
+}
+
+/// The name and the opening example of each page.
+fn opening_examples() -> Vec<(String, Vec<Step>)> {
+    let pages = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs")).expect("the manual");
+    let names = pages.map(|page| page.expect("a page").file_name().to_string_lossy().into_owned());
+    let with_example = |name: String| {
+        let page = read(&format!("docs/{name}"));
+        (name, steps(page.split("\n## ").next().unwrap_or_default()))
+    };
+    names.filter(|name| Path::new(name).extension().is_some_and(|kind| kind == "md")).map(with_example).collect()
+}
+
+/// Starts a fresh playground of three nodes, and opens a terminal for it.
+pub(super) fn on_a_playground(run: impl FnOnce(&mut Terminal) -> Result<(), String>) -> Result<(), String> {
+    let _share = machine::share();
+    let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(3));
+    let playground = nodes.start_with(folder.path(), &[]);
+    playground.wait_until_it_says(READY);
+    let mut terminal = nodes.terminal();
+    run(&mut terminal)
+}
+
+/// Runs all examples that have this prerequisite, and reports their failures together.
+fn run_opening_examples(prerequisite: Needs, prepare: impl Fn(&mut Terminal)) {
+    let mut examples = opening_examples();
+    examples.retain(|(_, steps)| !steps.is_empty() && needs(steps) == prerequisite);
+    assert!(!examples.is_empty(), "no page has such an example");
+    let failure = |(name, steps): &(String, Vec<Step>)| {
+        let outcome = on_a_playground(|terminal| {
+            prepare(terminal);
+            terminal.follow(steps)
+        });
+        outcome.err().map(|failure| format!("docs/{name}:\n{failure}"))
+    };
+    let failures: Vec<String> = examples.iter().filter_map(failure).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+/// Runs the README's first command, which starts the playground, and then the chosen other ones.
+/// The programs of this build stand in for `cargo run`.
+fn run_readme(is_chosen: impl Fn(&Step) -> bool) {
+    let readme = read("README.md").replace("cargo run --release --bin slipring-admin --", "slipring-admin");
+    let mut steps = steps(&readme);
+    let start = steps.remove(0);
+    let arguments = start.command.strip_prefix("cargo run --release -- playground ").expect("a playground");
+    steps.retain(is_chosen);
+    assert!(!steps.is_empty(), "the README has lost its commands");
+
+    let _share = machine::share();
+    let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(3));
+    let playground = nodes.start_with(folder.path(), &arguments.split_whitespace().collect::<Vec<_>>());
+    playground.wait_until_it_says(READY);
+    let mut terminal = nodes.terminal();
+    let greeting = playground.said().replace(&folder.path().display().to_string(), "./slipring-data/playground");
+    assert!(start.matches(&terminal.as_documented(&greeting)), "{start:#?}\nprinted\n{greeting}");
+    terminal.follow(&steps).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[test]
+fn every_page_has_an_opening_example_or_a_reason() {
+    let examples = opening_examples();
+    let mut without: Vec<&str> =
+        examples.iter().filter(|(_, steps)| steps.is_empty()).map(|(name, _)| name.as_str()).collect();
+    without.sort_unstable();
+    assert_eq!(without, WITHOUT_EXAMPLE.map(|(name, _)| name), "give the page an example, or list it with a reason");
+}
+
+#[test]
+fn opening_examples_print_what_their_pages_show() {
+    run_opening_examples(Needs::Nothing, |_| {});
+}
+
+#[test]
+fn the_readme_starts_a_cluster_and_creates_a_table() {
+    run_readme(|step| !step.command.contains("curl "));
+}
+
+mod needs_curl {
+    use super::{Needs, run_opening_examples, run_readme};
+
+    #[test]
+    #[ignore = "needs curl"]
+    fn every_command_of_the_readme_prints_what_it_shows() {
+        run_readme(|_| true);
+    }
+
+    #[test]
+    #[ignore = "needs curl"]
+    fn opening_examples_print_what_their_pages_show() {
+        run_opening_examples(Needs::Curl, |_| {});
+    }
+}
+
+mod needs_python {
+    use super::{Needs, run_opening_examples};
+    use crate::python::Environment;
+
+    #[test]
+    #[ignore = "needs Python"]
+    fn opening_examples_print_what_their_pages_show() {
+        let python = Environment::with_requirements().python();
+        run_opening_examples(Needs::AwsCli, |terminal| terminal.add_to_path(python.parent().expect("a folder")));
+    }
+}
