@@ -5,8 +5,9 @@
 //! cargo run --example shop -- --endpoint http://127.0.0.1:8000 --endpoint http://127.0.0.1:8001
 //! ```
 //!
-//! `docs/shop.md` tells what happens; `shop.rs` is all of the shop.
+//! `docs/shop.md` tells what happens; `shop.rs` is all of the shop, and `checks.rs` tests it.
 
+mod checks;
 mod shop;
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -26,6 +27,9 @@ struct Arguments {
     /// How often each customer orders.
     #[arg(long, default_value_t = 3)]
     orders: u32,
+    /// Test one promise of the shop instead. The cluster must have no shop yet.
+    #[arg(long)]
+    check: Option<checks::Check>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -33,6 +37,11 @@ async fn main() -> Result<(), Failure> {
     let arguments = Arguments::parse();
     let shops: Vec<Shop> = arguments.endpoints.iter().map(|endpoint| Shop::at(endpoint)).collect();
     let clerk = shops.first().ok_or("one endpoint at least")?;
+    if let Some(check) = arguments.check {
+        check.run(&shops).await;
+        println!("the check has passed");
+        return Ok(());
+    }
     clerk.open().await?;
     for (product, price_cents, stock) in PRODUCTS {
         clerk.offer(product, price_cents, stock).await?;

@@ -1,70 +1,73 @@
-//! Who uses the machine: any number of tests, or a single one that needs it for itself.
+//! Shares the machine between tests: any number of them run clusters, or one runs alone.
+//!
+//! The locks are files, so they work both between the threads of `cargo test` and between the
+//! processes of `cargo nextest run`. The system releases them when a test is killed.
 
-use std::collections::HashMap;
-use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, ThreadId};
+use std::cell::RefCell;
+use std::fs::{self, File};
+use std::path::Path;
+use std::sync::{Arc, Weak};
 
-static USERS: LazyLock<Mutex<Users>> = LazyLock::new(Mutex::default);
-static CHANGED: Condvar = Condvar::new();
+/// A test that runs itself again in a namespace sets this variable for the inner process. That
+/// process takes no share of the machine, because it would wait for its parent's lock forever.
+pub const INSIDE_NAMESPACE: &str = "SLIPRING_TEST_INSIDE_NAMESPACE";
 
-#[derive(Default)]
-struct Users {
-    /// How many clusters each test has, by the thread that it runs on.
-    clusters: HashMap<ThreadId, usize>,
-    /// Tests that wait to be alone.
-    waiting: usize,
-    alone: Option<ThreadId>,
+thread_local! {
+    /// The lock on the machine that this thread's test holds already.
+    static HELD: RefCell<Weak<File>> = const { RefCell::new(Weak::new()) };
 }
 
-/// A cluster's part in the machine.
-pub struct Share(ThreadId);
+/// A cluster's share of the machine.
+pub struct Share {
+    _lock: Option<Arc<File>>,
+}
 
-/// The machine for one test. Take it before the first cluster.
-pub struct Alone(());
+/// The whole machine for one test.
+pub struct Alone {
+    _lock: Option<Arc<File>>,
+}
 
-/// Waits for the end of a test that is alone, and of those that wait to be; a test that has a
-/// cluster gets further ones.
+/// Waits until no test runs alone or waits to. A test that has a cluster gets more at once.
 pub fn share() -> Share {
-    let me = thread::current().id();
-    let mut users = wait_until(|users| {
-        let is_here = users.alone == Some(me) || users.clusters.contains_key(&me);
-        is_here || (users.alone.is_none() && users.waiting == 0)
-    });
-    *users.clusters.entry(me).or_default() += 1;
-    Share(me)
+    Share { _lock: lock_machine(File::lock_shared) }
 }
 
-/// Waits until no other test has a cluster.
+/// Waits until no other test has a cluster. Call it before starting the first cluster.
 pub fn alone() -> Alone {
-    lock().waiting += 1;
-    let mut users = wait_until(|users| users.alone.is_none() && users.clusters.is_empty());
-    users.waiting -= 1;
-    users.alone = Some(thread::current().id());
-    Alone(())
+    assert!(HELD.with_borrow(Weak::upgrade).is_none(), "this test has a cluster already");
+    Alone { _lock: lock_machine(File::lock) }
 }
 
-impl Drop for Share {
-    fn drop(&mut self) {
-        let mut users = lock();
-        let left = users.clusters.remove(&self.0).unwrap_or_default().saturating_sub(1);
-        if left > 0 {
-            users.clusters.insert(self.0, left);
-        }
-        CHANGED.notify_all();
+/// Waits for the exclusive lock with this name. Dropping the file releases it.
+#[must_use]
+pub fn lock(name: &str) -> File {
+    let file = lock_file(name);
+    file.lock().expect("a file can be locked");
+    file
+}
+
+/// Whether this process is the inner run of a test; see [`INSIDE_NAMESPACE`].
+pub fn is_inside_namespace() -> bool {
+    std::env::var_os(INSIDE_NAMESPACE).is_some()
+}
+
+fn lock_machine(take: fn(&File) -> std::io::Result<()>) -> Option<Arc<File>> {
+    if is_inside_namespace() {
+        return None;
     }
-}
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        lock().alone = None;
-        CHANGED.notify_all();
+    if let Some(held) = HELD.with_borrow(Weak::upgrade) {
+        return Some(held);
     }
+    // A waiting test holds the turnstile. Otherwise new shares could starve an exclusive lock.
+    let _turnstile = lock("turnstile");
+    let machine = Arc::new(lock_file("machine"));
+    take(&machine).expect("a file can be locked");
+    HELD.set(Arc::downgrade(&machine));
+    Some(machine)
 }
 
-fn lock() -> MutexGuard<'static, Users> {
-    USERS.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn wait_until(holds: impl Fn(&Users) -> bool) -> MutexGuard<'static, Users> {
-    CHANGED.wait_while(lock(), |users| !holds(users)).unwrap_or_else(PoisonError::into_inner)
+fn lock_file(name: &str) -> File {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("locks");
+    fs::create_dir_all(&folder).expect("a folder for the locks");
+    File::create(folder.join(name)).expect("a lock file")
 }
