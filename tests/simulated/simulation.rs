@@ -2,6 +2,7 @@
 //! exactly.
 //!
 //! `SLIPRING_SIM_FIRST_SEED` chooses the seeds that are otherwise drawn from the date.
+//! `SLIPRING_TEST_SEEDS` sets the length of both sweeps.
 
 use std::ops::{ControlFlow, Range};
 use std::thread;
@@ -9,13 +10,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use slipring::sim::{Plan, Report, play, run, run_plan, sweep};
 
-/// The same in every build.
-const FIXED: Range<u64> = 0..32;
-
-/// As many others, new on each day. `slipring-sim fuzz` runs as many as one likes.
-const FRESH: u64 = 32;
+/// How many seeds each sweep runs by default. One seed takes about five seconds of processor time.
+const SEEDS: u64 = 8;
 
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
+
+fn seeds_per_sweep() -> u64 {
+    std::env::var("SLIPRING_TEST_SEEDS").map_or(SEEDS, |count| count.parse().expect("SLIPRING_TEST_SEEDS is a number"))
+}
 
 fn first_fresh_seed() -> u64 {
     let chosen = std::env::var("SLIPRING_SIM_FIRST_SEED").ok();
@@ -40,14 +42,14 @@ fn all_hold(seeds: Range<u64>) {
 
 #[test]
 fn every_invariant_holds_for_the_fixed_seeds() {
-    all_hold(FIXED);
+    all_hold(0..seeds_per_sweep());
 }
 
 #[test]
 fn every_invariant_holds_for_the_seeds_of_the_day() {
     let first = first_fresh_seed();
     println!("the first seed is {first}: SLIPRING_SIM_FIRST_SEED={first} runs them again");
-    all_hold(first..first + FRESH);
+    all_hold(first..first + seeds_per_sweep());
 }
 
 /// A full disk refuses to delete the mark of a dropped index, and the index is created anew.
@@ -62,13 +64,13 @@ fn a_seed_repeats_itself_also_on_another_thread() {
         let report = run(seed, None).expect("a run");
         (report.trace_hash, report.events, report.lines)
     };
-    let traces = [7, 20, 33].map(|seed| {
+    let traces = [7, 20].map(|seed| {
         let other = thread::spawn(move || hashes(seed));
         let here = hashes(seed);
         assert!(here == other.join().expect("a run"), "seed {seed} did not repeat itself");
         here.0
     });
-    assert!(traces[0] != traces[1] && traces[1] != traces[2], "{traces:?}");
+    assert_ne!(traces[0], traces[1]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! The simulator tested: each mistake that can be built into a cluster shows within 200 seeds, and
-//! without it the same run is good. What a mistake does to a client, where its traces on a disk
-//! are seen first, is played out by a script.
+//! Tests the simulator: each planted defect is found within 200 seeds, and the same run passes
+//! without the defect. Where the disk checker finds a defect first, a script also shows its effect
+//! on a client.
 
 use std::ops::ControlFlow;
 
@@ -15,13 +15,13 @@ const KEY: &str = "basket";
 /// the mistake, and the test prints that one.
 fn likely_seed(defect: Defect) -> u64 {
     match defect {
-        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::TreeOutsideTheBatch => 1,
+        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode => 1,
         Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
         Defect::ClockNotPersisted => 3,
-        Defect::ReadRepairWithoutMerge => 4,
+        Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch | Defect::HintGoneBeforeItsAcknowledgement => 4,
         Defect::EpochNotDurable => 7,
-        Defect::IndexOutsideTheBatch => 9,
         Defect::AcknowledgedBeforeSync | Defect::OutrankedIsAcknowledged => 10,
+        Defect::IndexOutsideTheBatch => 17,
         _ => 0,
     }
 }
@@ -41,7 +41,7 @@ fn is_found(defect: Defect) {
 fn is_found_by(defect: Defect, said: &str) {
     let report = first_violation(defect, said).unwrap_or_else(|| panic!("{} is not found", defect.name()));
     println!("{}: seed {}: {:?}", defect.name(), report.seed, report.violations);
-    // With all that was made ready for the mistake.
+    // The plan keeps the faults that were chosen to provoke the defect.
     let without = run_plan(report.seed, &Plan { defect: None, ..report.plan.clone() }).expect("a run");
     assert_eq!(without.violations, [], "{}", without.explain());
 }
@@ -184,7 +184,7 @@ async fn a_replica_sleeps_through_a_delete(scene: &mut Scene) {
     scene.settle().await;
 }
 
-/// The same with five nodes, a sloppy quorum, and hints that stay.
+/// Like `strict`, but with five nodes, a sloppy quorum, and hints that stay.
 fn sloppy(defect: Option<Defect>) -> Plan {
     Plan { nodes: 5, sloppy: true, hints_max_age_s: 3_600, ..strict(defect) }
 }
@@ -212,8 +212,8 @@ async fn a_hint_sleeps_through_a_delete(scene: &mut Scene) {
     scene.settle().await;
 }
 
-/// Whether a value is said to have come back that was deleted, and that nothing is said without the
-/// mistake.
+/// Asserts that the checker reports a deleted value as returned with the defect, and nothing
+/// without it.
 fn comes_back(plan: fn(Option<Defect>) -> Plan, script: impl AsyncFn(&mut Scene)) {
     let told = |ending: &Ending| ending.lines.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
     let without = play(&plan(None), &script).expect("a run");

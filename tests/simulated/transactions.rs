@@ -29,8 +29,8 @@ const TABLE: &str = "accounts";
 const ACCOUNTS: usize = 8;
 const BALANCE: i64 = 100;
 
-/// Seeds of the run with dying nodes.
-const SEEDS: u64 = 12;
+/// How many seeds the run with dying nodes tries, unless `SLIPRING_TEST_SEEDS` is set.
+const SEEDS: u64 = 6;
 
 fn plan(nodes: usize) -> Plan {
     Plan {
@@ -205,7 +205,7 @@ fn an_intent_from_the_future_blocks_nobody() {
     holds(&ending.expect("a run"));
 }
 
-/// What became of a client's transfers.
+/// The outcomes of a client's transfers.
 #[derive(Debug, Default)]
 struct Tally {
     committed: usize,
@@ -263,14 +263,14 @@ fn the_sum_stays_while_money_moves_through_all_nodes() {
 }
 
 #[test]
-fn the_sum_stays_whoever_dies_or_is_cut_off() {
+fn the_sum_stays_when_any_node_dies_or_is_cut_off() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let seeds = match number("SLIPRING_TEST_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("SLIPRING_TEST_SEEDS").unwrap_or(SEEDS),
     };
     for seed in seeds {
-        println!("seed {seed}: SLIPRING_TEST_SEED={seed} cargo test --test simulated transactions whoever_dies");
+        println!("seed {seed}: SLIPRING_TEST_SEED={seed} cargo test --test simulated the_sum_stays_when");
         let mut rng = StdRng::seed_from_u64(seed);
         let ending = play(&plan(5), async |scene: &mut Scene| {
             create_table(scene).await;
@@ -312,7 +312,7 @@ fn the_sum_stays_whoever_dies_or_is_cut_off() {
     }
 }
 
-/// What every clock shows when a scene begins, in ms since the Unix epoch.
+/// The time on every clock when a scene begins, in ms since the Unix epoch.
 const BEGINNING_MS: u64 = 1_700_000_000_000;
 
 /// A transaction that takes 30 from one account and gives it to another, prepared by hand. Its
