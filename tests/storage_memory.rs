@@ -1,6 +1,7 @@
 //! The engine's share of a node's memory: 100,000 items of 1 KiB, written, read and opened again.
 //! Alone in its process, because it measures the process.
 
+#![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::Path;
@@ -23,11 +24,11 @@ fn key(number: u64) -> Vec<u8> {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes().to_vec()
 }
 
-/// The most memory that this process ever had, in KiB; `None` where the system does not tell.
-fn peak_kib() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.split_whitespace().next()?.parse().ok()
+/// The peak of this process's resident memory, in KiB.
+fn peak_kib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    line.split_whitespace().next().unwrap().parse().unwrap()
 }
 
 fn write_all(folder: &Path) {
@@ -57,6 +58,6 @@ fn a_hundred_thousand_items_fit_in_little_memory() {
     let written = peak_kib();
     read_all(folder.path());
     let read = peak_kib();
-    println!("peak after writing {written:?} KiB, after opening and reading {read:?} KiB");
-    assert!(read.is_none_or(|kib| kib < LIMIT_KIB), "{read:?} KiB");
+    println!("peak after writing {written} KiB, after opening and reading {read} KiB");
+    assert!(read < LIMIT_KIB, "{read} KiB");
 }

@@ -107,7 +107,7 @@ fn the_key_attribute_is_renamed_and_each_key_taken_once() {
 }
 
 #[test]
-fn who_imports_what_does_not_fit_learns_what_to_type() {
+fn an_import_of_unfit_records_advises_what_to_type() {
     let advice = |line: &str| {
         let mut preparer = Preparer::new(TableSchema::kv(), "id".to_owned());
         for record in Records::open(line.as_bytes(), "id").expect("it succeeds") {

@@ -46,7 +46,7 @@ use tokio::sync::watch;
 /// How what is behind the API fails.
 #[derive(Clone, Copy, PartialEq)]
 enum Failure {
-    /// What is stored is no item.
+    /// The stored bytes are not a valid item.
     Damaged,
     Overloaded,
     QuorumNotReached,

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Node, admin, ask, http_get, refusal};
 
-/// A time between what was done before and what is done after.
+/// A timestamp strictly between earlier and later writes. The pauses let the clock advance,
+/// because timestamps count whole milliseconds.
 fn now() -> String {
     std::thread::sleep(Duration::from_millis(5));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date");

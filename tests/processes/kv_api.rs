@@ -2,11 +2,11 @@
 //! replicas are missing, and odd requests.
 
 use std::collections::BTreeMap;
-use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::io::ErrorKind;
 use std::thread;
 
 use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, fresh_seed};
+use crate::http_client::{self, Answer, Connection};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
@@ -15,14 +15,7 @@ use slipring::dynamo::versions::context::Context;
 use slipring::dynamo::versions::hlc::HlcTime;
 use slipring::dynamo::versions::version::{ReplicaId, Span};
 
-/// What came back.
-#[derive(Debug)]
-struct Answer {
-    status: u16,
-    headers: BTreeMap<String, String>,
-    body: String,
-}
-
+/// Reads the answers of the KV API.
 impl Answer {
     fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|_| panic!("{self:?}"))
@@ -48,38 +41,21 @@ impl Answer {
     }
 }
 
-/// Sends bytes and reads until the node closes the connection; `None` where it closed without an
-/// answer.
-fn send(node: &Node, bytes: &[u8]) -> Option<Answer> {
-    let mut stream = TcpStream::connect(&node.http).expect("the node takes connections");
-    stream.set_read_timeout(Some(PATIENCE * 2)).expect("a time-out");
-    stream.write_all(bytes).expect("it can be sent");
-    read_answer(&mut stream)
-}
-
-fn read_answer(stream: &mut TcpStream) -> Option<Answer> {
-    let mut answer = Vec::new();
-    match stream.read_to_end(&mut answer) {
-        Ok(_) => {}
-        Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
+/// Sends a request and reads until the node closes the connection. Returns `None` if the node
+/// closes it without an answer.
+fn send(node: &Node, request: &[u8]) -> Option<Answer> {
+    let connection = Connection::open_with_timeout(&node.http, PATIENCE * 2).expect("the node takes connections");
+    match connection.finish_with(request) {
+        Ok(answer) => Some(answer),
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => None,
         Err(error) => panic!("no answer: {error}"),
     }
-    let text = String::from_utf8_lossy(&answer);
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let mut lines = head.lines();
-    let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
-    let header = |line: &str| {
-        let (name, value) = line.split_once(':')?;
-        Some((name.to_ascii_lowercase(), value.trim().to_owned()))
-    };
-    Some(Answer { status, headers: lines.filter_map(header).collect(), body: body.to_owned() })
 }
 
 fn request(node: &Node, method: &str, path: &str, context: Option<&str>, body: &str) -> Vec<u8> {
     let context = context.map(|context| format!("X-Slipring-Context: {context}\r\n")).unwrap_or_default();
-    let length = if body.is_empty() { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
-    let host = &node.http;
-    format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{context}{length}\r\n{body}").into_bytes()
+    let headers = format!("Host: {}\r\nConnection: close\r\n{context}", node.http);
+    http_client::request(&format!("{method} {path}"), &headers, body.as_bytes())
 }
 
 fn call(node: &Node, method: &str, path: &str, context: Option<&str>, body: &str) -> Answer {
@@ -137,9 +113,7 @@ fn a_conditional_put_sets_a_time_to_live_or_keeps_it() {
     let node = &cluster.nodes[0];
     ask(node, &["create", "leases", "--key", "id", "--conflict", "lww"]);
     let put_if = |path: &str, condition: &str| {
-        let request = String::from_utf8(request(node, "PUT", path, None, "{}")).expect("text");
-        let request = request.replacen("\r\n", &format!("\r\n{condition}\r\n"), 1);
-        let answer = send(node, request.as_bytes()).expect("an answer");
+        let answer = http_client::ask(&node.http, &format!("PUT {path}"), &format!("{condition}\r\n"), "{}");
         assert_eq!(answer.status, 200, "{answer:?}");
     };
     let expires_at_ms = |id: &str| {
@@ -191,7 +165,7 @@ fn a_range_read_through_all_nodes_gives_each_item_once() {
     }
 }
 
-/// What a search finds, page by page through all nodes.
+/// The ids that a search finds. Each page is read through the next node.
 fn found(cluster: &Cluster, parameters: &str) -> Vec<i64> {
     let (mut found, mut cursor) = (Vec::new(), String::new());
     for node in cluster.nodes.iter().cycle() {
@@ -256,7 +230,7 @@ fn index_keys_are_checked_as_the_dynamodb_api_checks_them() {
     let node = &cluster.nodes[0];
     ask(node, &["create", "people", "--key", "id:N", "--conflict", "lww"]);
     ask(node, &["index", "create", "people", "by-city", "--key", "city"]);
-    let mut connection = crate::http_client::Connection::open(&node.http).expect("a connection");
+    let mut connection = Connection::open(&node.http).expect("a connection");
     for city in [json!(7), json!(""), json!("x".repeat(2_049))] {
         let item = json!({"city": city}).to_string();
         for precondition in ["", "If-None-Match: *\r\n"] {
@@ -292,12 +266,12 @@ fn a_client_that_goes_away_waits_no_more() {
     let cluster = Cluster::start_with(1, &[("limits.long_polls", "2")]);
     let node = &cluster.nodes[0];
     let waiting = request(node, "GET", "/kv/kv/never?wait_ms=60000", None, "");
-    let mut clients: Vec<TcpStream> = (0..2).map(|_| TcpStream::connect(&node.http).expect("a connection")).collect();
-    clients.iter_mut().for_each(|client| client.write_all(&waiting).expect("it can be sent"));
+    let mut clients: Vec<Connection> = (0..2).map(|_| Connection::open(&node.http).expect("a connection")).collect();
+    clients.iter_mut().for_each(|client| client.send_bytes(&waiting).expect("it can be sent"));
     node.wait_until("has two who wait", || node.metric_sum("slipring_kv_waiters") == 2.0);
     let refused = call(node, "GET", "/kv/kv/never?wait_ms=60000", None, "");
     assert_eq!((refused.status, &refused.json()["error"]["limit"]), (429, &json!("limits.long_polls")));
-    clients[0].shutdown(Shutdown::Write).expect("half of it can be closed");
+    clients[0].end().expect("half of it can be closed");
     drop(clients.remove(1));
     node.wait_until("has nobody who waits", || node.metric_sum("slipring_kv_waiters") == 0.0);
     // Had they waited to the end, they would have been answered.
@@ -328,7 +302,7 @@ fn a_write_that_is_not_acknowledged_says_what_became_of_it() {
     assert!(found.contains(&"before".to_owned()) && !found.contains(&"no".to_owned()), "{found:?}");
 }
 
-/// Of a word list, as many as chance wants.
+/// Joins up to `most` random words.
 fn some(rng: &mut StdRng, words: &[&str], most: usize) -> String {
     (0..rng.random_range(0..=most)).map(|_| words[rng.random_range(0..words.len())]).collect()
 }
@@ -366,9 +340,8 @@ fn odd_request(rng: &mut StdRng, contexts: &[String]) -> Vec<u8> {
         1 => "X-Slipring-Context: AAAA\r\n".to_owned(),
         _ => String::new(),
     };
-    let length = body.len();
-    format!("{method} {path}?{query} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{context}Content-Length: {length}\r\n\r\n{body}")
-        .into_bytes()
+    let headers = format!("Connection: close\r\n{context}");
+    http_client::request(&format!("{method} {path}?{query}"), &headers, body.as_bytes())
 }
 
 #[test]
@@ -421,10 +394,8 @@ fn web_pages_are_let_in_by_their_origin_at_both_surfaces() {
     let cluster = Cluster::start_with(1, &[("http.cors_origins", "[\"https://app.example.com\"]")]);
     let node = &cluster.nodes[0];
     let preflight = |path: &str, origin: &str| {
-        let text = format!(
-            "OPTIONS {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: {origin}\r\nAccess-Control-Request-Method: PUT\r\n\r\n"
-        );
-        let answer = send(node, text.as_bytes()).expect("an answer");
+        let headers = format!("Origin: {origin}\r\nAccess-Control-Request-Method: PUT\r\n");
+        let answer = http_client::ask(&node.http, &format!("OPTIONS {path}"), &headers, "");
         (answer.status, answer.headers.get("access-control-allow-origin").cloned())
     };
     for path in ["/", "/kv/kv/a"] {

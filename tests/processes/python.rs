@@ -3,7 +3,8 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+
+use crate::machine;
 
 /// The folder of the suite, and of what it requires.
 pub fn clients_folder() -> PathBuf {
@@ -16,15 +17,14 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// The one of the last run where it has the same requirements, else a new one.
+    /// Reuses the environment of the last run, unless the requirements have changed.
     pub fn with_requirements() -> Self {
-        static MADE: Mutex<()> = Mutex::new(());
-        let _made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = machine::lock("python");
         let build = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the folder of the build");
         let environment = Self { folder: build.join("clients-venv") };
         let requirements = clients_folder().join("requirements.txt");
         let wanted = std::fs::read(&requirements).expect("tests/clients/requirements.txt");
-        // Written last: where it is, the rest is complete.
+        // This file is written last, so it proves that the installation is complete.
         let installed = environment.folder.join("installed-requirements.txt");
         if std::fs::read(&installed).is_ok_and(|found| found == wanted) {
             return environment;

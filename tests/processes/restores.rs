@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, Node, admin, ask, do_get, do_put, get, put, refusal};
 use crate::{dynamodb, http_client};
 
-/// So many items take long enough to restore that a test can interrupt it.
+/// Enough items that a test can interrupt their restore.
 const ITEMS: u64 = 3_000;
 
 /// One node with a folder for backups.

@@ -76,7 +76,7 @@ fn cut_off(both_ways: bool) {
         assert!(known.log_behind > 0 && known.applied < newest.applied, "and not by the log: {known:?}");
         assert_eq!(failures_through(scene, deaf, "cut").await, 0, "requests go on through n{deaf}");
 
-        // What was taken over is not on the disk: it comes again.
+        // The adopted ring is not stored on disk, so the node fetches it again.
         scene.crash(deaf).await;
         scene.start(deaf);
         scene.settle().await;
@@ -97,11 +97,11 @@ fn cut_off(both_ways: bool) {
 }
 
 #[test]
-fn who_neither_hears_the_leader_nor_is_heard_serves_while_the_ring_moves() {
+fn a_node_cut_off_from_the_leader_serves_while_the_ring_moves() {
     cut_off(true);
 }
 
 #[test]
-fn who_only_does_not_hear_the_leader_serves_while_the_ring_moves() {
+fn a_node_that_only_cannot_hear_the_leader_serves_while_the_ring_moves() {
     cut_off(false);
 }

@@ -47,7 +47,7 @@ async fn a_silent_replica_delays_neither_puts_nor_gets() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_quorum_that_cannot_be_met_is_refused_and_says_who_was_missing() {
+async fn a_quorum_that_cannot_be_met_is_refused_and_names_the_missing_replicas() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(3, (3, 2, 2), true);
         cluster.see(&[0]).await;

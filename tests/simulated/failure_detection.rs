@@ -7,7 +7,7 @@ use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::{Cast, Delay, ObservedCluster, observe};
 use tokio::time::sleep;
 
-/// What a node runs with that is not told otherwise.
+/// The default settings of a node.
 const SPEED: DetectionSpeed = DetectionSpeed {
     probe_interval: Duration::from_millis(500),
     probe_timeout: Duration::from_millis(150),
@@ -112,7 +112,7 @@ fn a_node_that_stalled_for_long_holds_it_against_nobody_and_is_back_soon() {
 }
 
 #[test]
-fn who_cannot_be_dialled_by_one_is_not_picked_by_him_and_stays_a_member() {
+fn a_node_that_one_peer_cannot_dial_is_avoided_by_that_peer_and_stays_a_member() {
     for seed in 0..6 {
         play(seed, 3, async |cluster| {
             cluster.refuse(0, 1);

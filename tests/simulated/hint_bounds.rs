@@ -181,7 +181,7 @@ async fn fill_hints(cluster: &VirtualCluster, at: usize, target: usize) {
     answer.await.expect("the node lives").expect("there is room for it");
 }
 
-/// Who keeps a hint of this key for whom.
+/// The nodes that keep a hint of this key, and the nodes that the hints are for.
 async fn keepers(cluster: &VirtualCluster, through: usize, key: &str) -> BTreeSet<(String, String)> {
     let place = cluster.place(through, key).await;
     let hint = |replica: &WhereReplica| match &replica.role {
@@ -393,7 +393,7 @@ async fn a_hint_is_deleted_only_after_its_owner_has_acknowledged_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hints_for_a_node_that_owns_them_no_longer_go_to_those_who_do() {
+async fn hints_for_a_former_owner_go_to_the_new_owners() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(4, (3, 2, 2), true);
         (0..3).for_each(|at| cluster.start_handoff(at, None));

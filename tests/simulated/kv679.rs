@@ -95,7 +95,7 @@ fn a_fallback_has_handed_over_and_then_sees_an_old_copy_of_its_own() {
         scene.part(&[f], &[g]);
         scene.settle().await;
         let kept = client.put(KEY, &first).await.expect("acknowledged");
-        // What f keeps goes to its owners, and f has it no more; g still keeps the old copy.
+        // f hands its hints to their owners and drops them. g still keeps the old copy.
         scene.heal();
         scene.part(&[g], &[primaries[0], primaries[1], primaries[2], f]);
         scene.settle().await;
@@ -189,7 +189,7 @@ fn an_id_would_be_used_again_after_the_disk_and_the_clock_went_backwards() {
     holds(&play(&plan(3), disk_and_clock_go_backwards).expect("a run"));
 }
 
-/// The same with the mistake that the scenario is about.
+/// The scenario again, with the defect that it is about.
 #[test]
 #[should_panic(expected = "left: [\"b-2\"]")]
 fn an_epoch_that_is_not_durable_loses_the_write() {

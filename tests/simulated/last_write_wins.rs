@@ -43,7 +43,7 @@ async fn a_put_wins_over_one_before_it_by_a_node_whose_clock_is_ahead() {
     on_one_thread(async {
         let cluster = started();
         cluster.ahead_ms[0].store(AHEAD_MS, Ordering::Relaxed);
-        // What is ahead reaches one of the others only.
+        // The write from the clock that is ahead reaches only one other node.
         cluster.link(0, 2, Link::Down);
         cluster.put(0, KEY, "first", None).await.expect("two of three");
         cluster.link(0, 2, Link::Up);
@@ -100,10 +100,10 @@ async fn puts_at_once_are_all_acknowledged_and_one_stays() {
     .await;
 }
 
-/// Or else a write that supersedes what its replica held would have the lower rank, and copies
-/// could drop each other in a circle.
+/// Otherwise a write would rank below the version that it supersedes, and copies could drop each
+/// other in a circle.
 #[actix::test]
-async fn nobody_mints_in_an_older_tenure_than_what_he_holds() {
+async fn a_replica_never_stamps_a_write_with_an_older_tenure_than_it_holds() {
     on_one_thread(async {
         let cluster = started();
         cluster.tell(0, cluster.sidelining(cluster.primaries(KEY)[0])).await;

@@ -85,7 +85,7 @@ impl Handler<Together<HintedPartitions>> for NoHints {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_comes_is_compared_with_and_whoever_leaves_is_not() {
+async fn anti_entropy_includes_a_new_member_and_omits_a_departed_one() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(3, (3, 2, 2), false);
         cluster.start_repair(60);

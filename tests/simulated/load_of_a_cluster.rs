@@ -61,7 +61,7 @@ async fn each_request_is_counted_once_and_each_copy_where_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_cannot_be_reached_is_named_and_the_others_are_told() {
+async fn an_unreachable_node_is_named_and_the_load_of_the_others_is_reported() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(3, (3, 2, 2), true);
         cluster.start_load_monitors();
@@ -124,7 +124,7 @@ async fn processor_time_is_what_the_process_says() {
     .await;
 }
 
-/// What a stand-in keeps for a node that is away is work of the stand-in.
+/// Hints that a stand-in keeps for an absent node count as the stand-in's load.
 #[tokio::test(start_paused = true)]
 async fn a_stand_ins_work_counts_for_the_stand_in() {
     on_one_thread(async {

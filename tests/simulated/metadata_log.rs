@@ -107,7 +107,7 @@ fn a_minority_changes_nothing_and_follows_once_it_is_healed() {
 }
 
 #[test]
-fn five_of_seven_vote_and_who_is_away_for_long_gives_his_vote_away() {
+fn five_of_seven_vote_and_a_long_absent_voter_is_replaced() {
     play(5, 7, async |cluster| {
         let all: Vec<usize> = (0..7).collect();
         let first = leader(cluster, &all).await;
@@ -130,7 +130,7 @@ fn five_of_seven_vote_and_who_is_away_for_long_gives_his_vote_away() {
 }
 
 #[test]
-fn whoever_lost_his_disk_is_taken_in_again_and_votes() {
+fn a_node_that_lost_its_disk_is_taken_in_again_and_votes() {
     play(6, 3, async |cluster| {
         let first = leader(cluster, &[0, 1, 2]).await;
         cluster.change_tables(first, create("kept")).await.expect("changed");
@@ -149,7 +149,7 @@ fn whoever_lost_his_disk_is_taken_in_again_and_votes() {
     });
 }
 
-/// So many changes that the others have dropped the entries that a node lacks which misses them.
+/// Enough changes that the other nodes drop the log entries which an absent node has missed.
 const FORGOTTEN_CHANGES: usize = 140;
 
 #[test]

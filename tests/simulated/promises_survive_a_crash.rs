@@ -9,7 +9,7 @@ use slipring::messages::TraceId;
 use slipring::messages::replica::{ReadReplica, ReadReplicaError, Slot, StaleEpoch};
 use slipring::messages::together::Together;
 
-/// What the replica says to one who assumes this epoch.
+/// The replica's answer to a request that assumes this epoch.
 async fn read(
     cluster: &VirtualCluster,
     key: &RecordKey,

@@ -277,7 +277,7 @@ async fn a_dirty_mark_outlives_its_process() {
     .await;
 }
 
-/// What hints will bring is not moved by comparing as well.
+/// Anti-entropy does not also move the records that hints will deliver.
 #[tokio::test(start_paused = true)]
 async fn hints_come_first() {
     on_one_thread(async {

@@ -71,7 +71,7 @@ async fn each_has_its_own_answer_in_its_own_place() {
 
 /// With six nodes most keys can do without any one of them. None may wait for those that cannot.
 #[tokio::test(start_paused = true)]
-async fn a_silent_replica_delays_only_those_who_need_it() {
+async fn a_silent_replica_delays_only_the_requests_that_need_it() {
     on_one_thread(async {
         let cluster = VirtualCluster::start(6, (3, 2, 3), true);
         cluster.link(0, 4, Link::Silent);

@@ -152,7 +152,7 @@ async fn it_stays_while_anybody_keeps_a_hint_of_the_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_away_in_between_may_have_brought_something_back() {
+async fn a_replica_that_was_away_meanwhile_may_have_brought_a_value_back() {
     on_one_thread(async {
         let mut cluster = with_a_tombstone(4, "a").await;
         let first = cluster.primaries("a")[0];

@@ -449,21 +449,49 @@ fn every_file_is_listed(source: &Source, listed: &BTreeSet<String>, report: &mut
 fn nothing_is_silenced(_: &Source, report: &mut Report<'_>) {
     report.words(&["todo!", "unimplemented!"], "finish it, or return an error that says so");
     report.words(&["#[allow(", "#![allow("], "use #[expect(…, reason = \"…\")], which goes stale by itself");
-    report.words(&["#[ignore"], "a test that does not run proves nothing: mend or delete it");
 }
 
-/// Tests and benches may do more than `src/`, but not fall silent.
+/// Most rules do not apply to tests and benches, but this one does.
 #[test]
-fn no_test_is_ignored_or_unfinished() {
+fn no_test_is_unfinished() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut violations = Vec::new();
     for source in ["tests", "benches"].into_iter().flat_map(|folder| read_all(root, folder)) {
         let mut report = Report { rule: Rule::NothingIsSilenced, source: &source, violations: &mut violations };
         report.words(&["todo!", "unimplemented!"], "finish it");
-        report.words(&["#[ignore"], "a test that does not run proves nothing: mend or delete it");
     }
     let complaints: Vec<String> = violations.iter().map(ToString::to_string).collect();
     assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+}
+
+/// The remedy, if this line begins with an attribute that no file may have.
+fn forbidden_attribute(line: &str) -> Option<&'static str> {
+    let attribute: String = line.split_whitespace().collect();
+    if attribute.starts_with("#[ignore]") || attribute.starts_with("#[ignore=\"\"]") {
+        return Some("say what the test needs: #[ignore = \"needs Docker\"]");
+    }
+    attribute.starts_with("#[path=").then_some("put the file where its module is")
+}
+
+/// Reads the text of each file, because `Source::code` omits inline test modules.
+#[test]
+fn every_ignored_test_has_a_reason_and_no_module_has_a_path() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut complaints = Vec::new();
+    for source in ["src", "tests", "benches", "examples"].into_iter().flat_map(|folder| read_all(root, folder)) {
+        for (number, line) in (1..).zip(source.text.lines()) {
+            complaints.extend(forbidden_attribute(line).map(|remedy| format!("{}:{number}: {remedy}", source.path)));
+        }
+    }
+    assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+}
+
+#[test]
+fn forbidden_attributes_are_recognized() {
+    for line in ["#[ignore]", "    #[ignore = \"\"]", "#[path = \"a.rs\"]"] {
+        assert!(forbidden_attribute(line).is_some(), "{line}");
+    }
+    assert_eq!(forbidden_attribute("#[ignore = \"needs Docker\"]"), None);
 }
 
 /// A rule that finds nothing proves nothing unless it can find something.

@@ -297,11 +297,10 @@ fn an_import_survives_a_node_that_is_killed_and_comes_back() {
     let arguments = ["--json", "import", "kv", &file, "--key", "id", "--concurrency", "4"];
     let import = command(&cluster.addresses(), &arguments).spawn().unwrap();
     let node = &mut cluster.nodes[0];
-    let begun = Instant::now();
-    while ask(node, &["export", "kv", &format!("{file}.part")])["items"].as_u64().unwrap() < 50 {
-        assert!(begun.elapsed() < cluster::PATIENCE);
-    }
+    let exported = || ask(node, &["export", "kv", &format!("{file}.part")])["items"].as_u64().unwrap();
+    node.wait_until("holds the first items", || exported() >= 50);
     node.kill();
+    // The outage is the subject: the import must retry while the node is down.
     std::thread::sleep(Duration::from_millis(300));
     node.start();
     let said = outcome(import);
@@ -361,12 +360,14 @@ fn an_export_replaces_files_and_nothing_else() {
 
 /// A shell starts what runs in the background with SIGINT ignored, and every process below it
 /// inherits that.
+#[cfg(target_os = "linux")]
 fn is_ignored(signal: rustix::process::Signal) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").expect("a status");
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("a mask");
     u64::from_str_radix(mask.trim(), 16).expect("a number") >> (signal.as_raw() - 1) & 1 == 1
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn an_export_that_is_killed_takes_its_part_file_along() {
     use rustix::process::{Pid, Signal, kill_process};
@@ -387,11 +388,13 @@ fn an_export_that_is_killed_takes_its_part_file_along() {
                 assert!(begun.elapsed() < cluster::PATIENCE, "the export never began");
             }
             node.hang();
-            std::thread::sleep(Duration::from_millis(50));
-            if exporting.try_wait().unwrap().is_none() {
+            // An export that has all its items already ends by itself, and is started again.
+            let has_ended = cluster::exit_status_within(&mut exporting, Duration::from_millis(250)).is_some();
+            if !has_ended && !file.exists() {
                 break exporting;
             }
             node.go_on();
+            exporting.wait().unwrap();
             let _ = std::fs::remove_file(&file);
         };
         assert_eq!(folder.path().read_dir().unwrap().count(), 1, "a part file");

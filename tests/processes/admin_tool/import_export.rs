@@ -1,5 +1,4 @@
-//! A real data set goes into a cluster while one of its nodes is killed, and comes out item for
-//! item.
+//! A data set is imported while one node is killed, and the export equals it item for item.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -7,15 +6,11 @@ use std::process::{Child, Command, Stdio};
 
 use crate::cluster::{Cluster, Node};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-const ISO_CODES: &str = "/usr/share/iso-codes/json/iso_639-3.json";
-
-/// How many records take its place where it is not installed.
+/// The size of the generated data set, close to that of the real one.
 const GENERATED: u32 = 8000;
 
-/// The node dies once this record is there, and comes back once that one is, which was written
-/// without it.
+/// The node is killed once the first of these records is stored, and restarted after the second.
 const KILLED_AT: usize = 500;
 const BACK_AT: usize = 1500;
 
@@ -25,28 +20,16 @@ struct DataSet {
     records: BTreeMap<String, Value>,
     /// In the order of the file.
     keys: Vec<String>,
-    _folder: TempDir,
 }
 
 impl DataSet {
-    fn open() -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let mut file = PathBuf::from(ISO_CODES);
-        if file.exists() {
-            println!("the data set is {ISO_CODES}");
-        } else {
-            let required = std::env::var_os("SLIPRING_REQUIRE_ISO_CODES").is_some();
-            assert!(!required, "{ISO_CODES} is not there: install Debian's package iso-codes");
-            println!("{ISO_CODES} is not there (package iso-codes): the data set is {GENERATED} generated records");
-            file = folder.path().join("generated.json");
-            std::fs::write(&file, generated().to_string()).expect("the file can be written");
-        }
-        let content: Value = serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
+    fn open(file: PathBuf) -> Self {
+        let content: Value = serde_json::from_slice(&std::fs::read(&file).expect("the data set")).expect("JSON");
         let list = content["639-3"].as_array().expect("an array");
         let keys: Vec<String> = list.iter().map(key).collect();
         let records: BTreeMap<String, Value> = list.iter().map(|record| (key(record), record.clone())).collect();
         assert_eq!(records.len(), keys.len(), "every key is there once");
-        Self { file, records, keys, _folder: folder }
+        Self { file, records, keys }
     }
 }
 
@@ -90,7 +73,7 @@ fn wait_for_item(node: &Node, key: &str) {
     });
 }
 
-/// What comes out equals what went in.
+/// Asserts that an export equals the data set.
 fn assert_exports(node: &Node, data: &DataSet) {
     let text = output(spawn(std::slice::from_ref(&node.bridge), &["export", "kv", "--key", "alpha_3"]));
     let items: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -103,7 +86,7 @@ fn assert_exports(node: &Node, data: &DataSet) {
     assert_eq!(items.len(), data.records.len(), "each item once");
 }
 
-/// What some of the items are, with their contexts and dots.
+/// A sample of the items, with their contexts and dots.
 fn versions(node: &Node, data: &DataSet) -> Vec<(Value, BTreeSet<String>)> {
     let read = |key: &String| {
         let held = ask(node, &["where", "kv", key]);
@@ -121,7 +104,22 @@ fn import_arguments(file: &Path) -> [&str; 6] {
 
 #[test]
 fn a_data_set_survives_a_killed_node_and_comes_out_as_it_went_in() {
-    let data = DataSet::open();
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let file = folder.path().join("generated.json");
+    std::fs::write(&file, generated().to_string()).expect("the file can be written");
+    import_with_a_kill_and_export(file);
+}
+
+mod needs_iso_codes {
+    #[test]
+    #[ignore = "needs the package iso-codes"]
+    fn the_language_codes_survive_a_killed_node_and_come_out_as_they_went_in() {
+        super::import_with_a_kill_and_export("/usr/share/iso-codes/json/iso_639-3.json".into());
+    }
+}
+
+fn import_with_a_kill_and_export(file: PathBuf) {
+    let data = DataSet::open(file);
     let mut cluster = Cluster::start(3);
     let addresses = cluster.addresses();
 

@@ -3,7 +3,7 @@
 
 use std::io::ErrorKind;
 
-use crate::cluster::{Cluster, Node, PATIENCE, do_get, do_put, get, put, values};
+use crate::cluster::{Cluster, Node, PATIENCE, do_get, do_put, eventually, get, put, values};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use serde::Serialize;
 use slipring::client::{Client, ConnectError, ConnectOptions};
@@ -290,7 +290,7 @@ async fn a_peer_may_not_speak_for_another() {
     victim.cluster.wait_until_connected();
 }
 
-/// What is not asked is not an error: an answer to nothing is dropped, and a ping is answered.
+/// An unrequested frame is no error: the node drops a stray reply, and answers a ping.
 #[tokio::test]
 async fn replies_to_nothing_are_dropped_and_the_connection_goes_on() {
     let victim = Victim::start(1, &[]).await;
@@ -386,11 +386,8 @@ async fn connections_past_the_limit_are_refused_until_there_is_room() {
     );
     victim.is_unharmed("too many connections").await;
     drop(held);
-    let begun = std::time::Instant::now();
-    while let Err(error) = Client::connect(&victim.node().bridge, ConnectOptions::default()).await {
-        assert!(begun.elapsed() < PATIENCE, "there is room again: {error}");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    let connects = async || Client::connect(&victim.node().bridge, ConnectOptions::default()).await.is_ok();
+    eventually("there is room for a connection again", connects).await;
 }
 
 /// Why a dialler with this `Hello` is sent away.

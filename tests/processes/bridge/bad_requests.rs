@@ -17,7 +17,7 @@ use slipring::messages::client::{
 use slipring::messages::replica::CoordinateWriteError;
 use slipring::messages::{Overloaded, TraceId};
 
-use crate::cluster::{self, Cluster, do_get, do_put, get, item, key_bytes, place, put, values};
+use crate::cluster::{self, Cluster, do_get, do_put, eventually, get, item, key_bytes, place, put, values};
 
 /// A cluster with one item, and a connection to it.
 struct Served {
@@ -33,7 +33,7 @@ impl Served {
         Self { cluster, client }
     }
 
-    /// The same connection still serves, and what was there is there.
+    /// Asserts that the connection still serves, and that the first item is unchanged.
     async fn is_unharmed(&self, after: &str) {
         let found = do_get(&self.client, &get("kept")).await;
         assert_eq!(values(&found.unwrap_or_else(|error| panic!("{after}: {error}"))), ["before"], "{after}");
@@ -298,36 +298,57 @@ fn year_ahead() -> HlcTime {
     HlcTime::from_unix_ms(u64::try_from(now.as_millis()).expect("a small number") + 365 * 86_400_000)
 }
 
+/// A request keeps its place under the limit for a moment after its reply. So any request may be
+/// refused, even all those of a burst, or one that is sent alone.
 #[tokio::test]
 async fn more_requests_than_the_limit_are_told_so_and_none_hangs() {
     let served = Served::start(1, &[("limits.inflight_requests", "1")]).await;
+    let client = &served.client;
+    let mut burst = 0;
+    eventually("some puts of a burst are served and some are refused", async || {
+        burst += 1;
+        (1..BURST).contains(&refusals_in_a_burst_of_puts(client, burst).await)
+    })
+    .await;
+    eventually("a get of a burst is served", async || {
+        let gets: Vec<Get> = (0..BURST).map(|_| get("kept")).collect();
+        let replies = join_all(gets.iter().map(|get| do_get(client, get))).await;
+        for reply in &replies {
+            assert!(matches!(reply, Ok(_) | Err(CallError::Refused(GetError::Overloaded(_)))), "{reply:?}");
+        }
+        replies.iter().any(Result::is_ok)
+    })
+    .await;
+    assert_eq!(values(&retry(|| async { do_get(client, &get("kept")).await }).await), ["before"]);
+    retry(|| async { do_put(client, &put("another", "after", None)).await }).await;
+    served.cluster.nodes[0].assert_unharmed();
+}
+
+/// How many requests are sent at once.
+const BURST: usize = 64;
+
+/// Sends puts at once, checks that exactly the acknowledged ones are stored, and counts the others.
+async fn refusals_in_a_burst_of_puts(client: &Client, burst: usize) -> usize {
     let expected = Overloaded { limit: "limits.inflight_requests".to_owned(), max: 1 };
-    let puts: Vec<Put> = (0..64).map(|number| put(&format!("key-{number}"), "written", None)).collect();
-    let replies = join_all(puts.iter().map(|put| do_put(&served.client, put))).await;
-    let mut shed = 0;
+    let key = |number: usize| format!("key-{burst}-{number}");
+    let puts: Vec<Put> = (0..BURST).map(|number| put(&key(number), "written", None)).collect();
+    let replies = join_all(puts.iter().map(|put| do_put(client, put))).await;
     for (number, reply) in replies.iter().enumerate() {
-        let found = retry(|| async { do_get(&served.client, &get(&format!("key-{number}"))).await }).await;
+        let get = get(&key(number));
+        let found = retry(|| do_get(client, &get)).await;
         match reply {
             Ok(_) => assert_eq!(values(&found), ["written"], "an acknowledged write is there"),
             Err(CallError::Refused(PutError::Overloaded(overloaded))) => {
-                shed += 1;
                 assert_eq!(*overloaded, expected);
                 assert!(values(&found).is_empty(), "a refused write is not");
             }
             Err(other) => panic!("{other}"),
         }
     }
-    assert!((1..64).contains(&shed), "some are served and some are not: {shed} of 64 were refused");
-    let gets: Vec<Get> = (0..64).map(|_| get("kept")).collect();
-    let replies = join_all(gets.iter().map(|get| do_get(&served.client, get))).await;
-    for reply in &replies {
-        assert!(matches!(reply, Ok(_) | Err(CallError::Refused(GetError::Overloaded(_)))), "{reply:?}");
-    }
-    assert!(replies.iter().any(Result::is_ok));
-    served.is_unharmed("overload").await;
+    replies.iter().filter(|reply| reply.is_err()).count()
 }
 
-/// One request at a time is served, but the one before may still be putting its tools away.
+/// Repeats a request until it is served.
 async fn retry<T, E: std::fmt::Debug, F: Future<Output = Result<T, CallError<E>>>>(ask: impl Fn() -> F) -> T {
     let begun = std::time::Instant::now();
     loop {

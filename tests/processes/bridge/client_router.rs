@@ -90,7 +90,7 @@ fn requests_go_on_when_a_node_dies_and_use_it_again_when_it_is_back() {
     load.wait_for_writes(&cluster, 100);
     for victim in [1, 0, 2] {
         cluster.nodes[victim].kill();
-        // What follows is written while the node is away.
+        // The next writes happen while the node is down.
         load.wait_for_writes(&cluster, 200);
         assert!(!connected(&load.router).contains(&cluster.nodes[victim].name));
         cluster.nodes[victim].start();

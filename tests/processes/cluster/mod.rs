@@ -5,7 +5,7 @@ mod ports;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -22,10 +22,14 @@ use tempfile::TempDir;
 
 use self::ports::lease_ports;
 pub use self::ports::{PortLease, can_be_bound, lease_port_range};
+use crate::http_client::{self, Connection};
 use crate::machine::{self, Share};
 
 /// Long enough for a slow machine; a test that reaches it has failed.
 pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The pause between two checks of a condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Counts what anti-entropy has brought to this node and to its peers.
 const RECORDS_MOVED: &str = "slipring_aae_keys_repaired_total";
@@ -57,7 +61,7 @@ impl Cluster {
         Self::start_with(count, &[])
     }
 
-    /// The same, with settings (`("replication.sloppy", "false")`) on every node.
+    /// Like `start`, with settings (`("replication.sloppy", "false")`) on every node.
     pub fn start_with(count: usize, settings: &[(&str, &str)]) -> Self {
         let mut cluster = Self::prepare(count, settings);
         cluster.nodes.iter_mut().for_each(Node::start);
@@ -148,7 +152,7 @@ impl Cluster {
         addresses
     }
 
-    /// Waits until every running node sees who runs and who does not.
+    /// Waits until every running node knows which nodes run.
     pub fn wait_until_connected(&self) {
         for node in self.nodes.iter().filter(|node| node.is_running()) {
             node.wait_until_ready();
@@ -158,19 +162,19 @@ impl Cluster {
         }
     }
 
-    /// `kill -9` for some, and the others have noticed.
+    /// Kills these nodes with `SIGKILL`, and waits until the others have noticed.
     pub fn kill(&mut self, nodes: &[usize]) {
         nodes.iter().for_each(|at| self.nodes[*at].kill());
         self.wait_until_connected();
     }
 
-    /// Starts those that do not run; all of them see each other again.
+    /// Starts the nodes that are down, and waits until all nodes see each other.
     pub fn start_all(&mut self) {
         self.nodes.iter_mut().filter(|node| !node.is_running()).for_each(Node::start);
         self.wait_until_connected();
     }
 
-    /// The place of the node with this name.
+    /// The index of the node with this name.
     pub fn at(&self, name: &str) -> usize {
         self.nodes.iter().position(|node| node.name == name).expect("a node of this cluster")
     }
@@ -216,15 +220,14 @@ impl Node {
         self.process = Some(process);
     }
 
-    /// Takes over a process that a test has started by itself, from what `command` or `shell` gave
-    /// it.
+    /// Takes over a process that a test has spawned from `command` or `shell`.
     pub fn adopt(&mut self, process: Child) {
         assert!(self.process.is_none(), "{} runs already", self.name);
         self.process = Some(process);
     }
 
-    /// The same as `command` in a shell, where `"$0"` is the program: for limits and closed
-    /// streams.
+    /// Like `command`, but runs a shell script in which `"$0"` is the program. The script can set
+    /// limits or close streams.
     pub fn shell(&self, script: &str) -> Command {
         let own = self.command();
         let mut command = Command::new("sh");
@@ -233,7 +236,7 @@ impl Node {
         command
     }
 
-    /// Tells the process something.
+    /// Sends a signal to the process.
     pub fn tell(&self, signal: Signal) {
         self.signal(signal);
     }
@@ -275,23 +278,17 @@ impl Node {
         self.start();
     }
 
-    /// Waits until the process has ended by itself. Its exit code.
+    /// Waits until the process has ended by itself, and returns its exit code.
     pub fn wait_until_ended(&mut self) -> Option<i32> {
         self.wait_until_ended_within(PATIENCE)
     }
 
-    /// The same for a process that has much to hand over before.
+    /// Like `wait_until_ended`, for a node that must hand over much data first.
     pub fn wait_until_ended_within(&mut self, patience: Duration) -> Option<i32> {
-        let begun = Instant::now();
-        loop {
-            let process = self.process.as_mut().expect("it has been started");
-            if let Some(status) = process.try_wait().expect("a process that can be asked") {
-                self.process = None;
-                return status.code();
-            }
-            assert!(begun.elapsed() < patience, "{} never ended; its log ends:\n{}", self.name, tail(&self.log));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let status = exit_status_within(self.process.as_mut().expect("it has been started"), patience);
+        let status = status.unwrap_or_else(|| panic!("{} never ended; its log ends:\n{}", self.name, tail(&self.log)));
+        self.process = None;
+        status.code()
     }
 
     /// Stops the process in its tracks, with its connections open: `SIGSTOP`.
@@ -301,7 +298,7 @@ impl Node {
         waitid(WaitId::Pid(self.pid()), WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT).expect("the process stops");
     }
 
-    /// Lets it go on.
+    /// Resumes a process that hangs: `SIGCONT`.
     pub fn go_on(&self) {
         self.signal(Signal::CONT);
     }
@@ -344,12 +341,12 @@ impl Node {
         self.process.is_some()
     }
 
-    /// What the process has logged, over all its lives.
+    /// The node's log, including the lines from before each restart.
     pub fn log_text(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// Whatever happened: the process serves, and nothing in it has panicked.
+    /// Asserts that the node serves and has never panicked.
     pub fn assert_unharmed(&self) {
         self.wait_until_ready();
         let log = self.log_text();
@@ -372,12 +369,8 @@ impl Node {
     }
 
     /// Waits for a condition that must come true; on failure prints the end of the log.
-    pub fn wait_until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let begun = Instant::now();
-        while !holds() {
-            assert!(begun.elapsed() < PATIENCE, "{} never {what}; its log ends:\n{}", self.name, tail(&self.log));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+    pub fn wait_until(&self, what: &str, holds: impl FnMut() -> bool) {
+        assert!(holds_within(PATIENCE, holds), "{} never {what}; its log ends:\n{}", self.name, tail(&self.log));
     }
 
     /// The sum of all samples of a metric; 0 where the node does not answer.
@@ -390,12 +383,12 @@ impl Node {
         text.lines().filter_map(sample).sum()
     }
 
-    /// Tells anti-entropy what to do. How it stands then.
+    /// Sends a command to anti-entropy, and returns its status afterwards.
     pub async fn control_repair(&self, action: RepairAction) -> RepairStatus {
         self.admin().await.request(&ControlRepair { action }).await.expect("it answers")
     }
 
-    /// How anti-entropy stands.
+    /// The status of anti-entropy.
     pub async fn repair_status(&self) -> RepairStatus {
         self.admin().await.request(&DescribeRepair).await.expect("it answers")
     }
@@ -409,7 +402,7 @@ impl Node {
                 return status;
             }
             assert!(begun.elapsed() < PATIENCE, "{} never verified every range: {status:?}", self.name);
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -440,7 +433,7 @@ pub fn admin(node: &Node, arguments: &[&str]) -> Output {
     command.args(["--connect", &node.bridge]).args(arguments).output().expect("it runs")
 }
 
-/// Its answer as JSON. It must succeed.
+/// Runs `slipring-admin --json`, which must succeed, and returns its output.
 pub fn ask(node: &Node, arguments: &[&str]) -> Value {
     let output = admin(node, &[arguments, &["--json"]].concat());
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -448,7 +441,7 @@ pub fn ask(node: &Node, arguments: &[&str]) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// The exit code, and what is said of the failure.
+/// Runs `slipring-admin`, and returns its exit code and its standard error.
 pub fn refusal(node: &Node, arguments: &[&str]) -> (i32, String) {
     let output = admin(node, arguments);
     (output.status.code().expect("it exits"), String::from_utf8_lossy(&output.stderr).into_owned())
@@ -466,7 +459,7 @@ pub fn item(key: &str, value: &str) -> Item {
         .collect()
 }
 
-/// What `item` put there.
+/// The value of an item that [`item`] has made.
 pub fn value_of(bytes: &[u8]) -> String {
     match Item::from_bytes(bytes).expect("an item").get("value") {
         Some(AttributeValue::S(value)) => value.clone(),
@@ -512,12 +505,43 @@ pub async fn do_get(client: &Client, get: &Get) -> Result<GetReply, CallError<Ge
     client.request(get).await
 }
 
+/// Polls a condition. Returns `false` if it has not come true in time.
+#[must_use]
+pub fn holds_within(patience: Duration, holds: impl FnMut() -> bool) -> bool {
+    holds_within_polling(patience, POLL_INTERVAL, holds)
+}
+
+/// Like [`holds_within`], for a condition that is expensive to check.
+#[must_use]
+pub fn holds_within_polling(patience: Duration, interval: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let begun = Instant::now();
+    while !holds() {
+        if begun.elapsed() >= patience {
+            return false;
+        }
+        std::thread::sleep(interval);
+    }
+    true
+}
+
 /// Waits for a condition that must come true.
+#[track_caller]
+pub fn wait_until(what: &str, holds: impl FnMut() -> bool) {
+    assert!(holds_within(PATIENCE, holds), "it never came true that {what}");
+}
+
+/// Waits for a process to end. Returns `None` if it still runs after `patience`.
+pub fn exit_status_within(process: &mut Child, patience: Duration) -> Option<ExitStatus> {
+    let has_ended = holds_within(patience, || process.try_wait().expect("a child process").is_some());
+    has_ended.then(|| process.wait().expect("a child process"))
+}
+
+/// [`wait_until`] for an asynchronous condition.
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !holds().await {
         assert!(begun.elapsed() < PATIENCE, "it never came true that {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -551,7 +575,7 @@ pub async fn wait_until_every_primary_holds(client: &Client, key: &str, values: 
     .await;
 }
 
-/// The hints for a key: who keeps one for whom, and the values in it.
+/// The hints for a key: the node that keeps each, the node that it is for, and its values.
 pub async fn hints(client: &Client, key: &str) -> Vec<(String, String, Vec<String>)> {
     let place = place(client, key).await;
     let hint = |replica: &WhereReplica| match &replica.role {
@@ -569,16 +593,12 @@ pub async fn place(client: &Client, key: &str) -> WhereReply {
     client.request(&request).await.expect("where answers")
 }
 
-/// A GET in as little HTTP as there is: status and body.
+/// The status and the body of a GET. Returns `None` if the server is down or hangs.
 pub fn http_get(address: &str, path: &str) -> Option<(u16, String)> {
-    use std::io::{Read as _, Write as _};
-    let mut stream = std::net::TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n")?;
-    Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+    let request =
+        http_client::request(&format!("GET {path}"), &format!("Host: {address}\r\nConnection: close\r\n"), b"");
+    let answer = Connection::open_with_timeout(address, Duration::from_secs(5)).ok()?.finish_with(&request).ok()?;
+    Some((answer.status, answer.body))
 }
 
 fn tail(log: &Path) -> String {

@@ -5,7 +5,8 @@
 //! be gone when its node comes back. These lie below it, and a locked file per port keeps other
 //! test processes away for as long as the lease lives.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use rand::rngs::StdRng;
@@ -31,7 +32,7 @@ pub fn lease_ports(count: usize) -> Vec<PortLease> {
     leases
 }
 
-/// The same, and each is the next of the one before it.
+/// `count` consecutive ports that no process listens on.
 pub fn lease_port_range(count: usize) -> Vec<PortLease> {
     let mut rng = StdRng::seed_from_u64(super::fresh_seed());
     loop {
@@ -46,10 +47,12 @@ pub fn lease_port_range(count: usize) -> Vec<PortLease> {
 /// This port, unless it is taken.
 fn lease(port: u16) -> Option<PortLease> {
     let folder = std::env::temp_dir().join("slipring-test-ports");
-    std::fs::create_dir_all(&folder).expect("a folder for the leases");
-    let mut options = OpenOptions::new();
-    let lock = options.create(true).truncate(false).write(true).open(folder.join(port.to_string()));
-    let lock = lock.expect("a lease can be opened");
+    fs::create_dir_all(&folder).expect("a folder for the leases");
+    // All users share the ports, and so the folder. Only its owner can open it to the others.
+    let _ = fs::set_permissions(&folder, Permissions::from_mode(0o1777));
+    // Another user's file can only be read, which is enough for a lock.
+    let path = folder.join(port.to_string());
+    let lock = File::open(&path).or_else(|_| File::create(&path)).expect("a lease can be opened");
     let is_free = lock.try_lock().is_ok() && can_be_bound(&format!("127.0.0.1:{port}"));
     is_free.then_some(PortLease { port, _lock: lock })
 }

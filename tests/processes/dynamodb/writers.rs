@@ -19,7 +19,7 @@ pub struct Client {
     connection: Option<Connection>,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 pub enum Outcome {
     Answered(Answer),
     /// There was no answer, or one that says that the outcome is unknown. The write may have been
@@ -68,7 +68,7 @@ pub struct Running<T> {
     threads: Vec<JoinHandle<T>>,
 }
 
-/// What a client on its thread sees of the run.
+/// A client thread's handle on the run.
 #[derive(Clone)]
 pub struct Run {
     stop: Arc<AtomicBool>,
@@ -80,7 +80,7 @@ impl Run {
         !self.stop.load(Ordering::SeqCst)
     }
 
-    /// One more was acknowledged.
+    /// Counts an acknowledged request.
     pub fn count(&self) {
         self.done.fetch_add(1, Ordering::SeqCst);
     }
@@ -108,7 +108,7 @@ impl<T: Send + 'static> Running<T> {
         self.done.load(Ordering::SeqCst)
     }
 
-    /// Ends all of them. What each has come to.
+    /// Stops all clients, and returns their results.
     pub fn stop(self) -> Vec<T> {
         self.stop.store(true, Ordering::SeqCst);
         self.threads.into_iter().map(|thread| thread.join().expect("a client ends well")).collect()

@@ -6,10 +6,10 @@
 use std::fs::File;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::cluster::{self, Cluster};
-use crate::python::{Environment, clients_folder};
+use crate::cluster::exit_status_within;
+use crate::python::clients_folder;
 
 /// The suite takes a minute at most; a client that reaches this hangs.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -24,28 +24,6 @@ impl Drop for Failures {
             eprintln!("--- what the clients say has failed ---\n{}", self.0);
         }
     }
-}
-
-#[test]
-fn real_clients_work_through_all_nodes() {
-    let mut failures = Failures::default();
-    let python = Environment::with_requirements().python();
-    assert_model_is_that_of(&python);
-    let backups = tempfile::tempdir().expect("a folder");
-    let cluster = Cluster::start_with(3, &[("backup.directory", &format!("{:?}", backups.path()))]);
-    let endpoints: Vec<String> = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
-    let mut suite = Command::new(python);
-    suite.arg("-B").arg(clients_folder().join("run.py")).args(["--endpoints", &endpoints.join(",")]);
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let output = folder.path().join("output");
-    let status = run_to_the_end(suite, &output);
-    let said = std::fs::read_to_string(&output).unwrap_or_default();
-    if !status.is_some_and(|status| status.success()) {
-        failures.0 = said.split_once("\n=====").map_or(&*said, |(_, failed)| failed).to_owned();
-        panic!("{said}\nthe suite ended with {status:?}");
-    }
-    println!("{said}");
-    cluster.nodes.iter().for_each(cluster::Node::assert_unharmed);
 }
 
 /// The operations and parameters that `dynamodb_compatibility` goes by are those of the botocore
@@ -64,13 +42,40 @@ fn run_to_the_end(mut command: Command, output: &Path) -> Option<ExitStatus> {
     let file = File::create(output).expect("a file");
     command.stdout(file.try_clone().expect("a file")).stderr(file);
     let mut process = command.spawn().expect("it starts");
-    let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
-        if let Some(status) = process.try_wait().expect("a process that can be asked") {
-            return Some(status);
-        }
-        std::thread::sleep(Duration::from_millis(50));
+    let status = exit_status_within(&mut process, PATIENCE);
+    if status.is_none() {
+        process.kill().and_then(|()| process.wait()).expect("the process can be stopped");
     }
-    process.kill().and_then(|()| process.wait()).expect("the process can be stopped");
-    None
+    status
+}
+
+mod needs_python {
+    use std::process::Command;
+
+    use super::{Failures, assert_model_is_that_of, run_to_the_end};
+    use crate::cluster::{self, Cluster};
+    use crate::python::{Environment, clients_folder};
+
+    #[test]
+    #[ignore = "needs Python and packages from PyPI"]
+    fn real_clients_work_through_all_nodes() {
+        let mut failures = Failures::default();
+        let python = Environment::with_requirements().python();
+        assert_model_is_that_of(&python);
+        let backups = tempfile::tempdir().expect("a folder");
+        let cluster = Cluster::start_with(3, &[("backup.directory", &format!("{:?}", backups.path()))]);
+        let endpoints: Vec<String> = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
+        let mut suite = Command::new(python);
+        suite.arg("-B").arg(clients_folder().join("run.py")).args(["--endpoints", &endpoints.join(",")]);
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let output = folder.path().join("output");
+        let status = run_to_the_end(suite, &output);
+        let said = std::fs::read_to_string(&output).unwrap_or_default();
+        if !status.is_some_and(|status| status.success()) {
+            failures.0 = said.split_once("\n=====").map_or(&*said, |(_, failed)| failed).to_owned();
+            panic!("{said}\nthe suite ended with {status:?}");
+        }
+        println!("{said}");
+        cluster.nodes.iter().for_each(cluster::Node::assert_unharmed);
+    }
 }

@@ -28,7 +28,7 @@ const LONG: u64 = 100_000;
 /// So many requests are of all kinds.
 const MIXED: u64 = 1_000;
 
-/// So many connections send half a body and no more.
+/// The number of connections that send half a body and then stall.
 const STALLED: usize = 20;
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -137,7 +137,7 @@ fn exchange(connection: &mut Connection, hostile: &Hostile) -> io::Result<Option
     connection.receive()
 }
 
-/// What holds for any answer.
+/// Checks the properties that every answer must have.
 fn check(hostile: &Hostile, answer: Option<Answer>) -> io::Result<Option<Answer>> {
     let wrong = |what: &str| Err(io::Error::other(format!("{what}: {answer:?}")));
     let Some(found) = &answer else {

@@ -188,7 +188,7 @@ async fn serve(listener: TcpListener, front: Front, links: Arc<Links>) {
     while let Ok((stream, _)) = listener.accept().await {
         let (front, links) = (Arc::clone(&front), Arc::clone(&links));
         tokio::spawn(async move {
-            // Whatever ends it, both ends notice.
+            // Both ends notice when the connection ends, for any reason.
             if carry(stream, &front, &links).await.is_err_and(|error| error.kind() == BROKEN_OFF) {
                 links.broken.fetch_add(1, Ordering::SeqCst);
             }
@@ -227,7 +227,8 @@ async fn read_hello(stream: &mut TcpStream) -> io::Result<(Vec<u8>, String)> {
     Ok((bytes, name))
 }
 
-/// What a pump has read, and when it may arrive. Nothing: the stream ends.
+/// Bytes that a pump has read, and the time when they may arrive. No bytes mean that the stream
+/// ends.
 type Carried = (Instant, Vec<u8>);
 
 /// Carries bytes one way until the stream ends or is broken off.

@@ -2,10 +2,8 @@
 //! that it is up. All of it as `slipring-admin` shows it.
 
 use std::process::Command;
-use std::time::Instant;
 
 use crate::cluster::{self, Cluster, Node};
-use crate::machine;
 use serde_json::Value;
 
 fn admin(node: &Node, command: &str) -> Value {
@@ -31,8 +29,7 @@ fn link(node: &Node, from: &str, to: &str) -> Option<(String, bool)> {
 }
 
 #[test]
-fn and_up_once_it_is_back() {
-    let _alone = machine::alone();
+fn a_killed_node_is_shown_down_and_then_up_after_its_restart() {
     let mut cluster = Cluster::start(3);
     let up = Some(("up".to_owned(), true));
     for at in 0..3 {
@@ -46,19 +43,21 @@ fn and_up_once_it_is_back() {
     });
 
     cluster.nodes[2].kill();
-    let killed = Instant::now();
     let down = Some(("down".to_owned(), false));
     for at in [0, 1] {
         cluster.nodes[at].wait_until("shows n2 down", || shown(&cluster.nodes[at], "n2") == down);
-        eprintln!("n{at} called n2 down {} ms after the kill", killed.elapsed().as_millis());
-        assert_eq!(shown(&cluster.nodes[at], "n0"), up);
-        assert_eq!(shown(&cluster.nodes[at], "n1"), up);
+        for of in ["n0", "n1"] {
+            cluster.nodes[at].wait_until(&format!("still shows {of} up"), || shown(&cluster.nodes[at], of) == up);
+        }
         let state = |state: &str| {
             let (_, text) = cluster::http_get(&cluster.nodes[at].http, "/metrics").expect("metrics");
             text.lines().any(|line| line == format!("slipring_peer_state{{peer=\"n2\",state=\"{state}\"}} 1"))
         };
-        assert!(state("down") && !state("up") && !state("suspect"));
-        assert!(cluster.nodes[at].log_text().contains("down: it has not been heard of for too long"));
+        let node = &cluster.nodes[at];
+        node.wait_until("counts n2 as down only", || state("down") && !state("up") && !state("suspect"));
+        node.wait_until("logs that n2 is down", || {
+            node.log_text().contains("down: it has not been heard of for too long")
+        });
     }
     cluster.nodes[1].wait_until("has no link to n2", || {
         link(&cluster.nodes[1], "n0", "n2").is_some_and(|(state, _)| state == "down")

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::{self, Cluster, do_put, put};
 use crate::machine;
 
-/// Longer than a link bears the silence of a peer.
+/// Longer than a link tolerates a silent peer.
 const HELD_UP: Duration = Duration::from_secs(4);
 
 /// The test checks for this long that requests are served. A node that gives up a link does so with
@@ -14,7 +14,7 @@ const HELD_UP: Duration = Duration::from_secs(4);
 const AWAKE: Duration = Duration::from_secs(2);
 
 #[tokio::test]
-async fn whoever_was_stopped_himself_gives_up_no_link() {
+async fn a_node_that_was_paused_itself_drops_no_link() {
     let _alone = machine::alone();
     let cluster = Cluster::start(3);
     let client = cluster.nodes[0].client().await;

@@ -7,9 +7,8 @@ use std::io::Read as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Instant;
 
-use crate::cluster::{Cluster, Node, PATIENCE, do_get, do_put, get, put, values};
+use crate::cluster::{Cluster, Node, PATIENCE, do_get, do_put, exit_status_within, get, put, values};
 use slipring::config::Config;
 use tempfile::TempDir;
 
@@ -28,17 +27,10 @@ fn run(mut command: Command) -> Ended {
         let mut text = String::new();
         stdout.read_to_string(&mut text).map(|_| text)
     });
-    let begun = Instant::now();
-    let status = loop {
-        if let Some(status) = child.try_wait().expect("a child") {
-            break Some(status);
-        }
-        if begun.elapsed() > PATIENCE {
-            child.kill().expect("the child can be killed");
-            break None;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    };
+    let status = exit_status_within(&mut child, PATIENCE);
+    if status.is_none() {
+        child.kill().and_then(|()| child.wait()).expect("the child can be killed");
+    }
     let mut errors = String::new();
     stderr.read_to_string(&mut errors).expect("text");
     let output = output.join().expect("no panic").expect("text");
@@ -368,28 +360,25 @@ async fn a_directory_in_use_is_left_to_its_user() {
     first.assert_unharmed();
 }
 
-/// Permissions do not bind the superuser, a read-only mount does: made in a mount namespace of its
-/// own.
-#[tokio::test]
-async fn a_read_only_directory_is_named() {
-    let mut served = Served::start().await;
-    let folder = served.fresh_copy();
-    let before = snapshot(&folder);
-    let script = "mount --bind \"$0\" \"$0\" && mount -o remount,bind,ro \"$0\" && exec \"$@\"";
-    let inside = |program: &str| {
+mod needs_namespaces {
+    use std::process::Command;
+
+    use super::{Served, assert_unchanged, run, snapshot};
+
+    /// The directory is a read-only mount, because permissions do not bind root.
+    #[tokio::test]
+    #[ignore = "needs user namespaces that may mount"]
+    async fn a_read_only_directory_is_named() {
+        let mut served = Served::start().await;
+        let folder = served.fresh_copy();
+        let before = snapshot(&folder);
+        let script = "mount --bind \"$0\" \"$0\" && mount -o remount,bind,ro \"$0\" && exec \"$@\"";
+        let node = served.node().command();
         let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--mount", "sh", "-c", script]).arg(&folder).arg(program);
-        command
-    };
-    let allowed = inside("true").output().is_ok_and(|output| output.status.success());
-    if !allowed {
-        println!("NOTHING WAS TESTED: this machine allows no mounts in a namespace of one's own");
-        return;
+        command.args(["--user", "--map-root-user", "--mount", "sh", "-c", script]).arg(&folder).arg(node.get_program());
+        command.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        run(command).must_refuse("a read-only directory", &["read-only file system", "remount it writable"]);
+        assert_unchanged("a read-only directory", &before, &folder);
+        served.must_serve("writable again").await;
     }
-    let node = served.node().command();
-    let mut command = inside(&node.get_program().to_string_lossy());
-    command.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    run(command).must_refuse("a read-only directory", &["read-only file system", "remount it writable"]);
-    assert_unchanged("a read-only directory", &before, &folder);
-    served.must_serve("writable again").await;
 }

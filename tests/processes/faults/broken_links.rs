@@ -8,7 +8,7 @@ use crate::cluster::{self, Cluster};
 use crate::fault_proxy::FaultProxy;
 use crate::history::load::{Load, block_on, settings};
 
-/// Of all pairs of nodes, the one whose turn it is.
+/// The directed pair of nodes for this turn. Six turns cover all pairs.
 fn pair(cluster: &Cluster, turn: usize) -> (&str, &str) {
     let (from, to) = [(0, 1), (1, 0), (1, 2), (2, 1), (0, 2), (2, 0)][turn % 6];
     (&cluster.nodes[from].name, &cluster.nodes[to].name)
@@ -72,8 +72,8 @@ fn a_flapping_link_loses_nothing_and_stops_nobody() {
     let load = Load::start(&cluster, seed);
     for _ in 0..flaps {
         proxy.cut("n0", "n1");
-        // The fault itself has a length; that the cluster serves meanwhile is seen by its
-        // acknowledgements.
+        // The pauses set the rhythm of the flapping. The acknowledged writes show that the cluster
+        // serves meanwhile.
         load.wait_for_writes(&cluster, 10);
         std::thread::sleep(Duration::from_millis(500));
         load.leave_the_keys();

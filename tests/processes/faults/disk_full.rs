@@ -2,16 +2,13 @@
 //! writes go on by themselves. Nothing that was acknowledged is lost, also when the process is
 //! killed while the disk is full.
 //!
-//! The disk is a small file system in memory, mounted in a namespace of the test's own; where that
-//! is not permitted the test says that it did nothing.
+//! The disk is a small file system in memory, mounted in a namespace of the test's own.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{Cluster, Node, do_get, do_put, eventually, get, put, values};
-use crate::machine;
 use slipring::client::{CallError, Client};
 use slipring::messages::admin::{DescribeStatus, Status};
 use slipring::messages::client::{FailureReason, PutError};
@@ -22,7 +19,7 @@ const MIB: u64 = 1 << 20;
 /// The size of the disk.
 const DISK_BYTES: u64 = 256 * MIB;
 
-/// What another program keeps on it.
+/// The size of another program's file on the disk.
 const FILLER_BYTES: u64 = 96 * MIB;
 
 /// `storage.reserve_bytes`.
@@ -31,41 +28,11 @@ const RESERVE_BYTES: u64 = 48 * MIB;
 /// A value's length.
 const VALUE_BYTES: usize = 256 * 1024;
 
-/// Tells the inner process from the outer one.
-const INSIDE: &str = "SLIPRING_TEST_INSIDE_NAMESPACE";
-
-const NAME: &str = "faults::disk_full::writes_are_refused_on_a_full_disk_and_go_on_when_there_is_space";
-
-#[test]
-fn writes_are_refused_on_a_full_disk_and_go_on_when_there_is_space() {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        return runtime.block_on(story());
-    }
-    let in_namespace = |program: &Path| {
-        let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--mount"]).arg(program);
-        command
-    };
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut probe = in_namespace(Path::new("mount"));
-    let mounted = probe.args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"]).arg(folder.path()).output();
-    if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("NOTHING WAS TESTED: this machine allows no mounts in a namespace of one's own");
-        return;
-    }
-    let mut test = in_namespace(&std::env::current_exe().expect("this program"));
-    let _alone = machine::alone();
-    let ended = test.args([NAME, "--exact", "--nocapture"]).env(INSIDE, "1").output().expect("the test starts again");
-    let said = String::from_utf8_lossy(&ended.stdout);
-    assert!(ended.status.success() && said.contains("1 passed"), "{said}\n{}", String::from_utf8_lossy(&ended.stderr));
-}
-
 /// A node whose data directory is on the small disk.
 struct Small {
     cluster: Cluster,
     disk: tempfile::TempDir,
-    /// What was acknowledged: key and value.
+    /// The keys and values of the acknowledged puts.
     kept: BTreeMap<String, String>,
     tried: usize,
 }
@@ -213,4 +180,29 @@ async fn story() {
     let client = small.node().client().await;
     small.everything_kept_is_there(&client).await;
     small.node().assert_unharmed();
+}
+
+mod needs_namespaces {
+    use std::process::Command;
+
+    use crate::machine;
+
+    const NAME: &str =
+        "faults::disk_full::needs_namespaces::writes_are_refused_on_a_full_disk_and_go_on_when_there_is_space";
+
+    #[test]
+    #[ignore = "needs user namespaces that may mount"]
+    fn writes_are_refused_on_a_full_disk_and_go_on_when_there_is_space() {
+        if machine::is_inside_namespace() {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            return runtime.block_on(super::story());
+        }
+        let _alone = machine::alone();
+        let mut test = Command::new("unshare");
+        test.args(["--user", "--map-root-user", "--mount"]).arg(std::env::current_exe().expect("this program"));
+        test.args([NAME, "--exact", "--include-ignored", "--nocapture"]).env(machine::INSIDE_NAMESPACE, "1");
+        let ended = test.output().expect("unshare starts");
+        let (printed, errors) = (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
+        assert!(ended.status.success() && printed.contains("1 passed"), "{printed}\n{errors}");
+    }
 }

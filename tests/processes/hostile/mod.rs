@@ -336,7 +336,7 @@ fn places(json: &Value) -> Vec<String> {
         places.extend(self::places(value).into_iter().map(|rest| format!("/{step}{rest}")));
     };
     match json {
-        // Of what is deep or long a few places will do.
+        // A few places suffice in a deep or long value.
         Value::Array(elements) => {
             elements.iter().take(4).enumerate().for_each(|(at, value)| add(&at.to_string(), value))
         }

@@ -29,7 +29,7 @@ async fn the_others_reach_it_there_and_remember() {
     everywhere.w = Some(3);
     do_put(&client, &everywhere).await.expect("three nodes have it");
     cluster.nodes[0].wait_until("shows the address", || address_of(&cluster, 0, 2) == address);
-    // What was agreed on is still there after all nodes have stopped.
+    // The metadata survives a stop of all nodes.
     cluster.nodes.iter_mut().for_each(cluster::Node::kill);
     cluster.start_all();
     cluster.wait_until_connected();

@@ -6,11 +6,14 @@
 //! --nocapture` is the long form.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, get, put, refusal, values};
+use crate::cluster::{
+    self, Cluster, Node, PATIENCE, admin, ask, get, holds_within, http_get, put, refusal, values, wait_until,
+};
+use crate::machine;
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use slipring::client::{RouteError, Router, RouterOptions};
@@ -24,6 +27,8 @@ const WITH_ITS_CONNECTION: usize = 1;
 const IN_ANY_WAY: usize = 2;
 /// Keys of each client.
 const KEYS: usize = 400;
+/// After so many answers a client has noticed each of its broken connections.
+const REQUESTS_AFTER_A_FAULT: usize = 15;
 
 /// How many partitions each member owns, by name.
 fn shares(node: &Node) -> BTreeMap<String, u64> {
@@ -38,7 +43,7 @@ fn nothing_moves(node: &Node) -> bool {
     output.status.success() && output.stdout.trim_ascii() == b"[]"
 }
 
-/// How long so many items may take to move.
+/// The time that a move of partitions may take. It grows with the number of items.
 fn patience() -> Duration {
     PATIENCE * u32::try_from(2 + items(0) / 10_000).expect("few")
 }
@@ -46,12 +51,24 @@ fn patience() -> Duration {
 /// Waits until nothing moves any more, for a node that is asked and for all others.
 fn wait_until_at_rest(cluster: &Cluster) {
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
-        let begun = Instant::now();
-        while !nothing_moves(node) {
-            assert!(begun.elapsed() < patience(), "{}: partitions move for ever: {}", node.name, ask(node, &["tasks"]));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let is_at_rest = holds_within(patience(), || nothing_moves(node));
+        assert!(is_at_rest, "{}: partitions move for ever: {}", node.name, ask(node, &["tasks"]));
     }
+}
+
+/// Whether every serving node counts exactly the serving nodes as up, and follows one of them.
+fn has_recovered(cluster: &Cluster) -> bool {
+    let serves =
+        |node: &&Node| node.is_running() && http_get(&node.http, "/health").is_some_and(|(status, _)| status == 200);
+    let serving: Vec<&Node> = cluster.nodes.iter().filter(serves).collect();
+    let is_serving = |name: &str| serving.iter().any(|node| node.name == name);
+    let knows_its_peers =
+        |node: &&Node| cluster.nodes.iter().all(|peer| (node.sees(&peer.name) == Some(true)) == is_serving(&peer.name));
+    let has_a_leader = |node: &&Node| {
+        let metadata: Value = serde_json::from_slice(&admin(node, &["metadata", "--json"]).stdout).unwrap_or_default();
+        metadata["leader"].as_str().is_some_and(is_serving)
+    };
+    serving.iter().all(knows_its_peers) && serving.iter().all(has_a_leader)
 }
 
 fn assert_balanced(node: &Node, names: &[&str]) {
@@ -61,20 +78,21 @@ fn assert_balanced(node: &Node, names: &[&str]) {
     assert!(greatest.zip(least).is_some_and(|(greatest, least)| greatest - least <= 1), "{shares:?}");
 }
 
-/// What clients do until they are told to stop.
+/// Clients that write and read until they are stopped.
 struct Load {
     stop: Arc<AtomicBool>,
-    /// What may fail now, or might a moment ago.
+    /// How requests may fail at the moment.
     may_fail: Arc<AtomicUsize>,
-    done: Arc<AtomicUsize>,
+    /// How many requests of each client have succeeded.
+    done: Arc<[AtomicUsize; CLIENTS]>,
     clients: Vec<std::thread::JoinHandle<BTreeMap<String, String>>>,
 }
 
 impl Load {
-    /// `items` of them are there already.
+    /// `items` is the number of preloaded items.
     fn begin(cluster: &Cluster, items: usize) -> Self {
         let (stop, may_fail, done) =
-            (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+            (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default(), Arc::<[AtomicUsize; CLIENTS]>::default());
         let addresses: Vec<String> =
             cluster.nodes.iter().filter(|node| node.is_running()).map(|node| node.bridge.clone()).collect();
         let client = |number| {
@@ -93,14 +111,16 @@ impl Load {
         Self { stop, may_fail, done, clients }
     }
 
-    /// While this happens requests may fail like this.
-    fn while_failing<T>(&self, how: usize, happening: impl FnOnce() -> T) -> T {
+    /// Lets requests fail in this way during `fault`, and until nodes and clients have recovered.
+    fn while_failing(&self, how: usize, cluster: &mut Cluster, fault: impl FnOnce(&mut Cluster)) {
         self.may_fail.store(how, Ordering::SeqCst);
-        let outcome = happening();
-        // Requests that were under way end, and connections are made anew.
-        std::thread::sleep(Duration::from_secs(3));
+        fault(cluster);
+        wait_until("the nodes have recovered", || has_recovered(cluster));
+        let before = self.done.each_ref().map(|done| done.load(Ordering::SeqCst));
+        let is_served = |at: usize| self.done[at].load(Ordering::SeqCst) >= before[at] + REQUESTS_AFTER_A_FAULT;
+        // `end` reports the failure of a client that has finished early.
+        wait_until("the clients are served", || (0..CLIENTS).all(|at| is_served(at) || self.clients[at].is_finished()));
         self.may_fail.store(NOT_AT_ALL, Ordering::SeqCst);
-        outcome
     }
 
     /// The last value that was acknowledged, by key.
@@ -108,7 +128,7 @@ impl Load {
         self.stop.store(true, Ordering::SeqCst);
         let written = self.clients.into_iter().map(|client| client.join().expect("every request was served"));
         let written = written.flatten().collect();
-        println!("{} requests", self.done.load(Ordering::SeqCst));
+        println!("{} requests", self.done.iter().map(|done| done.load(Ordering::SeqCst)).sum::<usize>());
         written
     }
 }
@@ -118,7 +138,7 @@ struct Client {
     items: usize,
     stop: Arc<AtomicBool>,
     may_fail: Arc<AtomicUsize>,
-    done: Arc<AtomicUsize>,
+    done: Arc<[AtomicUsize; CLIENTS]>,
     acknowledged: BTreeMap<String, String>,
 }
 
@@ -149,7 +169,7 @@ impl Client {
         self.acknowledged
     }
 
-    /// What fails is tried again where it may fail.
+    /// Repeats a failed request, if `may_fail` allows that failure.
     async fn served<T, E: std::error::Error>(
         &self,
         key: &str,
@@ -161,7 +181,7 @@ impl Client {
             let before = self.may_fail.load(Ordering::SeqCst);
             match request().await {
                 Ok(reply) => {
-                    self.done.fetch_add(1, Ordering::SeqCst);
+                    self.done[self.number].fetch_add(1, Ordering::SeqCst);
                     return reply;
                 }
                 Err(error) => {
@@ -176,17 +196,16 @@ impl Client {
     }
 }
 
-/// One story at a time: what a machine cannot bear says nothing of a cluster.
-fn alone() -> MutexGuard<'static, ()> {
-    static STAGE: Mutex<()> = Mutex::new(());
-    STAGE.lock().unwrap_or_else(PoisonError::into_inner)
+/// These tests run one at a time, because two of their clusters under load overwhelm two cores.
+fn one_at_a_time() -> std::fs::File {
+    machine::lock("members")
 }
 
 fn block_on<T>(story: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(story)
 }
 
-/// Whatever was acknowledged is there, through every node, and all replicas hold the same.
+/// Asserts that every node returns every acknowledged value.
 fn assert_nothing_lost(cluster: &Cluster, written: &BTreeMap<String, String>) {
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
         block_on(async {
@@ -240,7 +259,7 @@ fn commit(node: &Node) -> Value {
 
 #[test]
 fn two_nodes_join_one_leaves_and_a_dead_one_is_replaced_under_load() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(3);
     let mut written = preload(&cluster, items(300));
     let load = Load::begin(&cluster, items(300));
@@ -267,7 +286,7 @@ fn two_nodes_join_one_leaves_and_a_dead_one_is_replaced_under_load() {
     ask(&cluster.nodes[0], &["cluster", "leave", "n1"]);
     commit(&cluster.nodes[0]);
     // Its connections end with it, and it is gone for good.
-    load.while_failing(WITH_ITS_CONNECTION, || {
+    load.while_failing(WITH_ITS_CONNECTION, &mut cluster, |cluster| {
         assert_eq!(cluster.nodes[1].wait_until_ended_within(patience()), Some(0));
     });
     assert_balanced(&cluster.nodes[0], &["n0", "n2", "n3", "n4"]);
@@ -277,7 +296,7 @@ fn two_nodes_join_one_leaves_and_a_dead_one_is_replaced_under_load() {
     assert!(matches!(again.status.code(), Some(0 | 2)), "{again:?}");
     assert!(String::from_utf8_lossy(&again.stderr).contains("has left the cluster"));
 
-    load.while_failing(IN_ANY_WAY, || cluster.nodes[2].kill());
+    load.while_failing(IN_ANY_WAY, &mut cluster, |cluster| cluster.nodes[2].kill());
     let sixth = cluster.add_node();
     cluster.nodes[sixth].start();
     cluster.nodes[sixth].wait_until_waiting();
@@ -296,16 +315,16 @@ fn two_nodes_join_one_leaves_and_a_dead_one_is_replaced_under_load() {
 
 fn leader(cluster: &Cluster) -> usize {
     let node = cluster.nodes.iter().find(|node| node.is_running()).expect("one runs");
-    let begun = Instant::now();
-    loop {
-        if let Some(name) = ask(node, &["metadata"])["leader"].as_str() {
-            return cluster.at(name);
-        }
-        assert!(begun.elapsed() < PATIENCE, "nobody leads");
-    }
+    let mut leader = None;
+    node.wait_until("knows a leader", || {
+        leader = ask(node, &["metadata"])["leader"].as_str().map(|name| cluster.at(name));
+        leader.is_some()
+    });
+    leader.expect("a leader")
 }
 
-/// Slow enough to be killed in the middle: clients leave a tenth of it.
+/// Slows a move down, so that a node can be killed during it. Under load the move gets a tenth of
+/// this rate.
 const SLOWLY: (&str, &str) = ("anti_entropy.records_per_s", "800");
 const MOVED_SLOWLY: usize = 600;
 
@@ -324,7 +343,7 @@ fn kill_in_turn(cluster: &mut Cluster, load: &Load, asked: usize, victims: &[Vic
             Victim::Leader => leader(cluster),
         };
         assert!(round > 1 || !nothing_moves(&cluster.nodes[asked]), "it was over before {victim:?} was killed");
-        load.while_failing(IN_ANY_WAY, || {
+        load.while_failing(IN_ANY_WAY, cluster, |cluster| {
             cluster.nodes[at].restart();
             cluster.nodes[at].wait_until_ready();
         });
@@ -333,7 +352,7 @@ fn kill_in_turn(cluster: &mut Cluster, load: &Load, asked: usize, victims: &[Vic
 
 #[test]
 fn a_kill_of_target_leader_or_source_only_delays_a_join() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start_with(3, &[SLOWLY]);
     let mut written = preload(&cluster, MOVED_SLOWLY);
     let load = Load::begin(&cluster, MOVED_SLOWLY);
@@ -350,7 +369,7 @@ fn a_kill_of_target_leader_or_source_only_delays_a_join() {
 
 #[test]
 fn a_kill_of_source_leader_or_target_only_delays_a_leave() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start_with(4, &[SLOWLY]);
     let mut written = preload(&cluster, MOVED_SLOWLY);
     let load = Load::begin(&cluster, MOVED_SLOWLY);
@@ -358,7 +377,9 @@ fn a_kill_of_source_leader_or_target_only_delays_a_leave() {
     commit(&cluster.nodes[0]);
     kill_in_turn(&mut cluster, &load, 0, &[Victim::Node(1), Victim::Leader, Victim::Node(0)]);
     // Its connections end with it.
-    load.while_failing(WITH_ITS_CONNECTION, || assert_eq!(cluster.nodes[1].wait_until_ended(), Some(0)));
+    load.while_failing(WITH_ITS_CONNECTION, &mut cluster, |cluster| {
+        assert_eq!(cluster.nodes[1].wait_until_ended(), Some(0))
+    });
     wait_until_at_rest(&cluster);
     assert_balanced(&cluster.nodes[0], &["n0", "n2", "n3"]);
     written.extend(load.end());
@@ -367,7 +388,7 @@ fn a_kill_of_source_leader_or_target_only_delays_a_leave() {
 
 #[test]
 fn a_kill_of_target_leader_or_source_only_delays_a_replacement() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start_with(3, &[SLOWLY]);
     let mut written = preload(&cluster, MOVED_SLOWLY);
     let load = Load::begin(&cluster, MOVED_SLOWLY);
@@ -375,7 +396,7 @@ fn a_kill_of_target_leader_or_source_only_delays_a_replacement() {
     let dead = leader(&cluster);
     let [one, other] = [(dead + 1) % 3, (dead + 2) % 3];
     let name = |at: usize| format!("n{at}");
-    load.while_failing(IN_ANY_WAY, || cluster.nodes[dead].kill());
+    load.while_failing(IN_ANY_WAY, &mut cluster, |cluster| cluster.nodes[dead].kill());
     let heir = cluster.add_node();
     cluster.nodes[heir].start();
     cluster.nodes[heir].wait_until_waiting();
@@ -393,8 +414,8 @@ fn a_kill_of_target_leader_or_source_only_delays_a_replacement() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_and_changes_nothing() {
-    let _alone = alone();
+fn impossible_changes_of_membership_are_refused_and_change_nothing() {
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(3);
     let before = ask(&cluster.nodes[0], &["metadata"])["epoch"].clone();
     let unused = cluster.lease_addresses(1).remove(0);
@@ -425,11 +446,10 @@ fn what_cannot_be_done_is_refused_and_changes_nothing() {
     cluster.nodes[fourth].wait_until_waiting();
 }
 
-/// Whatever addresses are reused: a node of another cluster, or one that waits for another, is
-/// never taken in.
+/// A cluster never admits a member of another cluster, nor a node that waits for another one.
 #[test]
 fn clusters_never_merge() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut one = Cluster::start(3);
     let other = Cluster::start(1);
     let (exit, text) = refusal(&one.nodes[0], &["cluster", "join", &other.nodes[0].bridge]);
@@ -447,7 +467,7 @@ fn clusters_never_merge() {
 /// The last two members of the log: its leader leaves, and the other decides alone from then on.
 #[test]
 fn the_leader_of_two_leaves_and_the_other_goes_on() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start_with(2, &[("replication.n", "1"), ("replication.r", "1"), ("replication.w", "1")]);
     let written = preload(&cluster, 100);
     let leaver = leader(&cluster);
@@ -456,40 +476,29 @@ fn the_leader_of_two_leaves_and_the_other_goes_on() {
     ask(&cluster.nodes[other], &["cluster", "leave", &name]);
     commit(&cluster.nodes[other]);
     assert_eq!(cluster.nodes[leaver].wait_until_ended(), Some(0));
-    let begun = Instant::now();
-    while !admin(&cluster.nodes[other], &["create", "orders", "--key", "id"]).status.success() {
-        assert!(begun.elapsed() < PATIENCE, "nobody decides any more");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    let other = &cluster.nodes[other];
+    other.wait_until("creates a table alone", || admin(other, &["create", "orders", "--key", "id"]).status.success());
     assert_nothing_lost(&cluster, &written);
 }
 
-/// What `tasks` shows, once there is something.
+/// Waits until the node has tasks, and returns them.
 fn tasks(node: &Node) -> Vec<Value> {
-    let begun = Instant::now();
-    loop {
-        let tasks = ask(node, &["tasks"]);
-        let tasks = tasks.as_array().expect("a list").clone();
-        if !tasks.is_empty() {
-            return tasks;
-        }
-        assert!(begun.elapsed() < PATIENCE, "nothing has begun to move");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let mut tasks = Vec::new();
+    node.wait_until("has begun to move partitions", || {
+        tasks = ask(node, &["tasks"]).as_array().expect("a list").clone();
+        !tasks.is_empty()
+    });
+    tasks
 }
 
 fn wait_until_done(node: &Node, at_least: u64) {
-    let begun = Instant::now();
     let done = || tasks(node).iter().filter_map(|task| task["done"].as_u64()).sum::<u64>();
-    while done() < at_least {
-        assert!(begun.elapsed() < PATIENCE, "{}: not even {at_least} partitions have moved", node.name);
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    node.wait_until(&format!("has moved {at_least} partitions"), || done() >= at_least);
 }
 
 #[test]
 fn a_join_and_a_leave_that_are_cancelled_in_the_middle_leave_everything_as_it_was() {
-    let _alone = alone();
+    let _turn = one_at_a_time();
     let mut cluster = Cluster::start_with(3, &[SLOWLY]);
     let mut written = preload(&cluster, MOVED_SLOWLY);
     let load = Load::begin(&cluster, MOVED_SLOWLY);
@@ -504,7 +513,9 @@ fn a_join_and_a_leave_that_are_cancelled_in_the_middle_leave_everything_as_it_wa
     assert!(shown[0]["waiting"].is_u64(), "its owner is asked: {shown}");
     ask(&cluster.nodes[1], &["task", "cancel", &id]);
     // The new node leaves with its connections, and its process ends.
-    load.while_failing(WITH_ITS_CONNECTION, || assert_eq!(cluster.nodes[fourth].wait_until_ended(), Some(0)));
+    load.while_failing(WITH_ITS_CONNECTION, &mut cluster, |cluster| {
+        assert_eq!(cluster.nodes[fourth].wait_until_ended(), Some(0))
+    });
     wait_until_at_rest(&cluster);
     assert_balanced(&cluster.nodes[0], &["n0", "n1", "n2"]);
     let (exit, said) = refusal(&cluster.nodes[0], &["task", "cancel", &id]);

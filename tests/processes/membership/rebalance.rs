@@ -5,21 +5,23 @@ use std::collections::BTreeMap;
 use std::process::Output;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::thread::{JoinHandle, sleep};
-use std::time::{Duration, Instant};
+use std::thread::JoinHandle;
+use std::time::Duration;
 
-use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, get, place, put, values};
+use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, get, holds_within_polling, place, put, values};
 use serde_json::Value;
 use slipring::client::{Router, RouterOptions};
 
-/// Each has a key of its own in every hot partition.
+/// Each client has its own key in every hot partition.
 const CLIENTS: usize = 3;
 /// Partitions of one node that take nearly all requests.
 const HOT_PARTITIONS: usize = 8;
-/// One request of so many goes to a key of anywhere.
+/// Every twelfth request goes to a key in any partition.
 const COLD_EACH: usize = 12;
-/// Balancing waits for what is measured to settle, and may need a second step.
+/// Balancing waits for the measured load to settle, and may need a second step.
 const BALANCED_WITHIN: Duration = PATIENCE.saturating_mul(5);
+/// Each check starts several admin programs, which would slow the clients down.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn start(placement: &str) -> Cluster {
     let settings = [
@@ -40,12 +42,9 @@ fn said(output: &Output) -> String {
 }
 
 fn wait(what: &str, load: &Load, node: &Node, mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while load.goes_on() && !holds() {
-        let told = String::from_utf8_lossy(&admin(node, &["top", "nodes"]).stdout).into_owned();
-        assert!(begun.elapsed() < BALANCED_WITHIN, "it never came true that {what}:\n{told}");
-        sleep(Duration::from_millis(500));
-    }
+    let is_over = holds_within_polling(BALANCED_WITHIN, POLL_INTERVAL, || !load.goes_on() || holds());
+    let top = || String::from_utf8_lossy(&admin(node, &["top", "nodes"]).stdout).into_owned();
+    assert!(is_over, "it never came true that {what}:\n{}", top());
 }
 
 fn nothing_moves(cluster: &Cluster) -> bool {
@@ -90,7 +89,7 @@ fn hot_keys(cluster: &Cluster) -> Vec<Vec<String>> {
     })
 }
 
-/// What clients do until they are told to stop. No request may fail.
+/// Clients that write and read until they are stopped. No request may fail.
 struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
@@ -157,7 +156,7 @@ async fn work(
     acknowledged
 }
 
-/// Whatever was acknowledged is there, through every node.
+/// Asserts that every node returns every acknowledged value.
 fn assert_nothing_lost(cluster: &Cluster, written: &BTreeMap<String, String>) {
     for node in &cluster.nodes {
         block_on(async {
@@ -181,7 +180,7 @@ fn assert_fair(node: &Node) {
 }
 
 #[test]
-fn a_cluster_that_may_shares_out_the_hot_keys_of_one_node_by_itself() {
+fn automatic_placement_spreads_the_hot_keys_of_one_node() {
     let cluster = start("auto");
     let load = Load::begin(&cluster);
     let begun = |cluster: &Cluster| cluster.metric_sum("slipring_balancer_exchanges_committed_total") >= 1.0;

@@ -165,7 +165,7 @@ async fn check_nodes(cluster: &Cluster) {
         for row in rows {
             assert!(number(row, "requests_per_s") > 0.0 && number(row, "clients_per_s") > 0.0, "{told}");
             let in_balance = (number(row, "of_mean_percent") - 100.0).abs() <= 15.0;
-            // What is shown is rounded.
+            // The figures are rounded.
             let is_clear = ((number(row, "of_mean_percent") - 100.0).abs() - 15.0).abs() > 0.1;
             assert!(!is_clear || row["load"]["in_balance"] == in_balance, "{told}");
         }

@@ -1,13 +1,12 @@
 //! Log lines are readable. A log that is closed, full or not read costs only its own lines.
 
-use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{ChildStderr, Command, Stdio};
 
 use rustix::process::Signal;
 
-use crate::cluster::{Cluster, ask};
+use crate::cluster::{Cluster, ask, wait_until};
 use crate::dynamodb::create_table;
 use crate::http_client;
 
@@ -86,10 +85,11 @@ fn a_log_that_is_not_read_delays_nothing_and_is_complete_later() {
     assert!(lines.last().is_some_and(|last| last.contains("stopped")), "{:?}", lines.last());
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_under_the_log_ends_nothing() {
     let mut cluster = Cluster::prepare(1, &[]);
-    let full = File::options().write(true).open("/dev/full").expect("a device that is always full");
+    let full = std::fs::File::options().write(true).open("/dev/full").expect("a device that is always full");
     let process = cluster.nodes[0].command().stderr(full).spawn().expect("slipring-node starts");
     cluster.nodes[0].adopt(process);
     cluster.nodes[0].wait_until_ready();
@@ -113,10 +113,12 @@ fn a_reader_that_has_seen_enough_ends_a_program_quietly() {
         (env!("CARGO_BIN_EXE_slipring-admin"), "--help", 1),
     ];
     for (program, argument, code) in programs {
-        // The reader is gone before the first byte.
-        let script = "{ sleep 0.2; \"$0\" \"$1\"; echo \"exit code $?\" >&2; } | true";
-        let output = Command::new("sh").args(["-c", script, program, argument]).output().expect("a shell");
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(said, format!("exit code {code}\n"), "{program} {argument}");
+        let (reader, mut writer) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        // A program that another test is starting may hold a copy of the reader for a moment.
+        wait_until("the pipe has no reader", || writer.write(b"\n").is_err());
+        let output = Command::new(program).arg(argument).stdout(writer).output().expect("the program starts");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), &*errors), (Some(code), ""), "{program} {argument}");
     }
 }

@@ -4,7 +4,7 @@
 use crate::cluster::{Cluster, ask};
 use crate::http_client::{self, Connection};
 
-/// As many open files as systems lent a process thirty years ago.
+/// Starts the node with a very low limit on open files.
 const FEW: &str = "ulimit -n 320; exec \"$0\"";
 
 #[test]
@@ -18,7 +18,7 @@ fn idle_clients_do_not_end_a_node_that_may_open_few_files() {
     let mut working = Connection::open(&node.http).expect("the first client");
     let (mut idle, mut refused) = (Vec::new(), 0);
     for _ in 0..400 {
-        // Far too many are not even told.
+        // Far beyond the limit, the node does not even accept a connection.
         let Ok(mut client) = Connection::open(&node.http) else { continue };
         match client.ask("GET /kv/kv/nothing", "", "") {
             Ok(answer) if answer.status == 404 => idle.push(client),
@@ -30,7 +30,7 @@ fn idle_clients_do_not_end_a_node_that_may_open_few_files() {
         }
     }
     assert!(idle.len() >= 50 && refused >= 200, "{} were let in, {refused} refused", idle.len());
-    // What is stored takes files, too.
+    // The storage engine needs open files, too.
     let value = "x".repeat(60_000);
     for number in 0..300 {
         let put = working.ask(&format!("PUT /kv/kv/k{number}"), "", &format!("{{\"v\": \"{number}{value}\"}}"));

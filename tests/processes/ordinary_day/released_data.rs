@@ -8,21 +8,16 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Tells the inner process from the outer one.
-const INSIDE: &str = "SLIPRING_TEST_INSIDE_NETWORK";
+use crate::cluster::{PATIENCE, holds_within};
+use crate::machine;
 
-/// The exit code of what succeeded in part.
+/// The exit code of a command that succeeded in part.
 const PARTIAL: i32 = 10;
-
-/// Long enough for a slow machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_released_data_directory_opens_whole() {
@@ -64,12 +59,13 @@ fn released_indexes_backups_and_archives_still_work() {
     });
 }
 
-/// Runs the test with this name again in a network of its own, and there tells the story.
+/// Runs the named test again in a network namespace, where it calls `story`. On a machine without
+/// namespaces `story` runs here, and needs the default ports to be free.
 fn in_own_network(name: &str, story: fn()) {
-    static USUAL_PORTS: Mutex<()> = Mutex::new(());
-    if std::env::var_os(INSIDE).is_some() {
+    if machine::is_inside_namespace() {
         return story();
     }
+    let _share = machine::share();
     let in_network = |command: &str| {
         let mut unshare = Command::new("unshare");
         unshare.args(["--user", "--map-root-user", "--net", "sh", "-c", &format!("ip link set lo up && {command}")]);
@@ -77,18 +73,18 @@ fn in_own_network(name: &str, story: fn()) {
     };
     if !in_network("true").output().is_ok_and(|output| output.status.success()) {
         println!("no network of one's own here: the playground's usual ports are used");
-        let _ports = USUAL_PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+        let _ports = machine::lock("default-ports");
         return story();
     }
     let program = std::env::current_exe().expect("this program");
     let mut test =
         in_network(&format!("exec '{}' ordinary_day::released_data::{name} --exact --nocapture", program.display()));
-    let ended = test.env(INSIDE, "1").output().expect("the test starts again");
+    let ended = test.env(machine::INSIDE_NAMESPACE, "1").output().expect("the test starts again");
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success() && said.contains("1 passed"), "{said}\n{}", String::from_utf8_lossy(&ended.stderr));
 }
 
-/// Ends its nodes with it.
+/// A running playground. Dropping it stops its nodes.
 struct Playground(Child);
 
 impl Drop for Playground {
@@ -142,8 +138,8 @@ impl Release {
         playground
     }
 
-    /// What a command prints, or its complaint. Some succeed in part: an export says so of items
-    /// with siblings.
+    /// The output of an admin command, or its error. Partial success counts as success, because an
+    /// export reports it for items with siblings.
     fn admin(&self, arguments: &[&str]) -> Result<Value, String> {
         let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
         command.envs(self.environment.clone()).args(["--connect", "127.0.0.1:7400", "--json"]).args(arguments);
@@ -159,15 +155,8 @@ impl Release {
     }
 
     fn wait_for(&self, arguments: &[&str], holds: impl Fn(&Value) -> bool) {
-        let begun = Instant::now();
-        loop {
-            let answer = self.admin(arguments);
-            if answer.as_ref().is_ok_and(&holds) {
-                return;
-            }
-            assert!(begun.elapsed() < PATIENCE, "{arguments:?}: {answer:?}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        let is_reached = holds_within(PATIENCE, || self.admin(arguments).is_ok_and(|answer| holds(&answer)));
+        assert!(is_reached, "{arguments:?}: {:?}", self.admin(arguments));
     }
 
     fn assert_whole(&self) {

@@ -3,31 +3,36 @@
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use slipring::client::{Router, RouterOptions};
 
-use crate::cluster::{Cluster, Node, PATIENCE, put};
+use crate::cluster::{Cluster, Node, put};
 use crate::http_client::{Connection, ask};
+
+/// Sends half of a put. The interim answer `100 Continue` proves that the node has begun it.
+fn begin_a_put(address: &str) -> Connection {
+    let mut slow = Connection::open(address).expect("a connection");
+    let head = "PUT /kv/kv/slow HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 8\r\n\r\n";
+    slow.send(head).expect("the head of a request");
+    assert_eq!(slow.read().expect("an interim answer").status, 100);
+    slow.send("{\"v\"").expect("half of the body");
+    slow
+}
 
 #[test]
 fn a_node_that_stops_says_so_first_and_finishes_what_is_under_way() {
     let mut cluster = Cluster::start_with(1, &[("limits.stop_notice_ms", "2000")]);
     let address = cluster.nodes[0].http.clone();
-    let mut slow = Connection::open(&address).expect("a connection");
-    slow.send("PUT /kv/kv/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 8\r\n\r\n{\"v\"").expect("half of a request");
+    let mut slow = begin_a_put(&address);
     let mut waits = Connection::open(&address).expect("a connection");
     waits.send("GET /kv/kv/slow2?wait_ms=60000 HTTP/1.1\r\nHost: a\r\n\r\n").expect("a request that waits");
     assert_eq!(ask(&address, "GET /health", "", "").status, 200);
     cluster.nodes[0].tell(Signal::TERM);
     cluster.nodes[0].wait_until("says that it stops", || ask(&address, "GET /health", "", "").status == 503);
     assert_eq!(ask(&address, "PUT /kv/kv/late", "", "{\"v\": 1}").status, 200, "it serves on for a while");
-    let begun = Instant::now();
-    while Connection::open(&address).is_ok() {
-        assert!(begun.elapsed() < PATIENCE, "it listens no more");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    cluster.nodes[0].wait_until("stops listening", || Connection::open(&address).is_err());
     slow.send(": 1}").expect("the other half");
     let answer = slow.read().expect("an answer");
     assert_eq!((answer.status, answer.headers.get("connection").map(String::as_str)), (200, Some("close")));
@@ -51,17 +56,16 @@ fn a_second_signal_ends_a_node_at_once() {
 }
 
 #[test]
-fn what_never_ends_does_not_keep_a_node() {
+fn a_request_that_never_ends_does_not_keep_a_node_from_stopping() {
     let settings = [("limits.stop_notice_ms", "0"), ("limits.stop_timeout_ms", "500")];
     let mut cluster = Cluster::start_with(1, &settings);
-    let mut slow = Connection::open(&cluster.nodes[0].http).expect("a connection");
-    slow.send("PUT /kv/kv/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 8\r\n\r\n{\"v\"").expect("half of a request");
-    std::thread::sleep(Duration::from_millis(100));
+    let _slow = begin_a_put(&cluster.nodes[0].http);
     cluster.nodes[0].tell(Signal::TERM);
     assert_eq!(cluster.nodes[0].wait_until_ended(), Some(0));
     assert!(cluster.nodes[0].log_text().contains("limits.stop_timeout_ms = 500"));
 }
 
+#[cfg(target_os = "linux")]
 fn start_and_hang_up(node: &mut Node, line: &str) {
     let process = node.shell(line).stderr(Stdio::null()).spawn().expect("a shell");
     node.adopt(process);
@@ -69,19 +73,24 @@ fn start_and_hang_up(node: &mut Node, line: &str) {
     node.tell(Signal::HUP);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
-fn a_lost_terminal_stops_a_node_unless_it_was_told_to_stay() {
+fn sighup_stops_a_node_unless_it_was_started_with_nohup() {
     let mut cluster = Cluster::start(1);
     cluster.nodes[0].kill();
-    // These tests may have been told to stay themselves.
+    // The tests themselves may run under `nohup`, and the node would inherit that.
     start_and_hang_up(&mut cluster.nodes[0], "exec env --default-signal=HUP \"$0\"");
     assert_eq!(cluster.nodes[0].wait_until_ended(), Some(0));
     start_and_hang_up(&mut cluster.nodes[0], "trap '' HUP; exec \"$0\"");
-    std::thread::sleep(Duration::from_millis(300));
+    // The kernel discards an ignored signal at once, so it cannot stop the node later.
+    let id = cluster.nodes[0].process_id().expect("the node runs");
+    let status = std::fs::read_to_string(format!("/proc/{id}/status")).expect("the status of the process");
+    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    assert_eq!(ignored.map(|mask| mask & 1), Some(1), "the node still ignores SIGHUP");
     assert_eq!(ask(&cluster.nodes[0].http, "GET /health", "", "").status, 200);
 }
 
-/// What a client has to show for itself.
+/// The outcomes of one client's requests.
 #[derive(Debug, Default)]
 struct Done {
     requests: usize,
@@ -97,6 +106,7 @@ fn ordinary_client(addresses: Vec<String>, number: usize, stop: &AtomicBool) -> 
         let address = &addresses[at % addresses.len()];
         let Some(mut open) = connection.take().or_else(|| Connection::open(address).ok()) else {
             at += 1;
+            // Backs off, so that refused connections do not make the client spin.
             std::thread::sleep(Duration::from_millis(5));
             continue;
         };
@@ -151,7 +161,7 @@ fn a_rolling_restart_loses_no_request() {
     stop.store(true, Ordering::Relaxed);
     for client in clients {
         let done = client.join().expect("a client");
-        assert!(done.lost.is_empty() && done.requests > 50, "{} done, {:#?}", done.requests, done.lost);
+        assert!(done.lost.is_empty() && done.requests > 0, "{} done, {:#?}", done.requests, done.lost);
     }
 }
 

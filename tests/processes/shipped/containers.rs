@@ -1,20 +1,18 @@
 //! `compose.yaml` starts three containers that serve, go on without one of them, and keep their
-//! data. Where there is no Docker, nothing is tested.
+//! data.
 //!
 //! The image is made of the programs that the tests run, and of the libraries that they need: it
 //! takes no network.
 
-use std::fs;
-use std::path::Path;
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::cluster::Cluster;
+use crate::cluster::holds_within;
 
 /// Containers start more slowly than processes.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// The plugin, or the program that was there before it; `None`: there is neither, or no engine.
+/// The command that runs Compose. Returns `None` if Compose or the Docker engine is missing.
 fn compose() -> Option<Vec<&'static str>> {
     let works =
         |words: &[&str]| Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
@@ -51,11 +49,8 @@ impl Composed {
 
     /// Until a node serves and finds two replicas.
     fn wait_for(&self, at: usize, what: &str) {
-        let begun = Instant::now();
-        while !self.curl(at, &[]).contains(what) {
-            assert!(begun.elapsed() < PATIENCE, "{:?}", self.run(&["logs", "--tail", "20"]));
-            std::thread::sleep(Duration::from_millis(200));
-        }
+        let is_served = holds_within(PATIENCE, || self.curl(at, &[]).contains(what));
+        assert!(is_served, "{:?}", self.run(&["logs", "--tail", "20"]));
     }
 }
 
@@ -82,25 +77,27 @@ fn make_image(name: &str) {
     assert!(made.status.success(), "{made:?}");
 }
 
-#[test]
-fn three_containers_serve_go_on_without_one_and_keep_their_data() {
-    let Some(words) = compose() else {
-        println!("there is no Docker engine with Compose here: nothing was tested");
-        return;
-    };
-    assert!(fs::exists(Path::new(env!("CARGO_MANIFEST_DIR")).join("compose.yaml")).unwrap_or(false));
-    let name = format!("slipring-test-{}", std::process::id());
-    make_image(&name);
-    // The leases last as long as the value.
-    let mut ports = Cluster::prepare(1, &[]);
-    let port = |address: String| address.rsplit(':').next().unwrap_or_default().to_owned();
-    let composed = Composed { words, name, ports: ports.lease_addresses(3).into_iter().map(port).collect() };
-    composed.run(&["up", "--detach", "--no-build"]);
-    composed.wait_for(2, "no_such_item");
-    assert!(composed.curl(0, &["-X", "PUT", "-d", "{\"n\": 1}"]).contains("\"siblings\":1"));
-    composed.run(&["kill", "a"]);
-    composed.wait_for(1, "\"n\":1");
-    composed.run(&["down"]);
-    composed.run(&["up", "--detach", "--no-build"]);
-    composed.wait_for(0, "\"n\":1");
+mod needs_docker {
+    use super::{Composed, compose, make_image};
+    use crate::cluster::Cluster;
+
+    #[test]
+    #[ignore = "needs Docker with Compose, and curl"]
+    fn three_containers_serve_go_on_without_one_and_keep_their_data() {
+        let words = compose().expect("a Docker engine with Compose");
+        let name = format!("slipring-test-{}", std::process::id());
+        make_image(&name);
+        // The leases last as long as the value.
+        let mut ports = Cluster::prepare(1, &[]);
+        let port = |address: String| address.rsplit(':').next().unwrap_or_default().to_owned();
+        let composed = Composed { words, name, ports: ports.lease_addresses(3).into_iter().map(port).collect() };
+        composed.run(&["up", "--detach", "--no-build"]);
+        composed.wait_for(2, "no_such_item");
+        assert!(composed.curl(0, &["-X", "PUT", "-d", "{\"n\": 1}"]).contains("\"siblings\":1"));
+        composed.run(&["kill", "a"]);
+        composed.wait_for(1, "\"n\":1");
+        composed.run(&["down"]);
+        composed.run(&["up", "--detach", "--no-build"]);
+        composed.wait_for(0, "\"n\":1");
+    }
 }

@@ -216,19 +216,20 @@ fn write_buffers_stay_bounded_under_load() {
     }
 }
 
-/// A real small device, or `None` where mounting one is not allowed.
+/// A real small device: a tmpfs, which is unmounted when the value is dropped.
 pub(crate) struct SmallDevice(pub(crate) tempfile::TempDir);
 
 impl SmallDevice {
-    pub(crate) fn new(mib: u32) -> Option<Self> {
+    pub(crate) fn new(mib: u32) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let size = format!("size={mib}m");
         let mounted = std::process::Command::new("mount")
             .args(["-t", "tmpfs", "-o", &size, "tmpfs"])
             .arg(folder.path())
             .output()
-            .is_ok_and(|output| output.status.success());
-        mounted.then_some(Self(folder))
+            .unwrap();
+        assert!(mounted.status.success(), "cannot mount a tmpfs: {}", String::from_utf8_lossy(&mounted.stderr));
+        Self(folder)
     }
 }
 
@@ -259,66 +260,12 @@ fn assert_latest(engine: &FjallStorage, puts: u32, keys: u32) {
     }
 }
 
-/// The engine must never meet ENOSPC itself, which would poison it until it is opened again.
-#[test]
-fn a_device_that_fills_up_refuses_writes_serves_reads_and_recovers_by_itself() {
-    let Some(device) = SmallDevice::new(160) else {
-        eprintln!("mounting a tmpfs is not allowed here: covered with a played device only");
-        return;
-    };
-    let engine = open(&device.0.path().join("engine"));
-    let ballast = device.0.path().join("ballast");
-    std::fs::write(&ballast, vec![1; 40 << 20]).unwrap();
-    let keys = 1 << 30;
-    let (puts, error) = fill(&engine, keys);
-    assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
-    assert!(puts > 5_000, "{puts} puts of 4 KiB on 120 MiB");
-    assert_latest(&engine, puts, keys);
-
-    std::fs::remove_file(&ballast).unwrap();
-    std::thread::sleep(std::time::Duration::from_millis(60));
-    engine.commit(&batch_of(0..10, 4096), Persist::Sync).unwrap();
-    drop(engine);
-    assert_latest(&open(&device.0.path().join("engine")), puts, keys);
-}
-
-/// There is no garbage here: only the journal can give room back.
-#[test]
-fn a_journal_that_is_nearly_full_gives_its_room_back_on_a_full_device() {
-    let Some(device) = SmallDevice::new(240) else {
-        eprintln!("mounting a tmpfs is not allowed here");
-        return;
-    };
-    let engine = open(&device.0.path().join("engine"));
-    let put = |number: u32| {
-        let mut batch = Batch::default();
-        batch.put(Space::Records, number.to_be_bytes().to_vec(), random_value(number.into(), 4096));
-        engine.commit(&batch, Persist::Buffer)
-    };
-    (0..14_500).for_each(|number| put(number).unwrap());
-    engine.keyspace(Space::Records).rotate_memtable_and_wait().unwrap();
-    let free = (240 << 20) - allocated_bytes(device.0.path());
-    std::fs::write(device.0.path().join("ballast"), vec![1; free as usize - (20 << 20)]).unwrap();
-    std::thread::sleep(Duration::from_millis(60));
-    assert!(matches!(put(14_500), Err(CommitError::DiskFull { .. })));
-    let refused = Instant::now();
-    while put(14_500).is_err() {
-        assert!(refused.elapsed().as_secs() < 20, "{:?}", engine.usage());
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    drop(engine);
-    assert_latest(&open(&device.0.path().join("engine")), 14_501, 1 << 30);
-}
-
 /// Puts `puts` values in turn, each under the key that `key_of` names, as often as it takes until
 /// the small device has room for it.
 fn overwrite_on_a_nearly_full_device(puts: u32, reserve_mib: u32, key_of: impl Fn(u32) -> u32) {
     // Journals take up to 64 MiB and what is live 20: it fills up however fast garbage is
     // collected.
-    let Some(device) = SmallDevice::new(97 + reserve_mib) else {
-        eprintln!("mounting a tmpfs is not allowed here");
-        return;
-    };
+    let device = SmallDevice::new(97 + reserve_mib);
     let reserve_bytes = Some(u64::from(reserve_mib) << 20);
     let options = EngineOptions { write_buffer_bytes: 4 << 20, reserve_bytes, ..EngineOptions::default() };
     let engine = FjallStorage::open(&device.0.path().join("engine"), options).unwrap();
@@ -347,23 +294,6 @@ fn overwrite_on_a_nearly_full_device(puts: u32, reserve_mib: u32, key_of: impl F
         let value = engine.get(Space::Records, &key.to_be_bytes()).unwrap();
         assert_eq!(value.unwrap(), random_value(put.into(), 4096));
     }
-}
-
-/// Flushes, journals, compaction and the collection of overwritten values work in the reserve. A
-/// stream of overwrites much larger than the device must neither break the engine nor get stuck on
-/// garbage.
-#[test]
-fn overwriting_on_a_nearly_full_device_never_breaks_the_engine() {
-    overwrite_on_a_nearly_full_device(40_000, 11, |put| put % 5_000);
-}
-
-/// Harder than in turn: every file of values keeps some that are still in use. So a collection
-/// may have to move all 20 MiB at once, and the reserve has to hold them.
-#[test]
-fn overwriting_at_random_on_a_nearly_full_device_never_breaks_the_engine() {
-    let random = |put: u32| random_value(put.into(), 1)[0];
-    let key_of = |put: u32| u32::from(random(put)) << 8 | u32::from(random(put + (1 << 24)));
-    overwrite_on_a_nearly_full_device(40_000, 32, |put| key_of(put) % 5_000);
 }
 
 /// Allocated bytes of all files below `folder`, some of which may vanish meanwhile.
@@ -430,4 +360,80 @@ fn an_engine_that_is_dropped_while_it_collects_garbage_can_be_opened_again() {
     let folder = tempfile::tempdir().unwrap();
     drop(full_of_garbage(folder.path()));
     assert_latest(&open(folder.path()), 4 * GARBAGE_KEYS, GARBAGE_KEYS);
+}
+
+mod needs_mounts {
+    use std::time::{Duration, Instant};
+
+    use super::{
+        SmallDevice, allocated_bytes, assert_latest, batch_of, fill, open, overwrite_on_a_nearly_full_device,
+        random_value,
+    };
+    use crate::storage::{Batch, CommitError, Persist, Space, Storage};
+
+    /// The engine must never meet ENOSPC itself, which would poison it until it is opened again.
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn a_device_that_fills_up_refuses_writes_serves_reads_and_recovers_by_itself() {
+        let device = SmallDevice::new(160);
+        let engine = open(&device.0.path().join("engine"));
+        let ballast = device.0.path().join("ballast");
+        std::fs::write(&ballast, vec![1; 40 << 20]).unwrap();
+        let keys = 1 << 30;
+        let (puts, error) = fill(&engine, keys);
+        assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
+        assert!(puts > 5_000, "{puts} puts of 4 KiB on 120 MiB");
+        assert_latest(&engine, puts, keys);
+
+        std::fs::remove_file(&ballast).unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(60));
+        engine.commit(&batch_of(0..10, 4096), Persist::Sync).unwrap();
+        drop(engine);
+        assert_latest(&open(&device.0.path().join("engine")), puts, keys);
+    }
+
+    /// There is no garbage here: only the journal can give room back.
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn a_journal_that_is_nearly_full_gives_its_room_back_on_a_full_device() {
+        let device = SmallDevice::new(240);
+        let engine = open(&device.0.path().join("engine"));
+        let put = |number: u32| {
+            let mut batch = Batch::default();
+            batch.put(Space::Records, number.to_be_bytes().to_vec(), random_value(number.into(), 4096));
+            engine.commit(&batch, Persist::Buffer)
+        };
+        (0..14_500).for_each(|number| put(number).unwrap());
+        engine.keyspace(Space::Records).rotate_memtable_and_wait().unwrap();
+        let free = (240 << 20) - allocated_bytes(device.0.path());
+        std::fs::write(device.0.path().join("ballast"), vec![1; free as usize - (20 << 20)]).unwrap();
+        std::thread::sleep(Duration::from_millis(60));
+        assert!(matches!(put(14_500), Err(CommitError::DiskFull { .. })));
+        let refused = Instant::now();
+        while put(14_500).is_err() {
+            assert!(refused.elapsed().as_secs() < 20, "{:?}", engine.usage());
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        drop(engine);
+        assert_latest(&open(&device.0.path().join("engine")), 14_501, 1 << 30);
+    }
+
+    /// Flushes, journals, compaction and the collection of overwritten values work in the reserve.
+    /// A stream of overwrites much larger than the device must neither break the engine nor get
+    /// stuck on garbage.
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn overwriting_on_a_nearly_full_device_never_breaks_the_engine() {
+        overwrite_on_a_nearly_full_device(40_000, 11, |put| put % 5_000);
+    }
+
+    /// Harder than in turn: every file of values keeps some that are still in use. So a collection
+    /// may have to move all 20 MiB at once, and the reserve has to hold them.
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn overwriting_at_random_on_a_nearly_full_device_never_breaks_the_engine() {
+        let random = |put: u32| random_value(put.into(), 1)[0];
+        let key_of = |put: u32| u32::from(random(put)) << 8 | u32::from(random(put + (1 << 24)));
+        overwrite_on_a_nearly_full_device(40_000, 32, |put| key_of(put) % 5_000);
+    }
 }

@@ -13,8 +13,7 @@ use fjall::{AbstractTree, Database, KeyspaceCreateOptions, KvSeparationOptions};
 use super::{SmallDevice, batch_of, files_of, flush, open, random_value};
 use crate::storage::fjall::journal_tail::journal_bytes;
 use crate::storage::{
-    Batch, CommitError, EngineOpenError, EngineOptions, FjallStorage, Persist, ScanRange, Space, SpaceReading, Storage,
-    frame,
+    Batch, EngineOpenError, EngineOptions, FjallStorage, Persist, ScanRange, Space, SpaceReading, Storage, frame,
 };
 
 const MIB: u64 = 1 << 20;
@@ -148,79 +147,6 @@ fn open_deceived(path: &Path, deceived: &Arc<AtomicBool>) -> FjallStorage {
     FjallStorage::open_with_probe(path, options, Box::new(probe)).unwrap()
 }
 
-#[test]
-fn a_device_that_others_fill_and_free_again_harms_nothing_for_good() {
-    let Some(device) = SmallDevice::new(96) else {
-        eprintln!("mounting a tmpfs is not allowed here");
-        return;
-    };
-    let deceived = Arc::new(AtomicBool::new(false));
-    let path = device.0.path().join("engine");
-    let engine = open_deceived(&path, &deceived);
-    engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
-    deceived.store(true, Ordering::Relaxed);
-    std::thread::sleep(Duration::from_millis(60));
-    let filler = fill_up(&device);
-
-    // The journal, or a flush, meets the full device.
-    let mut refused = 0;
-    for round in 0..20 {
-        match engine.commit(&batch_of(10_000 + round * 100..10_100 + round * 100, 4000), Persist::Sync) {
-            Ok(()) => {}
-            Err(error) => {
-                assert!(!error.must_stop(), "{error}");
-                refused = 10_000 + round * 100;
-                break;
-            }
-        }
-    }
-    assert!(refused > 0, "the device was never full: it proves nothing");
-    deceived.store(false, Ordering::Relaxed);
-    std::thread::sleep(Duration::from_millis(60));
-    let error = engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap_err();
-    assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
-    engine.sync().unwrap();
-    assert_eq!(engine.get(Space::Records, &999_u32.to_be_bytes()).unwrap().unwrap(), random_value(999, 1000));
-
-    std::fs::remove_file(filler).unwrap();
-    std::thread::sleep(Duration::from_millis(60));
-    engine.commit(&batch_of(2000..2100, 1000), Persist::Sync).unwrap();
-    assert!(engine.usage().reopenings > 0);
-    let check = |engine: &FjallStorage| {
-        for key in (0..1000).chain(2000..2100).chain(10_000..refused) {
-            assert!(engine.get(Space::Records, &key.to_be_bytes()).unwrap().is_some(), "{key}");
-        }
-        assert_eq!(engine.get(Space::Records, &refused.to_be_bytes()).unwrap(), None, "it was refused");
-    };
-    check(&engine);
-    drop(engine);
-    check(&open(&path));
-}
-
-#[test]
-fn an_engine_opens_and_reads_on_a_full_device() {
-    let Some(device) = SmallDevice::new(96) else {
-        eprintln!("mounting a tmpfs is not allowed here");
-        return;
-    };
-    let path = device.0.path().join("data");
-    let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
-    let (id, generation) = (directory.directory_id(), directory.generation());
-    let engine = open(&directory.engine_path());
-    engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
-    drop((engine, directory));
-    let filler = fill_up(&device);
-    let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
-    assert_eq!(directory.directory_id(), id);
-    assert!(directory.generation() > generation);
-    let engine = open(&directory.engine_path());
-    assert_eq!(engine.get(Space::Records, &7_u32.to_be_bytes()).unwrap().unwrap(), random_value(7, 1000));
-    assert!(matches!(engine.commit(&batch_of(0..1, 10), Persist::Sync), Err(CommitError::DiskFull { .. })));
-    std::fs::remove_file(filler).unwrap();
-    std::thread::sleep(Duration::from_millis(60));
-    engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap();
-}
-
 /// fjall creates `lock`, `keyspaces/`, `0.jnl` and `version` in this order.
 #[test]
 fn an_engine_whose_creation_was_interrupted_is_created_anew() {
@@ -305,4 +231,82 @@ fn journals_hold_values_as_they_are() {
     engine.commit(&batch, Persist::Sync).unwrap();
     let journal = std::fs::read(folder.path().join("0.jnl")).unwrap();
     assert!(journal.windows(20_000).any(|window| window.iter().all(|byte| *byte == b'x')));
+}
+
+mod needs_mounts {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::time::Duration;
+
+    use super::{SmallDevice, batch_of, fill_up, open, open_deceived, random_value};
+    use crate::storage::{CommitError, FjallStorage, Persist, Space, Storage};
+
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn a_device_that_others_fill_and_free_again_harms_nothing_for_good() {
+        let device = SmallDevice::new(96);
+        let deceived = Arc::new(AtomicBool::new(false));
+        let path = device.0.path().join("engine");
+        let engine = open_deceived(&path, &deceived);
+        engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
+        deceived.store(true, Ordering::Relaxed);
+        std::thread::sleep(Duration::from_millis(60));
+        let filler = fill_up(&device);
+
+        // The journal, or a flush, meets the full device.
+        let mut refused = 0;
+        for round in 0..20 {
+            match engine.commit(&batch_of(10_000 + round * 100..10_100 + round * 100, 4000), Persist::Sync) {
+                Ok(()) => {}
+                Err(error) => {
+                    assert!(!error.must_stop(), "{error}");
+                    refused = 10_000 + round * 100;
+                    break;
+                }
+            }
+        }
+        assert!(refused > 0, "the device was never full: it proves nothing");
+        deceived.store(false, Ordering::Relaxed);
+        std::thread::sleep(Duration::from_millis(60));
+        let error = engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap_err();
+        assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
+        engine.sync().unwrap();
+        assert_eq!(engine.get(Space::Records, &999_u32.to_be_bytes()).unwrap().unwrap(), random_value(999, 1000));
+
+        std::fs::remove_file(filler).unwrap();
+        std::thread::sleep(Duration::from_millis(60));
+        engine.commit(&batch_of(2000..2100, 1000), Persist::Sync).unwrap();
+        assert!(engine.usage().reopenings > 0);
+        let check = |engine: &FjallStorage| {
+            for key in (0..1000).chain(2000..2100).chain(10_000..refused) {
+                assert!(engine.get(Space::Records, &key.to_be_bytes()).unwrap().is_some(), "{key}");
+            }
+            assert_eq!(engine.get(Space::Records, &refused.to_be_bytes()).unwrap(), None, "it was refused");
+        };
+        check(&engine);
+        drop(engine);
+        check(&open(&path));
+    }
+
+    #[test]
+    #[ignore = "needs the right to mount a tmpfs"]
+    fn an_engine_opens_and_reads_on_a_full_device() {
+        let device = SmallDevice::new(96);
+        let path = device.0.path().join("data");
+        let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
+        let (id, generation) = (directory.directory_id(), directory.generation());
+        let engine = open(&directory.engine_path());
+        engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
+        drop((engine, directory));
+        let filler = fill_up(&device);
+        let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
+        assert_eq!(directory.directory_id(), id);
+        assert!(directory.generation() > generation);
+        let engine = open(&directory.engine_path());
+        assert_eq!(engine.get(Space::Records, &7_u32.to_be_bytes()).unwrap().unwrap(), random_value(7, 1000));
+        assert!(matches!(engine.commit(&batch_of(0..1, 10), Persist::Sync), Err(CommitError::DiskFull { .. })));
+        std::fs::remove_file(filler).unwrap();
+        std::thread::sleep(Duration::from_millis(60));
+        engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap();
+    }
 }

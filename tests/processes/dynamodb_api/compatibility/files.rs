@@ -12,7 +12,7 @@ use super::server::{Bed, Call};
 
 const FOLDER: &str = "tests/compatibility";
 
-/// What botocore says.
+/// botocore's service model.
 #[derive(Deserialize)]
 pub struct Model {
     pub botocore: String,
@@ -84,7 +84,7 @@ pub fn notes() -> BTreeMap<String, String> {
     parsed("notes.json")
 }
 
-/// What is there before a request, with its name.
+/// The setup for a request, with its name.
 pub fn bed(name: &str) -> (String, Bed) {
     let mut beds: BTreeMap<String, Bed> = parsed("beds.json");
     (name.to_owned(), beds.remove(name).unwrap_or_else(|| panic!("beds.json has no {name}")))
@@ -123,7 +123,7 @@ impl Errors {
         own.or_else(|| self.never.get(error).filter(|_| !self.has_own(operation, error)))
     }
 
-    /// What is said of one operation goes before what is said of all.
+    /// An entry for one operation takes precedence over an entry for all operations.
     fn has_own(&self, operation: &str, error: &str) -> bool {
         let key = format!("{operation}.{error}");
         self.is_shown(operation, error) || self.elsewhere.contains_key(&key) || self.never.contains_key(&key)

@@ -82,7 +82,7 @@ fn test(server: &Server, operation: &str, model: &ModelOperation) -> Tested {
     Tested::Supported(verdicts)
 }
 
-/// What is ignored or refused has a word of explanation, and every explanation is of something.
+/// Every ignored or refused parameter has a note, and every note belongs to a parameter.
 fn complain_of_notes(tested: &BTreeMap<String, Tested>, notes: &BTreeMap<String, String>) {
     let (mut complaints, mut used) = (Vec::new(), BTreeSet::new());
     for (operation, tested) in tested {

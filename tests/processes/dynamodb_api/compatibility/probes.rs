@@ -40,7 +40,7 @@ pub struct Answered {
     pub answers: Vec<Answer>,
 }
 
-/// What the server makes of a parameter.
+/// How the server treats a parameter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// The answers are the same without it.

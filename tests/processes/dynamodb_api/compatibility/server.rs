@@ -1,16 +1,15 @@
 //! A cluster that is asked in bare HTTP, so that no client's own checks stand in between.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Node};
+use crate::{dynamodb, http_client};
 
 /// Fields of answers that are different each time.
 const VOLATILE: [&str; 13] = [
@@ -49,7 +48,7 @@ pub struct Bed {
     each: Vec<Call>,
 }
 
-/// What was answered, but for what is different each time.
+/// An answer without the fields that differ between runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
     pub status: u16,
@@ -59,7 +58,7 @@ pub struct Answer {
 /// An operation and its parameters.
 pub type Call = (String, Value);
 
-/// What names stand for in one run.
+/// The values of the placeholders in one run.
 struct Names {
     /// A run stays with one node, because another may show a change of a table a moment later.
     run: usize,
@@ -180,16 +179,7 @@ fn forget_volatile(value: &mut Value) {
 }
 
 fn post(address: &str, operation: &str, body: &str) -> (u16, String) {
-    let mut stream = TcpStream::connect(address).expect("the node takes connections");
-    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
-    let head = format!(
-        "POST / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.0\r\n\
-         X-Amz-Target: DynamoDB_20120810.{operation}\r\nContent-Length: {}\r\n\r\n",
-        body.len()
-    );
-    stream.write_all(&[head.as_bytes(), body.as_bytes()].concat()).expect("it is sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("it is answered");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
-    (head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status"), body.to_owned())
+    let headers = format!("Host: {address}\r\nConnection: close\r\n{}", dynamodb::headers(operation));
+    let answer = http_client::ask(address, "POST /", &headers, body);
+    (answer.status, answer.body)
 }

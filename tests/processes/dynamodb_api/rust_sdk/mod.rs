@@ -50,7 +50,7 @@ impl ResolveEndpoint for Turns {
     }
 }
 
-/// What all clients have in common. Nothing is tried again by itself: a failure is seen.
+/// The settings of all clients. Retries are off, so that a test sees every failure.
 fn settings(cluster: &Cluster) -> Builder {
     let endpoints = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
     Config::builder()

@@ -10,8 +10,9 @@ use aws_sdk_dynamodb::types::{
 };
 
 use super::{Item, create_table, definition, item, key_part, number, refusal, refused, text};
+use crate::cluster::eventually;
 
-/// So many items of each of the partition keys.
+/// The number of items under each partition key.
 const ITEMS: usize = 40;
 const CUSTOMERS: [&str; 3] = ["ada", "bob", "cleo"];
 
@@ -104,15 +105,14 @@ async fn an_index_is_added_and_read(client: &Client, table: &str) {
     let update = client.update_table().table_name(table).global_secondary_index_updates(update);
     let update = update.attribute_definitions(definition("cents", ScalarAttributeType::N));
     update.attribute_definitions(definition("id", ScalarAttributeType::S)).send().await.expect("it is added");
-    loop {
+    eventually("the index is active", async || {
         let described = client.describe_table().table_name(table).send().await.expect("an answer");
         let described = described.table().expect("a table").global_secondary_indexes()[0].clone();
-        match described.index_status() {
-            Some(IndexStatus::Active) => break,
-            status => assert_eq!(status, Some(&IndexStatus::Creating)),
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
+        let status = described.index_status();
+        assert!(matches!(status, Some(IndexStatus::Creating | IndexStatus::Active)), "{status:?}");
+        status == Some(&IndexStatus::Active)
+    })
+    .await;
     let query = client.query().table_name(table).index_name("by-cents").key_condition_expression("cents = :cents");
     let query = query.expression_attribute_values(":cents", number(70)).limit(2);
     let items: Vec<Item> = query.into_paginator().items().send().collect::<Result<_, _>>().await.expect("all pages");
