@@ -1,5 +1,5 @@
-# Three nodes that found a cluster: docker compose up. Their data are in volumes and survive `down`.
-# Where ports are taken: SLIPRING_PORT_A=9000 docker compose up, and the same for B and C.
+# `docker compose up` starts a cluster of three nodes. Their data is in volumes and survives `down`.
+# If a port is in use, set SLIPRING_PORT_A, _B or _C, as in `SLIPRING_PORT_A=9000 docker compose up`.
 
 x-node: &node
   image: ${SLIPRING_IMAGE:-slipring}
@@ -10,14 +10,14 @@ x-settings: &settings
   SLIPRING__CLUSTER__FOUNDERS: '["a:7400", "b:7400", "c:7400"]'
   SLIPRING__BRIDGE__LISTEN: 0.0.0.0:7400
   SLIPRING__HTTP__LISTEN: 0.0.0.0:8000
-  # Only these containers reach the bridge, and only this machine the ports below. Elsewhere set cluster.secret_file and
-  # http.access_keys_file instead.
+  # Only these containers can reach the cluster port, and only this machine can reach HTTP. In any other
+  # setup, use cluster.secret_file and http.access_keys_file instead.
   SLIPRING__CLUSTER__INSECURE: "true"
 
 services:
   a:
     <<: *node
-    # Once, for all three.
+    # All three nodes use this image.
     build: .
     environment: {<<: *settings, SLIPRING__NODE__NAME: a, SLIPRING__BRIDGE__ADVERTISE: a:7400}
     ports: ["127.0.0.1:${SLIPRING_PORT_A:-8000}:8000"]
@@ -33,7 +33,7 @@ services:
     ports: ["127.0.0.1:${SLIPRING_PORT_C:-8002}:8000"]
     volumes: [{type: volume, source: c, target: /data}]
 
-# Named in full above, because `a:/data` is a path of Windows.
+# The mounts above use the long syntax, because `a:/data` looks like a Windows path.
 volumes:
   a:
   b:

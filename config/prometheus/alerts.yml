@@ -1,4 +1,4 @@
-# Alerts for Prometheus. `rule_files: [alerts.yml]` takes them; each node is a target, at /metrics of its HTTP port.
+# Alerting rules for Prometheus. Load them with `rule_files: [alerts.yml]`, and scrape each node's HTTP port.
 groups:
   - name: slipring
     rules:
@@ -8,7 +8,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "slipring-admin nodes, at another node; start it, or replace it if its disk is lost (docs/members.md)"
+          action: "run slipring-admin nodes on another node; start the node, or replace it if its disk is lost (docs/members.md)"
       - alert: SlipringRequestsFail
         expr: sum by (instance) (rate(slipring_requests_total{outcome="quorum_not_reached"}[5m])) > 0
         for: 2m
@@ -22,7 +22,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full, or soon will be"
-          action: "free space or join a node (docs/members.md); writes go on by themselves once there is room"
+          action: "free space or join a node (docs/members.md); writes resume once there is enough disk space"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m
@@ -43,7 +43,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not compared all replicas for six hours"
-          action: "slipring-admin repair status says what is in the way"
+          action: "slipring-admin repair status shows the cause"
       - alert: SlipringRefillStuck
         expr: slipring_aae_partitions_unfilled > 0 and delta(slipring_aae_partitions_unfilled[1h]) == 0
         for: 1h
@@ -56,7 +56,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "partitions that should move do not"
+          summary: "a partition move has stalled"
           action: "slipring-admin tasks"
       - alert: SlipringDiskCorrupts
         expr: increase(slipring_corrupt_records_total[1h]) > 0
@@ -82,5 +82,5 @@ groups:
         expr: increase(slipring_archive_gaps_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has found times that an archive cannot restore"
-          action: "slipring-admin archive list shows the times that are left (docs/any-second.md)"
+          summary: "{{ $labels.instance }} has found a gap in an archive"
+          action: "slipring-admin archive list shows which times can be restored (docs/point-in-time-recovery.md)"
