@@ -20,8 +20,8 @@ import threading
 import time
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 BEGIN, END = "<!-- backups:begin -->", "<!-- backups:end -->"
 START_TIMEOUT_S = 60
 
@@ -30,7 +30,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.programs:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--quiet"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet"], cwd=ROOT, check=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="slipring-backup-", dir=options.dir))
     node = Node(folder, options.programs or PROGRAMS)
     try:
@@ -167,11 +167,11 @@ def render(rounds, options):
         f"Measured on {datetime.date.today()} with {os.cpu_count()} CPUs, {options.items:,} items, {options.rate:,} puts per second, medians of "
         f"{len(rounds)} round(s).",
         "",
-        "| p99 of puts | in quiet | while backups are taken | ratio | longest put |",
-        "|---|--:|--:|--:|--:|",
-        f"| | {middle('quiet_us') / 1000:.2f} ms | {middle('during_us') / 1000:.2f} ms | {ratio:.2f} | {middle('longest_us') / 1000:.0f} ms |",
+        "| put p99 without a backup | put p99 during backups | ratio | slowest put |",
+        "|--:|--:|--:|--:|",
+        f"| {middle('quiet_us') / 1000:.2f} ms | {middle('during_us') / 1000:.2f} ms | {ratio:.2f} | {middle('longest_us') / 1000:.0f} ms |",
         "",
-        f"A backup after a hundredth of the items has changed writes {share:.1%} of the bytes of the first one.",
+        f"After 1% of the items have changed, the next backup writes {share:.1%} of the bytes of the first one.",
     ])
 
 

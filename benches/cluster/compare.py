@@ -21,8 +21,8 @@ import sys
 import tempfile
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-BENCH = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist" / "slipring-bench"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BENCH = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release" / "slipring-bench"
 NODE = BENCH.with_name("slipring-node")
 OUTSTANDING = (1, 16, 64)
 BEGIN, END = "<!-- compare:begin -->", "<!-- compare:end -->"
@@ -49,7 +49,7 @@ def main():
         "value_bytes": options.value_bytes,
         "keys": options.keys,
         "rows": rows,
-        "aims": aims(rounds),
+        "ratios": median_ratios(rounds),
         "every_round": rounds,
     }
     if options.json:
@@ -79,7 +79,7 @@ def arguments():
 
 def build(options):
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--bins"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
     for program, part in (("redis-server", "redis"), ("etcd", "etcd"), ("etcdctl", "etcd")):
         if part not in options.skip and not shutil.which(program):
             sys.exit(f"{program} is not installed; install it or use --skip {part}")
@@ -296,22 +296,21 @@ def medians(rounds):
     return rows
 
 
-def aims(rounds):
+def median_ratios(rounds):
     """The median of the rounds' own ratios."""
-    of_each = [judged_ratios(rows) for rows in rounds]
-    judged = []
+    of_each = [ratios_of_round(rows) for rows in rounds]
+    found = []
     for same in zip(*of_each):
         ratios = [ratio for *_, ratio in same if ratio is not None]
-        name, bound, at_least, _ = same[0]
+        name, _ = same[0]
         if ratios:
             ratio = statistics.median(ratios)
-            met = ratio >= bound if at_least else ratio <= bound
             spread = [round(min(ratios), 3), round(max(ratios), 3)]
-            judged.append({"aim": name, "bound": bound, "at_least": at_least, "ratio": round(ratio, 3), "spread": spread, "met": met})
-    return judged
+            found.append({"name": name, "ratio": round(ratio, 3), "spread": spread})
+    return found
 
 
-def judged_ratios(rows):
+def ratios_of_round(rows):
     def at(system, operation, outstanding, what="throughput_per_s"):
         wanted = (system, operation, outstanding)
         return next((r[what] for r in rows if (r["system"], r["operation"], r["outstanding"]) == wanted), None)
@@ -319,15 +318,15 @@ def judged_ratios(rows):
     machine, one, three = "this machine", "one node", "three nodes"
     p50, p99 = "p50_us", "p99_us"
     wanted = [
-        ("one node, get at 64, of the frame echo", at(one, "get", 64), at(machine, "echo", 64), 0.4, True),
-        ("one node, durable put at 64, of the group commit", at(one, "put", 64), at(machine, "group commit", 64), 0.5, True),
-        ("one node, p50 of a single get, of the echo's", at(one, "get", 1, p50), at(machine, "echo", 1, p50), 3.0, False),
-        ("three nodes, put at 64, of Redis with WAIT 1", at(three, "put", 64), at("Redis", "put", 64), 1.0, True),
-        ("three nodes, p99 of a put at 64, of Redis's", at(three, "put", 64, p99), at("Redis", "put", 64, p99), 1.0, False),
-        ("three nodes, get at 64, of Redis", at(three, "get", 64), at("Redis", "get", 64), 0.3, True),
-        ("three nodes, put at 64, of etcd", at(three, "put", 64), at("etcd", "put", 64), 3.0, True),
+        ("one node's gets per second / echo, 64 in flight", at(one, "get", 64), at(machine, "echo", 64)),
+        ("one node's puts per second / group commit, 64 in flight", at(one, "put", 64), at(machine, "group commit", 64)),
+        ("one node's get p50 / echo, 1 in flight", at(one, "get", 1, p50), at(machine, "echo", 1, p50)),
+        ("three nodes' puts per second / Redis, 64 in flight", at(three, "put", 64), at("Redis", "put", 64)),
+        ("three nodes' put p99 / Redis, 64 in flight", at(three, "put", 64, p99), at("Redis", "put", 64, p99)),
+        ("three nodes' gets per second / Redis, 64 in flight", at(three, "get", 64), at("Redis", "get", 64)),
+        ("three nodes' puts per second / etcd, 64 in flight", at(three, "put", 64), at("etcd", "put", 64)),
     ]
-    return [(name, bound, at_least, ours / theirs if ours and theirs else None) for name, ours, theirs, bound, at_least in wanted]
+    return [(name, ours / theirs if ours and theirs else None) for name, ours, theirs in wanted]
 
 
 def commit():
@@ -355,15 +354,13 @@ def render(result, options):
         f"Commit {result['commit']}, {result['date']}. {result['machine']}.",
         f"{run}, {result['value_bytes']} byte values, {result['keys']} keys; the median of the rounds.{skipped}",
         "",
-        "| aim | bound | median round | lowest to highest round | |",
-        "|---|---|---|---|---|",
+        "| ratio | median round | lowest to highest round |",
+        "|---|--:|--:|",
     ]
-    for aim in result["aims"]:
-        bound = f"{'≥' if aim['at_least'] else '≤'} {aim['bound']:.1f}x"
-        low, high = aim["spread"]
-        met = "met" if aim["met"] else "**not met**"
-        text.append(f"| {aim['aim']} | {bound} | {aim['ratio']:.2f}x | {low:.2f}x to {high:.2f}x | {met} |")
-    text += ["", "| system | operation | outstanding | per second | lowest to highest round | p50 µs | p99 µs | p99.9 µs | failed |"]
+    for r in result["ratios"]:
+        low, high = r["spread"]
+        text.append(f"| {r['name']} | {r['ratio']:.2f}x | {low:.2f}x to {high:.2f}x |")
+    text += ["", "| system | operation | in flight | per second | lowest to highest round | p50 µs | p99 µs | p99.9 µs | failed |"]
     text += ["|---|---|--:|--:|--:|--:|--:|--:|--:|"]
     for r in result["rows"]:
         low, high = r["spread"]

@@ -18,7 +18,7 @@ import urllib.request
 
 from cluster import Cluster
 
-TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", pathlib.Path(__file__).resolve().parent.parent / "target"))
+TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", pathlib.Path(__file__).resolve().parents[2] / "target"))
 TABLE = {
     "TableName": "bench",
     "BillingMode": "PAY_PER_REQUEST",

@@ -10,8 +10,6 @@ starts; the order is turned round from round to round. A ratio is taken within e
 """
 import argparse
 import datetime
-import importlib.machinery
-import importlib.util
 import json
 import os
 import pathlib
@@ -23,7 +21,9 @@ import tempfile
 import time
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+import compare
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 RIVALS = ROOT / "target" / "rivals"
 DYNALITE, MOTO, DYNOXIDE = "dynalite@4.0.0", "moto[server]==5.2.5", ("dynoxide-rs", "3.2.0")
 BEGIN, END = "<!-- compare-dynamodb:begin -->", "<!-- compare-dynamodb:end -->"
@@ -35,26 +35,14 @@ NAMES = {
     "dynalite": "dynalite", "moto": "moto",
 }
 TABLE = "bench"
-
-
-def load_compare():
-    """What both comparisons do alike: processes, the load program, the machine, the document."""
-    loader = importlib.machinery.SourceFileLoader("compare", str(ROOT / "scripts" / "compare"))
-    sys.dont_write_bytecode = True
-    module = importlib.util.module_from_spec(importlib.util.spec_from_loader("compare", loader))
-    loader.exec_module(module)
-    module.BEGIN, module.END = BEGIN, END
-    return module
-
-
-compare = load_compare()
+compare.BEGIN, compare.END = BEGIN, END
 
 
 def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--bins"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
         install(options)
     started = datetime.datetime.now(datetime.timezone.utc)
     load_before = os.getloadavg()[0]
@@ -76,7 +64,7 @@ def main():
         "machine": compare.machine(options.dir, load_before),
         "options": {key: value for key, value in vars(options).items() if isinstance(value, (int, float))},
         "rows": [row for server in options.servers for row in medians(server, rounds)],
-        "aims": aims(rounds, options),
+        "ratios": median_ratios(rounds, options),
         "every_round": rounds,
     }
     if options.json:
@@ -226,11 +214,11 @@ def medians(server, rounds):
         }
 
 
-def aims(rounds, options):
+def median_ratios(rounds, options):
     rivals = [server for server in ("dynoxide", "dynalite", "moto") if server in options.servers]
     wanted = []
 
-    def want(name, bound, at_least, ratio):
+    def want(name, ratio):
         of_each = []
         for rows in rounds:
             try:
@@ -239,8 +227,7 @@ def aims(rounds, options):
                 continue
         if of_each:
             middle = compare.statistics.median(of_each)
-            met = middle >= bound if at_least else middle <= bound
-            wanted.append({"aim": name, "bound": bound, "at_least": at_least, "ratio": middle, "spread": [min(of_each), max(of_each)], "met": met})
+            wanted.append({"name": name, "ratio": middle, "spread": [min(of_each), max(of_each)]})
 
     def rate(rows, server, operation):
         return rows[server][operation]["throughput_per_s"]
@@ -248,19 +235,19 @@ def aims(rounds, options):
     def ours(operation, key, theirs):
         return lambda rows: rows["slipring"][operation][key] / rows[theirs][operation][key]
 
-    want("GetItem per second, of dynalite's", 5, True, ours("get", "throughput_per_s", "dynalite"))
-    want("GetItem per second, of Dynoxide's", 2, True, ours("get", "throughput_per_s", "dynoxide"))
-    want("GetItem per second, of the bare handler's", 0.4, True, ours("get", "throughput_per_s", "actix-web"))
+    want("GetItem per second / dynalite", ours("get", "throughput_per_s", "dynalite"))
+    want("GetItem per second / Dynoxide", ours("get", "throughput_per_s", "dynoxide"))
+    want("GetItem per second / bare actix-web", ours("get", "throughput_per_s", "actix-web"))
     want(
-        "PutItem per second, of the faster of dynalite and Dynoxide", 5, True,
+        "PutItem per second / the faster of dynalite and Dynoxide",
         lambda rows: rate(rows, "slipring", "put") / max(rate(rows, name, "put") for name in ("dynalite", "dynoxide")),
     )
-    want("PutItem per second, of Dynoxide's, which syncs each of them as well", 5, True, ours("put", "throughput_per_s", "dynoxide"))
-    want("PutItem per second, of the bare handler's that syncs what it is sent", 0.4, True, ours("put", "throughput_per_s", "journal"))
-    want("server's CPU per GetItem, of Dynoxide's", 0.5, False, ours("get", "cpu_us", "dynoxide"))
+    want("PutItem per second / Dynoxide", ours("put", "throughput_per_s", "dynoxide"))
+    want("PutItem per second / bare actix-web, synced", ours("put", "throughput_per_s", "journal"))
+    want("server CPU per GetItem / Dynoxide", ours("get", "cpu_us", "dynoxide"))
     for operation, name in (("get", "GetItem"), ("put", "PutItem")):
         for rival in rivals:
-            want(f"p99 of {name}, of {NAMES[rival]}'s", 1, False, ours(operation, "p99_us", rival))
+            want(f"{name} p99 / {NAMES[rival]}", ours(operation, "p99_us", rival))
     return wanted
 
 
@@ -271,15 +258,13 @@ def render(result, options):
         f"{options.rounds} rounds of {options.duration:g} s per measurement (moto: one), {options.connections} connections, "
         f"{options.value_bytes} byte values{attributes}, {options.keys} keys; the median of the rounds.",
         "",
-        "| aim | bound | median round | lowest to highest round | |",
-        "|---|---|---|---|---|",
+        "| ratio | median round | lowest to highest round |",
+        "|---|--:|--:|",
     ]
-    for aim in result["aims"]:
-        bound = f"{'≥' if aim['at_least'] else '≤'} {aim['bound']:g}x"
-        low, high = aim["spread"]
-        met = "met" if aim["met"] else "**not met**"
-        text.append(f"| {aim['aim']} | {bound} | {aim['ratio']:.2f}x | {low:.2f}x to {high:.2f}x | {met} |")
-    text += ["", "| server | operation | per second | lowest to highest round | p50 µs | p99 µs | p99.9 µs | its CPU µs | the generator's | failed |"]
+    for r in result["ratios"]:
+        low, high = r["spread"]
+        text.append(f"| {r['name']} | {r['ratio']:.2f}x | {low:.2f}x to {high:.2f}x |")
+    text += ["", "| server | operation | per second | lowest to highest round | p50 µs | p99 µs | p99.9 µs | server CPU µs | client CPU µs | failed |"]
     text += ["|---|---|--:|--:|--:|--:|--:|--:|--:|--:|"]
     for r in result["rows"]:
         low, high = r["spread"]

@@ -19,8 +19,8 @@ import tempfile
 import time
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 BEGIN, END = "<!-- expiry:begin -->", "<!-- expiry:end -->"
 START_TIMEOUT_S = 60
 KINDS = {"GetItem": ["--gets"], "PutItem": []}
@@ -30,7 +30,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--quiet"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet"], cwd=ROOT, check=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="slipring-expiry-", dir=options.dir))
     node = Node(folder)
     try:
@@ -145,7 +145,7 @@ def render(rounds, options):
     lines = [
         f"Measured on {datetime.date.today()} with {os.cpu_count()} CPUs, {options.rate:,} requests per second, medians of {len(rounds)} round(s).",
         "",
-        f"| p99 | in quiet | while {options.items:,} items expire | ratio |",
+        f"| operation | p99 without expiry | p99 while {options.items:,} items expire | ratio |",
         "|---|--:|--:|--:|",
     ]
     for kind in KINDS:
@@ -153,7 +153,7 @@ def render(rounds, options):
         ratio = statistics.median(one["busy"][kind] / one["quiet"][kind] for one in rounds)
         lines.append(f"| {kind} | {quiet / 1000:.2f} ms | {busy / 1000:.2f} ms | {ratio:.2f} |")
     took_s = statistics.median(one["took_s"] for one in rounds)
-    lines += ["", f"All were gone after {took_s:.0f} seconds."]
+    lines += ["", f"All items were deleted after {took_s:.0f} seconds."]
     return "\n".join(lines)
 
 

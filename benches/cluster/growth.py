@@ -23,8 +23,8 @@ import time
 import urllib.error
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 BEGIN, END = "<!-- growth:begin -->", "<!-- growth:end -->"
 VALUE_BYTES = 1024
 SMALL_ITEMS = 100_000
@@ -35,7 +35,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--quiet"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet"], cwd=ROOT, check=True)
     started = datetime.datetime.now(datetime.timezone.utc)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="slipring-growth-", dir=options.dir))
     nodes = []
@@ -196,10 +196,10 @@ def change_all(node, items, options):
 def render(rows, started, options):
     lines = [
         f"Measured on {started:%Y-%m-%d} with {os.cpu_count()} CPUs ({platform.machine()}), everything on the same machine: the median of "
-        f"{options.rounds} rounds of {options.duration:.0f} s. Behind each number stands its ratio to that of the node with {SMALL_ITEMS:,} "
+        f"{options.rounds} rounds of {options.duration:.0f} s. In parentheses is the ratio to a second node with {SMALL_ITEMS:,} "
         "items in the same round.",
         "",
-        "| | loaded/s | GetItem/s | p99 | PutItem/s | p99 | memory | files / data |",
+        "| state | items loaded/s | GetItem/s | p99 | PutItem/s | p99 | memory | files / data |",
         "|---|--:|--:|--:|--:|--:|--:|--:|",
     ]
     for row in rows:

@@ -19,8 +19,8 @@ import tempfile
 import time
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 BEGIN, END = "<!-- indexes:begin -->", "<!-- indexes:end -->"
 PUT_ROUNDS = 5
 FOUND = 20
@@ -31,7 +31,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--quiet"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet"], cwd=ROOT, check=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="slipring-indexes-", dir=options.dir))
     node = Node(folder)
     try:
@@ -173,7 +173,7 @@ def render(rows, costs):
     for row in rows:
         ratio = row["scan_s"] / row["query_s"]
         lines.append(f"| {row['items']:,} | {row['query_s'] * 1000:.2f} ms | {row['scan_s'] * 1000:,.0f} ms | {ratio:,.0f} |")
-    lines += ["", f"A put in a `BatchWriteItem` takes {costs[0]:.0f} µs of the node's processor time, and with a global index {costs[1]:.0f} µs: "
+    lines += ["", f"A put in a `BatchWriteItem` takes {costs[0]:.0f} µs of the node's CPU time, and with a global index {costs[1]:.0f} µs: "
                   f"{costs[1] / costs[0]:.2f} times as much."]
     return "\n".join(lines)
 

@@ -20,8 +20,8 @@ import time
 
 from cluster import Cluster, Slowed
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "dist"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 BEGIN, END = "<!-- slow-replica:begin -->", "<!-- slow-replica:end -->"
 SLOW = 2
 # So long it does not answer at all.
@@ -32,7 +32,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.programs:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--quiet"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet"], cwd=ROOT, check=True)
     with tempfile.TemporaryDirectory(prefix="slow-replica-", dir=options.dir) as work:
         with Cluster(pathlib.Path(work), options.programs or PROGRAMS, options.base_port) as cluster:
             cluster.start_all()
@@ -112,11 +112,11 @@ def render(rounds, options):
         f"Measured on {datetime.date.today()} with {os.cpu_count()} CPUs, three nodes with N = 3 and W = 2, {options.rate:,} puts per second, medians of",
         f"{len(rounds)} round(s) of {options.duration} seconds.",
         "",
-        "| p99 of puts, all alike | one replica slow | ratio |",
+        "| put p99 without a slow replica | put p99 with one | ratio |",
         "|--:|--:|--:|",
         f"| {middle('alike_us') / 1000:.2f} ms | {middle('slow_us') / 1000:.2f} ms | {ratio:.2f} |",
         "",
-        f"While that replica did not answer at all for {HANGS_S} seconds, the index was shown as {middle('lag_s'):.0f} seconds behind. It had caught up "
+        f"When that replica hung for {HANGS_S} seconds, the index was reported as {middle('lag_s'):.0f} seconds behind. It caught up "
         f"{middle('caught_up_s'):.1f} seconds later.",
     ])
 

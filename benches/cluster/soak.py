@@ -23,7 +23,7 @@ import urllib.request
 
 from cluster import Cluster
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 BEGIN, END = "<!-- soak:begin -->", "<!-- soak:end -->"
 MIB = 2**20
@@ -41,7 +41,7 @@ def main():
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--profile", "dist", "--bins"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
     started = datetime.datetime.now(datetime.timezone.utc)
     options.dir.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="soak-", dir=options.dir) as work, \
@@ -65,7 +65,7 @@ def arguments():
     parser.add_argument("--base-port", type=int, default=17700, help="the first of 6 ports used")
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument("--document", type=pathlib.Path, help="write the results between the markers of this file")
-    parser.add_argument("--programs", type=pathlib.Path, default=TARGET / "dist", help="where they are (default target/dist)")
+    parser.add_argument("--programs", type=pathlib.Path, default=TARGET / "release", help="where they are (default target/release)")
     parser.add_argument("--no-build", action="store_true", help="use the programs that are there")
     return parser.parse_args()
 
@@ -181,7 +181,7 @@ def render(result, started, options):
         f"Measured on {started:%Y-%m-%d} with {os.cpu_count()} CPUs, {options.duration / 60:.0f} minutes, {len(result['restarts'])} rounds of restarts, "
         f"{options.items:,} items.",
         "",
-        "| | per second | of the highest rate | p50 | p99 | p99.9 | repeated | failed |",
+        "| requests | per second | share of peak rate | p50 | p99 | p99.9 | retried | failed |",
         "|---|--:|--:|--:|--:|--:|--:|--:|",
     ]
     for name, highest in zip(("gets", "puts"), result["highest_per_s"]):
@@ -190,9 +190,9 @@ def render(result, started, options):
         share = line["throughput_per_s"] / highest
         lines.append(f"| {name} | {line['throughput_per_s']:,.0f} | {share:.0%} | {latencies} | {line['repeated']:,} | {sum(line['errors'].values()):,} |")
     memory = [round(bytes_ / MIB) for bytes_ in result["memory"]]
-    lines += ["", f"A node's journals took at most {result['journals_max'] / MIB:.0f} MiB. The largest node had allocated, before each round of restarts and at "
-              f"the end, {', '.join(map(str, memory))} MiB, of which {CACHE_BYTES // MIB} MiB are the engine's cache.",
-              f"The host gave {result['taken_by_other_machines']:.0%} of the processors' time to other machines, for which requests waited."]
+    lines += ["", f"A node's journals took at most {result['journals_max'] / MIB:.0f} MiB. Before each round of restarts and at "
+              f"the end, the largest node had allocated {', '.join(map(str, memory))} MiB, of which {CACHE_BYTES // MIB} MiB are the engine's cache.",
+              f"The host gave {result['taken_by_other_machines']:.0%} of the CPU time to other virtual machines, which delayed requests."]
     return "\n".join(lines + [f"**Wrong: {text}.**" for text in result["wrong"]])
 
 
