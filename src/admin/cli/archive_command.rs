@@ -7,22 +7,22 @@ use crate::item::Archiving;
 /// What to do with the archives of tables.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum ArchiveCommand {
-    /// Those in `backup.directory` of the node that is asked, and the times that they hold
+    /// List the archives in the node's `backup.directory`, and the times that they can restore
     List,
     /// Archive every change of a table from now on
     On {
         /// The table
         table: String,
-        /// For how many days a time can be restored
+        /// How many days back the table can be restored
         #[arg(long, default_value_t = Archiving::DEFAULT_DAYS, value_parser = clap::value_parser!(u16).range(1..=3660))]
         days: u16,
     },
-    /// Archive no more changes; what is there stays for its days
+    /// Stop archiving; the archive is kept for its retention period
     Off {
         /// The table
         table: String,
     },
-    /// Read all of an archive, and compare every hash
+    /// Read a whole archive and check every hash
     Verify {
         /// The table
         table: String,
@@ -32,9 +32,9 @@ pub enum ArchiveCommand {
 /// The arguments of `restore`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct RestoreArguments {
-    /// A table that has an archive; it may have been dropped. `TABLE@UUID` is another cluster's
+    /// An archived table, even a dropped one; `TABLE@UUID` names another cluster's archive
     pub table: String,
-    /// A time with its zone, or seconds since 1970 [default: as late as can be]
+    /// An RFC 3339 time with its zone, or seconds since 1970 [default: the latest time]
     #[arg(long, value_name = "TIME", value_parser = unix_ms)]
     pub at: Option<u64>,
     /// The name of the new table

@@ -16,7 +16,7 @@ use crate::admin::files::encoding;
 use crate::item::KeyKind;
 use crate::messages::ring::TaskRow;
 
-/// Look after a Slipring cluster: see its state, read and write items, move tables in and out.
+/// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
 ///
 /// Without a command it starts a session (or, when the standard input is not a terminal, runs the
 /// commands it reads there).
@@ -38,14 +38,14 @@ pub struct Program {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionArguments {
-    /// Bridge address of a node; several, by commas or by repeating, are tried in turn.
+    /// The cluster port (bridge) of a node; several, separated by commas, are tried in order.
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',', default_value = "127.0.0.1:7400")]
     #[arg(env = "SLIPRING_ADMIN_CONNECT", hide_env_values = true)]
     pub connect: Vec<String>,
     /// The file that holds the cluster's secret (`cluster.secret_file` of the nodes).
     #[arg(long, global = true, value_name = "FILE", env = "SLIPRING_ADMIN_SECRET_FILE", hide_env_values = true)]
     pub secret_file: Option<PathBuf>,
-    /// Give up a request, or connecting, after this many milliseconds.
+    /// The timeout for connecting and for each request, in milliseconds.
     #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=3_600_000))]
     pub timeout_ms: Option<u32>,
 }
@@ -66,61 +66,61 @@ pub struct Line {
 /// What to do.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum Command {
-    /// One screen about the node and its cluster
+    /// Show the health of the node and its cluster
     #[command(after_help = "Example:\n  status")]
     Status,
-    /// The members: state, share of the ring, address
+    /// List the members with their state, address and share of the data
     #[command(after_help = "Example:\n  nodes")]
     Nodes,
-    /// Who reaches whom: round trips, and links that work in one direction only
+    /// Show round-trip times and broken links between the nodes
     #[command(after_help = "Example:\n  links")]
     Links,
-    /// Partitions per node and balance
+    /// Show how the partitions are spread over the nodes
     #[command(after_help = "Examples:\n  ring\n  ring --all")]
     Ring {
         /// Also list the owner of every partition, in ranges
         #[arg(long)]
         all: bool,
     },
-    /// What is in a table, or under one partition key
+    /// List the items of a table, or of one partition key
     #[command(after_help = SCAN_HELP)]
     Scan(ScanArguments),
-    /// Items that fulfil a condition, by an index where one helps
+    /// Find the items that match a condition, using an index if one helps
     #[command(after_help = QUERY_HELP)]
     Query(QueryArguments),
-    /// How a query finds its items, and how many it reads
+    /// Show which index a query uses, and how many items it reads
     #[command(after_help = "Example:\n  explain people 'city = \"Oslo\" and age > 30'")]
     Explain(QueryArguments),
-    /// Indexes of tables: list, create, drop, verify, repair
+    /// Manage secondary indexes: list, create, drop, verify, repair
     #[command(subcommand, after_help = INDEX_HELP)]
     Index(IndexCommand),
-    /// Backups of tables: take, list, show, verify, restore, delete
+    /// Manage backups: create, list, show, verify, restore, delete
     #[command(subcommand, after_help = BACKUP_HELP)]
     Backup(BackupCommand),
-    /// Keep every change of a table, so that any second can be restored: on, off, list, verify
+    /// Manage the archives for point-in-time recovery: on, off, list, verify
     #[command(subcommand, after_help = ARCHIVE_HELP)]
     Archive(ArchiveCommand),
-    /// Make a new table of an archived one as it was at a time
+    /// Restore an archived table to a point in time, as a new table
     #[command(after_help = ARCHIVE_HELP)]
     Restore(RestoreArguments),
     /// Write an item
     #[command(after_help = PUT_HELP, alias = "set")]
     Put(PutArguments),
-    /// Read an item: every sibling, and the context to write it back with
+    /// Read an item's siblings, and the context that replaces them
     #[command(after_help = "Examples:\n  get kv cart:1\n  get kv cart:1 --r 1\n  get kv cart:1 --json")]
     Get(GetArguments),
     /// Delete an item
-    #[command(after_help = "Without --context whatever is there at the time is deleted; with it, only what that \
-                            `get` has shown.\n\nExamples:\n  delete kv cart:1\n  delete kv cart:1 --context AQx5…")]
+    #[command(after_help = "Without --context, all current siblings are deleted. With it, only those that the \
+                            context covers are deleted.\n\nExamples:\n  delete kv cart:1\n  delete kv cart:1 --context AQx5…")]
     #[command(alias = "del")]
     Delete(DeleteArguments),
-    /// Who stores a key, and what each replica holds of it
+    /// Show which nodes store a key, and what each of them holds
     #[command(after_help = "Examples:\n  where kv cart:1\n  where orders user#7 --sort 42")]
     Where(KeyArguments),
-    /// The tables
+    /// List the tables
     #[command(after_help = "Example:\n  tables")]
     Tables,
-    /// A table's key, quorums and rule for conflicts
+    /// Show a table's keys, quorums and type
     #[command(after_help = "Example:\n  describe kv")]
     Describe {
         /// The table
@@ -129,45 +129,45 @@ pub enum Command {
     /// Create a table
     #[command(after_help = CREATE_HELP)]
     Create(CreateArguments),
-    /// Change how many replicas a table has, and how many its reads and writes wait for
+    /// Change a table's number of replicas, quorums or expiry
     #[command(
         after_help = "Examples:\n  alter orders --n 5 --r 3 --w 3\n  alter orders --r 1 --w 3\n  alter orders --default-r --default-w"
     )]
     Alter(AlterArguments),
-    /// Drop a table with all its items, for good
+    /// Permanently delete a table and all its items
     #[command(after_help = "Example:\n  drop orders --confirm orders")]
     Drop(DropArguments),
-    /// Who decides about tables, and how far the node has followed
+    /// Show the voters and the state of the metadata log
     #[command(after_help = "Example:\n  metadata")]
     Metadata,
-    /// Members: join, leave, replace, give a weight, rebalance; plan, commit, abort
+    /// Change the members: join, leave, replace, weight, rebalance, plan, commit, abort
     #[command(subcommand, after_help = CLUSTER_HELP)]
     Cluster(ClusterCommand),
-    /// Partitions that move, and how far they are
+    /// Show the progress of partition moves and other background tasks
     #[command(after_help = "Examples:\n  tasks\n  watch 2 tasks")]
     Tasks,
-    /// One of them: all that is known of it, take it back, try again
+    /// Show, cancel or retry a partition move
     #[command(subcommand, after_help = TASK_HELP)]
     Task(TaskCommand),
-    /// Writes that the node keeps for others until they are back
+    /// Show the writes that this node keeps for nodes that are down
     #[command(after_help = "Example:\n  hints")]
     Hints,
-    /// Anti-entropy: what has been compared with the other replicas, and what was repaired
+    /// Show or control anti-entropy, which compares and repairs replicas
     #[command(subcommand, after_help = "Examples:\n  repair status\n  repair run\n  watch 2 repair status")]
     Repair(RepairCommand),
-    /// What is left of deleted items and expired values, and why it is still there
+    /// Show the tombstones of deleted and expired items, and why they are kept
     #[command(after_help = "Example:\n  tombstones")]
     Tombstones,
-    /// What is asked for most: keys, partitions, nodes
+    /// Show the busiest keys, partitions or nodes
     #[command(after_help = TOP_HELP)]
     Top(TopArguments),
-    /// Write the records of a file into a table; a second time changes nothing
+    /// Import a JSON or CSV file into a table; it is safe to repeat
     #[command(after_help = IMPORT_HELP)]
     Import(ImportArguments),
-    /// Write a table as JSON Lines
+    /// Export a table as JSON Lines, DynamoDB JSON or CSV
     #[command(after_help = EXPORT_HELP)]
     Export(ExportArguments),
-    /// The node's metrics
+    /// Print the node's metrics
     #[command(after_help = "Examples:\n  metrics\n  metrics put\n  metrics --json slipring_build")]
     Metrics {
         /// Only metrics whose name contains this
@@ -183,7 +183,7 @@ pub enum Command {
 pub struct TopArguments {
     /// What to compare
     pub what: TopSubject,
-    /// Show at most so many keys or partitions
+    /// The maximum number of keys or partitions to show
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub limit: u16,
 }
@@ -191,31 +191,30 @@ pub struct TopArguments {
 /// What `top` compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TopSubject {
-    /// Keys, by requests of clients
+    /// Keys, by client requests
     Keys,
-    /// Partitions, by requests for their copies
+    /// Partitions, by replica requests
     Partitions,
-    /// Nodes, by requests for their copies, and whether that is within 15 % of the mean
+    /// Nodes, by replica requests, and whether each is within 15 % of the mean
     Nodes,
 }
 
 /// What to do with the members. Everything is staged first; nothing moves before `commit`.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum ClusterCommand {
-    /// Stage a node that waits to be joined: it was started with `cluster.seeds`
+    /// Stage adding a node that was started with `cluster.seeds`
     Join {
         /// Its bridge address
         address: String,
     },
-    /// Stage that a member hands over all it has, and leaves
+    /// Stage removing a member, which first hands over its data
     Leave {
         /// Its name
         node: String,
     },
-    /// Stage that a node that waits to be joined takes the place of a member that will not come
-    /// back
+    /// Stage replacing a dead member with a node that waits to be joined
     Replace(ReplaceArguments),
-    /// Stage another share of the ring for a member
+    /// Stage a larger or smaller share of the data for a member
     Weight {
         /// Its name
         node: String,
@@ -223,15 +222,15 @@ pub enum ClusterCommand {
         #[arg(value_parser = clap::value_parser!(u32).range(1..=64))]
         weight: u32,
     },
-    /// Stage other owners for a few partitions, so that nodes bear load by their weights
+    /// Stage moving a few partitions to even out the load
     Rebalance,
-    /// What a commit would move
+    /// Show what a commit would move
     Plan,
-    /// Do what is staged
+    /// Apply the staged changes
     Commit,
-    /// Forget what is staged
+    /// Discard the staged changes
     Abort,
-    /// Go on without most of the nodes that decide on metadata, because their disks are lost
+    /// Recover after a majority of the voters have lost their disks
     #[command(after_help = RECOVER_HELP)]
     Recover(RecoverArguments),
 }
@@ -240,19 +239,19 @@ pub enum ClusterCommand {
 /// parts of that move.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum TaskCommand {
-    /// Progress, speed, what went wrong, and what is tried next
+    /// Show a task's progress, speed, last error and next retry
     Show {
         /// Its name
         #[arg(value_name = "TASK")]
         task: TaskName,
     },
-    /// Take the whole move back: partitions return to their old owners, and new members leave
+    /// Revert the whole move: partitions return to their old owners, and new members leave
     Cancel {
         /// Its name
         #[arg(value_name = "TASK")]
         task: TaskName,
     },
-    /// Have what waits for its next try go now
+    /// Retry a waiting task now
     Retry {
         /// Its name
         #[arg(value_name = "TASK")]
@@ -266,7 +265,7 @@ pub struct RecoverArguments {
     /// Nodes that cannot be reached, and will not come back with their disks
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub lost: Vec<String>,
-    /// Do it: the name of the node that this program is connected to
+    /// Confirm the recovery by naming the node that you are connected to
     #[arg(long, value_name = "NODE")]
     pub confirm: Option<String>,
 }
@@ -284,7 +283,7 @@ pub struct ReplaceArguments {
 /// What to do with anti-entropy.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum RepairCommand {
-    /// How many ranges are verified, by peer, and since when
+    /// Show how many ranges are verified with each peer, and how recently
     Status,
     /// Compare every range now, and wait until that is done
     Run {
@@ -292,9 +291,9 @@ pub enum RepairCommand {
         #[arg(long)]
         detach: bool,
     },
-    /// Begin no more comparisons until `resume`, also after a restart
+    /// Pause comparisons until `resume`, even across restarts
     Pause,
-    /// Go on
+    /// Resume comparisons
     Resume,
 }
 
@@ -303,9 +302,9 @@ pub enum RepairCommand {
 pub struct KeyArguments {
     /// The table
     pub table: String,
-    /// The partition key: text, a number, or base64, as the table's key is
+    /// The partition key: a string, a number or base64, according to its type
     pub key: String,
-    /// The sort key, where the table has one
+    /// The sort key, if the table has one
     #[arg(long, value_name = "S")]
     pub sort: Option<String>,
 }
@@ -317,13 +316,13 @@ pub struct ScanArguments {
     pub table: String,
     /// Only the items of this partition key, in the order of their sort keys
     pub key: Option<String>,
-    /// Only from this sort key on
+    /// The first sort key, inclusive
     #[arg(long, value_name = "S", requires = "key", allow_hyphen_values = true)]
     pub from: Option<String>,
-    /// Only up to this sort key, itself included
+    /// The last sort key, inclusive
     #[arg(long, value_name = "S", requires = "key", allow_hyphen_values = true)]
     pub to: Option<String>,
-    /// Show at most so many
+    /// The maximum number of items to show
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub limit: u32,
 }
@@ -333,15 +332,15 @@ pub struct ScanArguments {
 pub struct QueryArguments {
     /// The table
     pub table: String,
-    /// What must be so of an item, in quotes; all items without it
+    /// The condition, in quotes [default: all items]
     pub condition: Option<String>,
-    /// Go by this index, in its order; items without its key attributes are left out
+    /// Use this index and its order; items without its key attributes are omitted
     #[arg(long, value_name = "NAME")]
     pub index: Option<String>,
-    /// The greatest sort key first
+    /// Sort in descending order
     #[arg(long)]
     pub descending: bool,
-    /// Show at most so many
+    /// The maximum number of items to show
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub limit: u32,
 }
@@ -349,34 +348,34 @@ pub struct QueryArguments {
 /// What to do with indexes.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum IndexCommand {
-    /// Those of a table, or of all, and how far they are built
+    /// List the indexes of one table or all tables, with their build progress
     List {
         /// The table
         table: Option<String>,
     },
-    /// Create a global index; the items that are there are entered in the background
+    /// Create a global index; existing items are indexed in the background
     Create(CreateIndexArguments),
-    /// Drop a global index; its room is freed in the background
+    /// Drop a global index; its disk space is reclaimed in the background
     Drop(IndexName),
     /// Compare an index with its table on all nodes, while they serve
     Verify(IndexName),
-    /// The same, and put right what is wrong
+    /// Verify an index and fix the differences
     Repair(IndexName),
 }
 
 /// What to do with backups.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum BackupCommand {
-    /// Those in `backup.directory` of the node that is asked
+    /// List the backups in the node's `backup.directory`
     List,
-    /// One of them: its tables, and how many items they had
+    /// Show a backup's tables and item counts
     Show {
         /// The backup
         name: String,
     },
-    /// Take one of all tables as they are at one instant, while the cluster serves
+    /// Back up a consistent snapshot of all tables while the cluster serves
     Create {
-        /// What it is called: 1 to 64 of a-z, 0-9 and `-`
+        /// The backup's name: 1 to 64 characters from a-z, 0-9 and `-`
         name: String,
         /// Only this table; may be repeated
         #[arg(long, value_name = "TABLE")]
@@ -385,24 +384,24 @@ pub enum BackupCommand {
         #[arg(long)]
         full: bool,
     },
-    /// Read all of it, and compare every hash and count
+    /// Read a whole backup and check every hash and count
     Verify {
         /// The backup
         name: String,
     },
-    /// Bring its tables back; nothing that is there is touched
+    /// Restore a backup's tables; existing data is never overwritten
     Restore {
         /// The backup
         name: String,
-        /// Only this table, or under another name; may be repeated
+        /// Restore only this table, optionally under a new name; may be repeated
         #[arg(long, value_name = "TABLE[=NEW]")]
         table: Vec<TableAs>,
     },
-    /// Delete it; what other backups need of it stays
+    /// Delete a backup; files that other backups need are kept
     Delete {
         /// The backup
         name: String,
-        /// Its name once more
+        /// Repeat the backup's name to confirm
         #[arg(long, value_name = "NAME")]
         confirm: String,
     },
@@ -439,15 +438,14 @@ pub struct CreateIndexArguments {
     /// Its name.
     #[command(flatten)]
     pub name: IndexName,
-    /// Its partition key: an attribute, and its type after a colon (S, N or B) unless it is S; up
-    /// to four, with commas
+    /// The partition key: up to four attributes with commas, each of type S (default), N or B
     #[arg(long, value_name = "ATTR[:TYPE]", required = true, value_delimiter = ',')]
     pub key: Vec<KeyAttributeArgument>,
-    /// Its sort key, if it has one; up to four attributes, too
+    /// The optional sort key, in the same form
     #[arg(long, value_name = "ATTR[:TYPE]", value_delimiter = ',')]
     pub sort: Vec<KeyAttributeArgument>,
-    /// What the DynamoDB API shows by it: `all`, `keys`, or these attributes besides the keys
-    /// [default: all]
+    /// The projection for the DynamoDB API: `all`, `keys`, or attributes besides the keys [default:
+    /// all]
     #[arg(long, value_name = "ATTR", value_delimiter = ',')]
     pub project: Vec<String>,
 }
@@ -455,9 +453,9 @@ pub struct CreateIndexArguments {
 /// The arguments of `create`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct CreateArguments {
-    /// Its name: 1 to 255 of a-z, A-Z, 0-9, `_`, `.` and `-`
+    /// The table's name: 1 to 255 characters from a-z, A-Z, 0-9, `_`, `.` and `-`
     pub table: String,
-    /// The partition key: an attribute, and its type after a colon (S, N or B) unless it is S
+    /// The partition key: an attribute of type S (default), N or B
     #[arg(long, value_name = "ATTR[:TYPE]")]
     pub key: KeyAttributeArgument,
     /// The sort key, if it has one
@@ -466,7 +464,7 @@ pub struct CreateArguments {
     /// Its own N, R and W.
     #[command(flatten)]
     pub quorum: OwnQuorum,
-    /// What becomes of concurrent writes
+    /// How concurrent writes are resolved
     #[arg(long, value_enum, default_value = "siblings")]
     pub conflict: ConflictArgument,
 }
@@ -524,7 +522,7 @@ impl FromStr for KeyAttributeArgument {
 pub struct AlterArguments {
     /// The table
     pub table: String,
-    /// How many replicas each item has; another number moves partitions, see `tasks`
+    /// How many replicas each item has; a change moves partitions, see `tasks`
     #[arg(long, value_name = "N", group = "alteration", conflicts_with = "default_n")]
     pub n: Option<u8>,
     /// How many replicas a read waits for
@@ -533,27 +531,25 @@ pub struct AlterArguments {
     /// How many replicas a write waits for
     #[arg(long, value_name = "W", group = "alteration", conflicts_with = "default_w")]
     pub w: Option<u8>,
-    /// As many as the cluster's default
+    /// Use the cluster's default N
     #[arg(long, group = "alteration")]
     pub default_n: bool,
-    /// As many as the cluster's default
+    /// Use the cluster's default R
     #[arg(long, group = "alteration")]
     pub default_r: bool,
-    /// As many as the cluster's default
+    /// Use the cluster's default W
     #[arg(long, group = "alteration")]
     pub default_w: bool,
-    /// Items are deleted once the time in this attribute (seconds since 1970) is over; for tables
-    /// in which the latest write wins
+    /// Delete items after the time in this attribute (seconds since 1970); `lww` tables only
     #[arg(long, value_name = "ATTRIBUTE", group = "alteration", conflicts_with = "no_ttl_attribute")]
     pub ttl_attribute: Option<String>,
-    /// Items do not expire by an attribute any more
+    /// Turn off expiry by attribute
     #[arg(long, group = "alteration")]
     pub no_ttl_attribute: bool,
-    /// Whether items whose time is over can still be read until they are deleted; for what is
-    /// written from then on
+    /// Whether reads return expired items until they are deleted; applies to later writes
     #[arg(long, value_name = "HOW", group = "alteration")]
     pub expired: Option<ExpiredItems>,
-    /// Gives up an unfinished restore, and serves the items that the table has so far
+    /// Abandon an unfinished restore, and serve the items that have arrived
     #[arg(long, group = "alteration")]
     pub end_restore: bool,
 }
@@ -561,9 +557,9 @@ pub struct AlterArguments {
 /// What readers find of an item whose time is over and that is not deleted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ExpiredItems {
-    /// The item, as DynamoDB has it.
+    /// Reads return them, as in DynamoDB.
     Shown,
-    /// Nothing.
+    /// Reads hide them.
     Hidden,
 }
 
@@ -572,7 +568,7 @@ pub enum ExpiredItems {
 pub struct DropArguments {
     /// The table
     pub table: String,
-    /// The table's name once more
+    /// Repeat the table's name to confirm
     #[arg(long, value_name = "TABLE")]
     pub confirm: String,
 }
@@ -592,8 +588,7 @@ pub struct PutArguments {
     /// Wait for this many replicas instead of the table's W
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
-    /// Replace what the `get` or `put` that printed this context has seen; `last`: the last one of
-    /// this session
+    /// Replace the siblings that this context covers; `last` is the session's latest context
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
 }
@@ -618,8 +613,7 @@ pub struct DeleteArguments {
     /// Which item.
     #[command(flatten)]
     pub key: KeyArguments,
-    /// Delete only what the `get` or `put` that printed this context has seen; `last`: the last one
-    /// of this session
+    /// Delete only the siblings that this context covers; `last` is the session's latest context
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
     /// Wait for this many replicas instead of the table's W
@@ -650,10 +644,10 @@ pub struct ImportArguments {
     /// Keep the apostrophe of a CSV cell such as `'=1+1`
     #[arg(long)]
     pub bare_cells: bool,
-    /// How many records are under way at a time
+    /// How many records are written concurrently
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub concurrency: u16,
-    /// How long to try again, per record, when nodes are down or busy
+    /// How long to retry each record while nodes are down or busy
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub retry_for: u64,
 }
@@ -674,7 +668,7 @@ pub struct ExportArguments {
     /// Write no apostrophe before CSV cells that a spreadsheet would take for formulas
     #[arg(long)]
     pub bare_cells: bool,
-    /// How long to try again when nodes are down or busy
+    /// How long to retry while nodes are down or busy
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub retry_for: u64,
 }
@@ -684,11 +678,11 @@ pub struct ExportArguments {
 pub enum ExportForm {
     /// JSON Lines
     Lines,
-    /// Lines of DynamoDB JSON, as an export to S3 has them
+    /// Lines of DynamoDB JSON, as in an export to S3
     Dynamodb,
-    /// Fields between commas; the first line names them (`.csv`)
+    /// Comma-separated values with a header row (`.csv`)
     Csv,
-    /// Fields between tabs (`.tsv`)
+    /// Tab-separated values with a header row (`.tsv`)
     Tsv,
 }
 

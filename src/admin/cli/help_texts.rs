@@ -12,7 +12,7 @@ Examples:
 
 /// What follows the session's list of commands.
 pub(crate) const LINE_HELP: &str = "\
-Of the session:
+Session commands:
   \\json [on|off]    print JSON from now on
   \\timing [on|off]  print how long each command took
   exit              leave (also Ctrl-D); Ctrl-C cancels a line or a running command
@@ -21,7 +21,7 @@ Of the session:
 
 /// What follows the help of `scan`.
 pub(crate) const SCAN_HELP: &str = "\
-Items come by partition, not by key, and in the same order each time. Siblings of one key are items of their own.
+Items are listed by partition, not by key, in the same order each time. Each sibling is listed separately.
 
 Examples:
   scan kv
@@ -30,8 +30,9 @@ Examples:
 
 /// What follows the help of `query`.
 pub(crate) const QUERY_HELP: &str = "\
-Texts stand in quotes, names of unusual characters in backquotes. Beside = != < <= > >= there are `between A and B`, \
-`in (A, B)`, `begins_with(NAME, TEXT)`, `contains(NAME, VALUE)`, `attribute_exists(NAME)`, `and`, `or`, `not`.
+Put strings in quotes, and attribute names with special characters in backquotes. The operators are = != < <= > >=, \
+`between A and B`, `in (A, B)`, `begins_with(NAME, TEXT)`, `contains(NAME, VALUE)`, `attribute_exists(NAME)`, `and`, \
+`or` and `not`.
 
 Examples:
   query people 'city = \"Oslo\" and age > 30'
@@ -40,7 +41,7 @@ Examples:
 
 /// What follows the help of `index`.
 pub(crate) const INDEX_HELP: &str = "\
-An index is read by `query`, and by the DynamoDB API. Reads and writes go on while it is built, verified or repaired.
+`query` and the DynamoDB API read indexes. Reads and writes continue while an index is built, verified or repaired.
 
 Examples:
   index create people by-city --key city --sort age:N
@@ -49,7 +50,7 @@ Examples:
 
 /// What follows the help of `backup`.
 pub(crate) const BACKUP_HELP: &str = "\
-The node that is asked keeps backups in the folder `backup.directory` of its configuration.
+Backups are stored in the `backup.directory` of the node that you are connected to.
 
 Examples:
   backup create before-upgrade
@@ -58,7 +59,8 @@ Examples:
 
 /// What follows the help of `archive` and of `restore`.
 pub(crate) const ARCHIVE_HELP: &str = "\
-The node that is asked keeps archives in `backup.directory`. `backup restore` restores a backup.
+Archives are stored in the `backup.directory` of the node that you are connected to. To restore a backup instead, \
+use `backup restore`.
 
 Examples:
   archive on orders --days 7
@@ -67,7 +69,7 @@ Examples:
 
 /// What follows the help of `create`.
 pub(crate) const CREATE_HELP: &str = "\
-The table is there on every node that can be reached once this has answered; on the others as soon as they hear of it.
+When the command returns, the table exists on every reachable node. Other nodes learn of it when they reconnect.
 
 Examples:
   create sessions --key id --w 1
@@ -75,8 +77,9 @@ Examples:
 
 /// What follows the help of `cluster`.
 pub(crate) const CLUSTER_HELP: &str = "\
-Several changes may be staged and are done together. `plan` shows what a commit would move; `commit` begins, and `tasks` shows how \
-far it is. Reads and writes go on meanwhile. `rebalance` goes by what `top` shows, and is done by itself.
+You can stage several changes and commit them together. `plan` shows what would move, `commit` starts the move, and \
+`tasks` shows its progress. Reads and writes continue meanwhile. `rebalance` uses the load that `top` shows, and \
+cannot be combined with other changes.
 
 Examples:
   cluster join 10.0.0.4:7400
@@ -88,10 +91,11 @@ Examples:
 
 /// What follows the help of `cluster recover`.
 pub(crate) const RECOVER_HELP: &str = "\
-Members and tables can be changed only while most of the voters answer that `metadata` shows. Where their disks are lost, ask a node \
-that kept its disk. It keeps what any node knows that it reaches. Without --confirm nothing changes: it shows how the voters stand.
+Changing members or tables needs a majority of the voters that `metadata` shows. If they have lost their disks, run \
+this on a node that has kept its disk. It preserves every change that any reachable node knows. Without --confirm, \
+it only shows the state of the voters.
 
-A node that is given up must not come back with its old disk: what it agreed on without the others would be forgotten.
+Never start a lost node with its old disk afterwards, because changes that only it knew would be forgotten.
 
 Examples:
   cluster recover
@@ -100,8 +104,8 @@ Examples:
 
 /// What follows the help of `task`.
 pub(crate) const TASK_HELP: &str = "\
-A move is cancelled as a whole. What has not settled yet is back at once or with the next requests, what has is copied back; \
-nothing that was acknowledged is lost. A move that replaces a lost node cannot be cancelled once partitions have settled.
+Cancelling reverts the whole move, and loses no acknowledged write. Partitions that have already moved are copied \
+back. The replacement of a dead node cannot be cancelled once a partition has finished moving.
 
 Examples:
   task show move-7-d
@@ -110,8 +114,8 @@ Examples:
 
 /// What follows the help of `put`.
 pub(crate) const PUT_HELP: &str = "\
-The key attribute may be left out of the JSON: it is added. Without --context the item stays beside what is there, as \
-a sibling; with the context of a `get` it replaces what that `get` has shown.
+The JSON may omit the key attribute. In a `siblings` table, a put without --context adds a sibling, and a put with \
+the context of a `get` replaces the siblings that the `get` returned.
 
 Examples:
   put kv cart:1 {\"items\": [\"milk\"]}             in a session; in a shell put the JSON in quotes
@@ -120,8 +124,8 @@ Examples:
 
 /// What follows the help of `top`.
 pub(crate) const TOP_HELP: &str = "\
-Rates are of the last seconds: what was asked for 10 s ago counts half. Of a key REQUESTS/S is what is certain, and \
-AT MOST what is possible. A client's request is a request for several copies: N for a write, R for a read.
+Rates are moving averages with a half-life of 10 s. A key's true rate lies between REQUESTS/S and AT MOST. A \
+client's write causes N replica requests, and a read causes R.
 
 Examples:
   top keys
@@ -131,9 +135,9 @@ Examples:
 
 /// What follows the help of `import`.
 pub(crate) const IMPORT_HELP: &str = "\
-FILE is JSON Lines, an array of objects, an object with one array of objects, DynamoDB JSON, or CSV whose first
-line names the columns; it may be packed with gzip. `-` is the standard input.
-Interrupted or failed in part, run it again: what is there already is left alone.
+FILE is JSON Lines, an array of objects, an object with one array of objects, DynamoDB JSON, or CSV with a header \
+row. It may be gzipped, and `-` means standard input. If an import is interrupted or fails in part, run it again: it \
+skips items that are already equal.
 
 Examples:
   import kv records.jsonl --key id
@@ -143,9 +147,9 @@ Examples:
 
 /// What follows the help of `export`.
 pub(crate) const EXPORT_HELP: &str = "\
-Of an item with siblings each is written, on a line of its own (exit code 10). A file whose name ends in `.gz` is packed. CSV and TSV have \
-a column for every attribute that any item has, lists and maps as JSON in it; the table is read twice for them. \
-A text that begins with = + - or @ gets an apostrophe before it, which `import` removes.
+Each sibling of an item gets its own line, and the exit code is then 10. A file whose name ends in `.gz` is gzipped. \
+CSV and TSV read the table twice and have a column for every attribute, with lists and maps as JSON. A string that \
+begins with = + - or @ gets a leading apostrophe, which `import` removes.
 
 Examples:
   export kv
