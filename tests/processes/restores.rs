@@ -159,10 +159,27 @@ fn a_restore_that_cannot_go_on_can_be_given_up() {
     ask(site.node(), &["backup", "create", "nightly"]);
     site.begin(restore_nightly(&[["notes", "kv"]]));
     site.restart_without_the_backup("kv");
-    let (_, said) = refusal(site.node(), &["backup", "delete", "nightly", "--confirm", "nightly"]);
-    assert!(said.contains("is being restored from the backup nightly"), "{said}");
     ask(site.node(), &["alter", "kv", "--end-restore"]);
     assert!((1..ITEMS).contains(&site.count("kv")));
+}
+
+#[test]
+fn a_backup_cannot_be_deleted_while_a_restore_needs_it() {
+    let mut site = Site::start();
+    site.create("orders", "lww", ITEMS);
+    ask(site.node(), &["backup", "create", "nightly", "--table", "orders"]);
+    site.begin(restore_nightly(&[["orders", "copy"]]));
+    site.restart_without_the_backup("copy");
+    let (_, said) = refusal(site.node(), &["backup", "delete", "nightly", "--confirm", "nightly"]);
+    assert!(said.contains("is being restored from the backup nightly"), "{said}");
+
+    // Without its packs the restore still stands, and the DynamoDB API finds the backup.
+    std::fs::rename(site.path("backups"), site.path("packs")).expect("renamed");
+    std::fs::create_dir(site.path("backups")).expect("a folder");
+    std::fs::rename(site.path("away"), site.path("backups/nightly.backup")).expect("renamed");
+    let arn = "arn:aws:dynamodb:local:000000000000:table/orders/backup/nightly";
+    let answer = site.call("DeleteBackup", &json!({"BackupArn": arn})).json();
+    assert!(answer.to_string().contains("BackupInUseException"), "{answer}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ impl Source {
         1 + self.code.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count()
     }
 
-    /// The parts of the module's path: `["actors", "node"]` for `src/actors/node.rs`, nothing for
+    /// The parts of the module's path: `["actors", "node"]` for `src/actors/node/mod.rs`, nothing for
     /// `src/lib.rs`.
     pub fn module_path(&self) -> Vec<&str> {
         let inside = self.path.strip_prefix("src/").unwrap_or(&self.path).trim_end_matches(".rs");

@@ -260,7 +260,7 @@ fn every_operation_has_a_record_and_every_record_an_operation() {
     let known: BTreeSet<String> = record_operations().0.into_iter().map(|record| record.name).collect();
     for operation in Operation::ALL {
         let name = format!("{:02}_{operation:?}.request", operation.number());
-        assert!(known.contains(&name), "{operation:?} has no record: add it to tests/frames/samples.rs");
+        assert!(known.contains(&name), "{operation:?} has no record: add it to tests/formats/wire_frames/samples.rs");
     }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frames");
     for entry in std::fs::read_dir(folder).expect("tests/frames") {
