@@ -18,7 +18,7 @@ use crate::{dynamodb, http_client};
 /// Enough items that a test can interrupt their restore.
 const ITEMS: u64 = 3_000;
 
-/// One node with a folder for backups.
+/// Nodes that share a folder for backups. Commands go to the first one.
 struct Site {
     cluster: Cluster,
     folder: TempDir,
@@ -26,9 +26,13 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
+        Self::with_nodes(1)
+    }
+
+    fn with_nodes(count: usize) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let directory = format!("{:?}", folder.path().join("backups"));
-        Self { cluster: Cluster::start_with(1, &[("backup.directory", &directory)]), folder }
+        Self { cluster: Cluster::start_with(count, &[("backup.directory", &directory)]), folder }
     }
 
     fn node(&self) -> &Node {
@@ -165,18 +169,16 @@ fn a_restore_that_cannot_go_on_can_be_given_up() {
 
 #[test]
 fn a_backup_cannot_be_deleted_while_a_restore_needs_it() {
-    let mut site = Site::start();
+    let mut site = Site::with_nodes(2);
     site.create("orders", "lww", ITEMS);
     ask(site.node(), &["backup", "create", "nightly", "--table", "orders"]);
     site.begin(restore_nightly(&[["orders", "copy"]]));
-    site.restart_without_the_backup("copy");
+    // The restore waits for its node, and the test goes on through the other one.
+    site.cluster.kill(&[0]);
+    site.cluster.nodes.swap(0, 1);
+    site.node().wait_until("knows the table", || admin(site.node(), &["describe", "copy"]).status.success());
     let (_, said) = refusal(site.node(), &["backup", "delete", "nightly", "--confirm", "nightly"]);
     assert!(said.contains("is being restored from the backup nightly"), "{said}");
-
-    // Without its packs the restore still stands, and the DynamoDB API finds the backup.
-    std::fs::rename(site.path("backups"), site.path("packs")).expect("renamed");
-    std::fs::create_dir(site.path("backups")).expect("a folder");
-    std::fs::rename(site.path("away"), site.path("backups/nightly.backup")).expect("renamed");
     let arn = "arn:aws:dynamodb:local:000000000000:table/orders/backup/nightly";
     let answer = site.call("DeleteBackup", &json!({"BackupArn": arn})).json();
     assert!(answer.to_string().contains("BackupInUseException"), "{answer}");
