@@ -171,7 +171,6 @@ mod tests {
     use clap::Parser;
 
     use super::super::args::{Arguments, Command, DynamoDb};
-    use super::super::http::Response;
     use super::super::tally::Kind;
     use super::{Dialect, ParsedReply, Requests};
 
@@ -184,10 +183,12 @@ mod tests {
     }
 
     fn body_of(request: &[u8]) -> serde_json::Value {
-        // A request is framed like a response.
-        let body = Response::front_of(request).unwrap();
-        assert_eq!(body.bytes, request.len());
-        serde_json::from_slice(body.body).unwrap()
+        let mut headers = [httparse::EMPTY_HEADER; 16];
+        let mut head = httparse::Request::new(&mut headers);
+        let body = &request[head.parse(request).unwrap().unwrap()..];
+        let length = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length")).unwrap();
+        assert_eq!(length.value, body.len().to_string().as_bytes());
+        serde_json::from_slice(body).unwrap()
     }
 
     #[test]

@@ -111,7 +111,7 @@ impl KvEndpoint {
             path: request.uri().path(),
             query: request.uri().query().unwrap_or_default(),
             context: context(request)?,
-            // A client with a cache adds `If-None-Match` when it repeats a GET, and accepts a full reply.
+            // A caching client adds `If-None-Match` to a repeated GET, and accepts a full reply.
             precondition: if is_write(request.method()) { Precondition::of(request.headers())? } else { None },
         };
         match *request.method() {
