@@ -28,7 +28,7 @@ const TABLE_PROPAGATION_WAIT: Duration = Duration::from_millis(200);
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
 /// comes from another thread, which may be slow.
-pub(super) const LOCAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
+const LOCAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The recipients of one worker's requests.
 pub struct Store {
@@ -99,7 +99,7 @@ impl Store {
     pub(super) async fn view_with(&self, table: &str) -> Arc<View> {
         let view = self.view();
         if view.table(table).is_none() && view.members.len() > 1 {
-            self.wait_for_table(table, TABLE_PROPAGATION_WAIT).await;
+            self.wait_for(TABLE_PROPAGATION_WAIT, |view| view.table(table).is_some()).await;
         }
         self.view()
     }
@@ -111,11 +111,6 @@ impl Store {
         })
         .await;
         self.view()
-    }
-
-    /// Waits until this worker knows the table, or until the timeout.
-    pub(super) async fn wait_for_table(&self, table: &str, max_wait: Duration) {
-        self.wait_for(max_wait, |view| view.table(table).is_some()).await;
     }
 
     /// Waits until this worker sees a committed metadata change, or until the timeout.

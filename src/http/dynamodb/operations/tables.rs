@@ -28,7 +28,6 @@ impl Store {
         // The answer describes this schema, because another client may delete the table at once.
         let table = self.schema(&create)?;
         self.change(&create.table_name, TableChange::Create(table.clone())).await?;
-        self.wait_for_table(&create.table_name, crate::http::store::LOCAL_UPDATE_TIMEOUT).await;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table, &TableState::just("ACTIVE"), caller);
