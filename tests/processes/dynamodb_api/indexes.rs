@@ -176,8 +176,13 @@ fn it_is_shown_how_far_an_index_is_behind() {
     let lag = |node: &Node| ask(node, &["index", "list", "people"])[0]["lag_s"].as_u64().expect("a number");
     assert_eq!((lag(&cluster.nodes[0]), cluster.metric_sum(LAG)), (0, 0.0));
     cluster.kill(&[2]);
-    (0..40).for_each(|at| put(&mut connection, &person(at)));
-    // Another node than the one that keeps the writes says so, too.
+    for at in 0..40 {
+        // A put fails until another node has become the sequencer in place of the dead one.
+        let request = json!({"TableName": "people", "Item": person(at)});
+        cluster.nodes[0]
+            .wait_until("takes the put", || connection.ask("PutItem", &request).is_ok_and(|it| it.is_done()));
+    }
+    // A node that holds none of the hints reports the lag, too.
     for node in &cluster.nodes[..2] {
         node.wait_until("shows the lag", || lag(node) > 0);
         let described = ask(node, &["describe", "people"]);
