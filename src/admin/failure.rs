@@ -116,7 +116,8 @@ pub enum Failure {
 }
 
 fn list(errors: &[ConnectError]) -> String {
-    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    let advice = errors.iter().any(is_secret).then(|| "pass a file with the nodes' secret as --secret-file".to_owned());
+    errors.iter().map(ToString::to_string).chain(advice).collect::<Vec<_>>().join("; ")
 }
 
 impl Failure {
@@ -369,11 +370,22 @@ fn get_exit(error: &GetError) -> Exit {
 #[cfg(test)]
 mod tests {
     use super::{Exit, Failure};
-    use crate::client::CallError;
+    use crate::client::{CallError, ConnectError};
     use crate::dynamo::versions::context::ContextError;
     use crate::messages::Overloaded;
     use crate::messages::client::{GetError, PutError, WriteOutcome};
     use crate::messages::replica::CoordinateWriteError;
+    use crate::wire::handshake::{HandshakeError, Refusal};
+
+    #[test]
+    fn only_a_wrong_secret_names_the_option_for_it() {
+        let message = |refusal| {
+            let error = ConnectError::Handshake { address: "a:1".to_owned(), source: HandshakeError::Refused(refusal) };
+            Failure::Connect { errors: vec![error] }.to_string()
+        };
+        assert!(message(Refusal::WrongSecret).ends_with("--secret-file"));
+        assert!(!message(Refusal::NotUnderstood).contains("--secret-file"));
+    }
 
     #[test]
     fn each_reason_has_its_exit_code() {
