@@ -11,8 +11,8 @@ use std::time::Duration;
 use crate::cluster::exit_status_within;
 use crate::python::clients_folder;
 
-/// The suite takes a minute at most; a client that reaches this hangs.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// A suite that prints nothing for this long hangs. Its total time depends on the machine's load.
+const PATIENCE: Duration = Duration::from_secs(150);
 
 /// Repeats what has failed once the nodes have shown their logs, which are long.
 #[derive(Default)]
@@ -42,7 +42,14 @@ fn run_to_the_end(mut command: Command, output: &Path) -> Option<ExitStatus> {
     let file = File::create(output).expect("a file");
     command.stdout(file.try_clone().expect("a file")).stderr(file);
     let mut process = command.spawn().expect("it starts");
-    let status = exit_status_within(&mut process, PATIENCE);
+    let mut printed = 0;
+    let status = loop {
+        let status = exit_status_within(&mut process, PATIENCE);
+        let before = std::mem::replace(&mut printed, std::fs::metadata(output).expect("the output").len());
+        if status.is_some() || printed == before {
+            break status;
+        }
+    };
     if status.is_none() {
         process.kill().and_then(|()| process.wait()).expect("the process can be stopped");
     }
