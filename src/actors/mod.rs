@@ -13,6 +13,7 @@ pub mod expiry;
 pub mod failure_detector;
 pub mod hints;
 pub mod indexes;
+mod leaders;
 pub mod load;
 pub mod membership;
 pub mod metadata_log;

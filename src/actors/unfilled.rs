@@ -33,8 +33,12 @@ pub struct Unfilled {
 #[derive(Debug, Default)]
 struct Lost {
     partitions: BTreeSet<PartitionId>,
+    /// The unfilled partitions whose logs of leader tables have not been copied yet.
+    logs: BTreeSet<PartitionId>,
     /// Records whose damaged copies were overwritten, perhaps by older versions.
     records: BTreeSet<RecordKey>,
+    /// Those of `records` that only lack an entry which their log has skipped.
+    skipped: BTreeSet<RecordKey>,
 }
 
 impl Unfilled {
@@ -53,11 +57,37 @@ impl Unfilled {
     }
 
     pub(crate) fn add_partitions(&self, more: impl Iterator<Item = PartitionId>) {
-        self.change(|lost| lost.partitions.extend(more));
+        self.change(|lost| {
+            for partition in more {
+                lost.partitions.insert(partition);
+                lost.logs.insert(partition);
+            }
+        });
     }
 
     pub(crate) fn remove_partition(&self, partition: PartitionId) {
-        self.change(|lost| lost.partitions.remove(&partition));
+        self.change(|lost| (lost.partitions.remove(&partition), lost.logs.remove(&partition)));
+    }
+
+    /// Whether this node may have forgotten its votes in the logs of the partition.
+    pub(crate) fn lacks_logs(&self, partition: PartitionId) -> bool {
+        self.has_any.load(Ordering::Acquire) && self.lock().logs.contains(&partition)
+    }
+
+    /// Returns the partitions for which [`lacks_logs`](Self::lacks_logs) holds.
+    pub(crate) fn without_logs(&self) -> Vec<PartitionId> {
+        self.lock().logs.iter().copied().collect()
+    }
+
+    pub(crate) fn logs_restored(&self, partition: PartitionId) {
+        self.lock().logs.remove(&partition);
+    }
+
+    /// Whether any record of this table and partition is unfilled.
+    pub(crate) fn contains_record_of(&self, partition: PartitionId, table: &str) -> bool {
+        let is_of = |key: &RecordKey| key.partition() == partition && key.table() == table;
+        let first = || RecordKey::new(partition, table, &[]);
+        self.has_any.load(Ordering::Acquire) && self.lock().records.range(first()..).next().is_some_and(is_of)
     }
 
     /// Waits until there are unfilled records, and returns them.
@@ -69,12 +99,24 @@ impl Unfilled {
     }
 
     pub(crate) fn add_record(&self, key: RecordKey) {
-        self.change(|lost| lost.records.insert(key));
+        self.change(|lost| (lost.skipped.remove(&key), lost.records.insert(key)));
         self.record_added.notify_one();
     }
 
+    /// Adds a record whose entry was dropped from its log unapplied. A majority has applied it by
+    /// now, but a read that is under way may have asked them before that.
+    pub(crate) fn add_skipped(&self, key: RecordKey) {
+        self.change(|lost| lost.records.insert(key.clone()) && lost.skipped.insert(key));
+        self.record_added.notify_one();
+    }
+
+    /// Whether a majority of the replicas is enough to refill the record.
+    pub(crate) fn is_skipped(&self, key: &RecordKey) -> bool {
+        self.lock().skipped.contains(key)
+    }
+
     pub(crate) fn remove_record(&self, key: &RecordKey) {
-        self.change(|lost| lost.records.remove(key));
+        self.change(|lost| (lost.records.remove(key), lost.skipped.remove(key)));
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Lost) -> T) {

@@ -316,10 +316,13 @@ fn refused_exit(error: &ChangeError) -> Exit {
             | CommandError::BadExchange { .. }
             | CommandError::Setting { .. }
             | CommandError::Protected { .. }
+            | CommandError::NotConvertible { .. }
+            | CommandError::LeaderTablesUnknown { .. }
             | CommandError::TooFewMembers { .. } => Exit::Conflict,
             CommandError::BuiltIn { .. }
             | CommandError::Schema { .. }
             | CommandError::Quorum(_)
+            | CommandError::LeaderQuorum { .. }
             | CommandError::NoWeight
             | CommandError::NoRing { .. } => Exit::Usage,
         },

@@ -13,6 +13,7 @@
 //! | `commands` | the implementation of each command; `commands::run` dispatches |
 //! | `connection` | the connection with reconnects and retries, and the state that commands share |
 //! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
+//! | `mode` | whether a table has leaders, keeps the latest write or keeps siblings |
 //! | `answer`, `view` | the output of commands, as text or JSON |
 //! | `failure`, `exit`, `conclusion` | why a command failed, and the exit code for each reason |
 
@@ -24,6 +25,7 @@ mod connection;
 pub mod exit;
 pub mod failure;
 mod files;
+pub mod mode;
 mod program;
 mod repl;
 pub mod view;
@@ -31,5 +33,6 @@ pub mod view;
 pub use cli::{archive_command, command, json_text, parse, usage, words};
 pub use commands::import;
 pub use commands::run::with_key;
+pub use commands::tables::new_table;
 pub use files::{column_type, encoding, rename};
 pub use program::program;

@@ -20,6 +20,7 @@ use crate::messages::Overloaded;
 use crate::messages::admin::{AdminError, NodeRow, RingDescription};
 use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply, WriteOutcome};
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
+use crate::messages::modify::{Modified, Modify, ModifyError};
 use crate::wire::frame::{Frame, FrameKind, encode};
 use crate::wire::handshake::{Role, Welcome, accept};
 use crate::wire::operation::Operation;
@@ -205,6 +206,7 @@ impl State {
             }
             Operation::Put => return self.take::<Put>(frame, out, &PutReply { context: context(), siblings: 1 }),
             Operation::Delete => return self.take::<Delete>(frame, out, &PutReply { context: context(), siblings: 0 }),
+            Operation::Modify => return self.take::<Modify>(frame, out, &Modified { old: None, new: None }),
             _ => panic!("a router asks for no {operation:?}"),
         };
         written.is_ok()
@@ -244,6 +246,12 @@ impl NoReplicaError for PutError {
     fn no_replica() -> Self {
         let (failures, outcome) = (Vec::new(), WriteOutcome::NotApplied);
         Self::QuorumNotReached { needed: 2, got: 0, failures, outcome }
+    }
+}
+
+impl NoReplicaError for ModifyError {
+    fn no_replica() -> Self {
+        Self::Write(PutError::no_replica())
     }
 }
 

@@ -14,6 +14,9 @@
 //! one that does. Clones of a [`Client`] share its connection. When that is lost, all pending and
 //! later requests fail, and you must connect again. A [`Router`] reconnects by itself.
 //!
+//! In a leader table, the first member of the walk that is up normally leads the partition, so a
+//! write goes straight to its leader. A member that has resigned passes the write on.
+//!
 //! | file | idea |
 //! |---|---|
 //! | `connection` | one connection and the requests under way on it |

@@ -7,6 +7,7 @@ use super::route_map::RouteMap;
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
+use crate::messages::modify::{Modify, ModifyError};
 use crate::wire::operation::BridgeRequest;
 
 /// A request that is routed by its key.
@@ -76,6 +77,26 @@ impl Routed for Delete {
 
     fn reached_no_replica(error: &PutError) -> bool {
         wrote_nowhere(error)
+    }
+
+    fn partition(&self, map: &RouteMap) -> Option<PartitionId> {
+        map.partition_of_key(&self.key)
+    }
+
+    fn timeout_ms(&mut self) -> &mut Option<u32> {
+        &mut self.timeout_ms
+    }
+}
+
+impl Routed for Modify {
+    const EFFECT: Effect = Effect::Writes;
+
+    fn reached_no_replica(error: &ModifyError) -> bool {
+        match error {
+            ModifyError::Read(error) => Get::reached_no_replica(error),
+            ModifyError::Write(error) => wrote_nowhere(error),
+            _ => false,
+        }
     }
 
     fn partition(&self, map: &RouteMap) -> Option<PartitionId> {

@@ -16,6 +16,7 @@ use super::routed::Routed;
 use super::router_state::Shared;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply};
+use crate::messages::modify::{Modified, Modify, ModifyError};
 
 /// The extra wait for a reply beyond the node's timeout, for the round trip. A node that times out
 /// reports what became of a write, which is better than an unknown outcome.
@@ -63,6 +64,16 @@ impl Router {
     /// As for [`put`](Self::put).
     pub async fn delete(&self, delete: Delete) -> Result<PutReply, RouteError<PutError>> {
         self.send(delete).await
+    }
+
+    /// Changes an item of a leader or `lww` table, possibly under a condition.
+    ///
+    /// # Errors
+    ///
+    /// [`RouteError`]. A change that is unanswered may have been applied, and a refusal says what
+    /// became of it.
+    pub async fn modify(&self, modify: Modify) -> Result<Modified, RouteError<ModifyError>> {
+        self.send(modify).await
     }
 
     /// Reads an item.
@@ -142,8 +153,9 @@ mod tests {
     use super::super::{RouterError, requests};
     use super::{Router, RouterCounts, RouterOptions};
     use crate::dynamo::node_id::NodeId;
-    use crate::item::{AttributeValue, Item, Key, KeyValue};
+    use crate::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableSchema};
     use crate::messages::client::{Get, GetError, Put, PutError, WriteOutcome};
+    use crate::messages::modify::Modify;
 
     /// Long enough for a slow machine; a test that reaches it has failed.
     const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -282,6 +294,33 @@ mod tests {
             eventually(|| connected(&router) == "a b c").await;
             router.put(put_of(&router, "b")).await.unwrap();
             assert_eq!(asked(&nodes), [0, 1, 1]);
+        });
+    }
+
+    /// Sends a put, a delete and a change of a key that `owner` owns.
+    async fn write_in_every_way(router: &Router, owner: &str) {
+        let delete = requests::delete("kv", &key(&key_of(router, owner)));
+        let step = Step::Change(Modification { condition: None, action: Action::Delete });
+        let (trace, table, key) = (delete.trace, delete.table.clone(), delete.key.clone());
+        router.put(put_of(router, owner)).await.unwrap();
+        router.delete(delete).await.unwrap();
+        router.modify(Modify { trace, table, key, step, timeout_ms: None }).await.unwrap();
+    }
+
+    #[test]
+    fn the_writes_of_a_leader_table_go_to_the_first_node_of_the_walk_that_is_up() {
+        on_one_thread(async {
+            let nodes = three().await;
+            for node in &nodes {
+                node.state.borrow_mut().description.tables = vec![TableSchema::kv().with_leader()];
+            }
+            let router = router(&nodes).await;
+            write_in_every_way(&router, "b").await;
+            assert_eq!(asked(&nodes), [0, 3, 0]);
+            nodes[1].stop().await;
+            eventually(|| connected(&router) == "a c").await;
+            write_in_every_way(&router, "b").await;
+            assert_eq!(asked(&nodes), [0, 3, 3]);
         });
     }
 

@@ -6,6 +6,7 @@ pub mod hints;
 pub mod indexes;
 pub mod key_range;
 pub mod latency;
+pub mod leaders;
 pub mod load;
 pub mod node_id;
 pub mod quantile;

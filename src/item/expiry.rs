@@ -31,6 +31,18 @@ pub fn hidden_from_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Opt
     first_ms_after(time_of(item, attribute, now_ms / 1_000)?)
 }
 
+/// Returns when a stored value is hidden: when its `own` time to live ends, or by its TTL
+/// attribute. A transaction's intent does not decode as an item, so the attribute never hides it.
+pub(crate) fn expires_at_ms(
+    stored: Option<&[u8]>,
+    own: Option<u64>,
+    settings: &TableSettings,
+    now_ms: u64,
+) -> Option<u64> {
+    let item = stored.filter(|_| settings.later.hides_expired).and_then(|bytes| Item::from_bytes(bytes).ok());
+    own.into_iter().chain(item.and_then(|item| hidden_from_ms(&item, settings, now_ms))).min()
+}
+
 /// Whether [`hidden_from_ms`] gives this instant for some attribute of the item. Every attribute
 /// counts, because the table may have had another TTL attribute when the item was written.
 pub(super) fn follows_from_an_attribute(item: &Item, at_ms: u64) -> bool {

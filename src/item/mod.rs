@@ -20,6 +20,7 @@
 //! | `schema`, `table_name` | a table's name, keys, replication and conflict rule |
 //! | `table_settings` | a table's other settings in the DynamoDB API |
 //! | `table_binding`, `restore` | a stable reference to a table; the restore that fills a table |
+//! | `leadership` | marks a leader table, and tracks a conversion into one |
 //! | `index_keys` | the keys by which an index is sorted |
 //! | `index_key_rules` | which values a write may give to the keys of indexes |
 //! | `codec` | the canonical binary encoding of items |
@@ -47,6 +48,7 @@ mod json;
 mod key;
 mod key_attribute;
 mod key_bytes;
+mod leadership;
 mod modification;
 mod number;
 mod path;
@@ -71,6 +73,7 @@ pub use json::{
 pub use key::{Key, KeyError, KeyKind, KeyPart, KeyValue, MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
 pub use key_attribute::{KeyAttribute, OtherKey};
 pub use key_bytes::KeyBytesError;
+pub use leadership::{Conversion, ConversionStage, Leadership};
 pub use modification::{Action, Modification, Refused};
 pub use number::{MAX_DIGITS, Number, NumberBytesError, NumberError};
 pub use restore::{Restore, RestoreOrigin, RestoreSource};

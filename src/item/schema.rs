@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::key::{Key, KeyError, KeyKind};
 use super::key_attribute::KeyAttribute;
+use super::leadership::Leadership;
 use super::restore::Restore;
 use super::table_name::TableName;
 use super::table_settings::{SettingChange, SettingError, TableSettings};
@@ -103,6 +104,45 @@ impl TableSchema {
     #[must_use]
     pub fn unfinished_restore(&self) -> Option<&Restore> {
         self.settings.later.restore.as_deref().filter(|_| self.settings.later.is_restoring)
+    }
+
+    /// Returns the state of a leader table, or `None` for a leaderless one.
+    #[must_use]
+    pub fn leadership(&self) -> Option<&Leadership> {
+        self.settings.later.leadership.as_ref()
+    }
+
+    /// Whether all writes go through the log of their partition's leader.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        self.leadership().is_some()
+    }
+
+    /// Whether this is a leader table whose writes are acknowledged by the leader's disk alone.
+    #[must_use]
+    pub fn has_asynchronous_followers(&self) -> bool {
+        self.has_leader() && self.w == Some(1)
+    }
+
+    /// Returns this table as a leader table.
+    #[must_use]
+    pub fn with_leader(mut self) -> Self {
+        (self.conflict, self.settings.later.leadership) = (Conflict::Lww, Some(Leadership::default()));
+        self
+    }
+
+    /// Removes the settings that a client of a released version cannot decode. Its router could not
+    /// connect otherwise.
+    pub(crate) fn for_released_clients(mut self) -> Self {
+        (self.settings.later.leadership, self.settings.later.restore) = (None, None);
+        self
+    }
+
+    /// Returns the table's N, R and W, given the cluster's. A leader table reads and commits with a
+    /// majority, even if its followers are asynchronous.
+    pub(crate) fn quorum_numbers(&self, [n, r, w]: [u8; 3]) -> [u8; 3] {
+        let n = self.n.unwrap_or(n);
+        if self.has_leader() { [n, n / 2 + 1, n / 2 + 1] } else { [n, self.r.unwrap_or(r), self.w.unwrap_or(w)] }
     }
 
     /// Returns the id of the archive that receives the table's changes, if archiving is on.

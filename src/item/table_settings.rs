@@ -10,6 +10,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::key_attribute::KeyAttribute;
+use super::leadership::Leadership;
 use super::restore::Restore;
 
 /// The maximum number of global secondary indexes of a table (a quota in the developer guide).
@@ -100,14 +101,18 @@ pub struct LaterSettings {
     /// The restore or import that fills the table, or has filled it.
     #[serde(default)]
     pub restore: Option<Box<Restore>>,
+    /// Set for a leader table.
+    #[serde(default)]
+    pub leadership: Option<Leadership>,
 }
 
 /// Fields are known by their position, so only those at the end can be left out.
 impl Serialize for LaterSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let has_restore = self.restore.is_some();
+        let has_leadership = self.leadership.is_some();
+        let has_restore = has_leadership || self.restore.is_some();
         let has_archive = has_restore || self.archive.is_some();
-        let fields = 4 + usize::from(has_archive) + usize::from(has_restore);
+        let fields = 4 + usize::from(has_archive) + usize::from(has_restore) + usize::from(has_leadership);
         let mut out = serializer.serialize_struct("LaterSettings", fields)?;
         out.serialize_field("further_keys", &self.further_keys)?;
         out.serialize_field("hides_expired", &self.hides_expired)?;
@@ -118,6 +123,9 @@ impl Serialize for LaterSettings {
         }
         if has_restore {
             out.serialize_field("restore", &self.restore)?;
+        }
+        if has_leadership {
+            out.serialize_field("leadership", &self.leadership)?;
         }
         out.end()
     }

@@ -314,10 +314,15 @@ pub struct WhereReplica {
     pub holds: Result<Siblings, ReadReplicaError>,
 }
 
-/// Lists the schemas of all tables.
+/// Lists the schemas of all tables, without the settings that a released client cannot decode.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<TableSchema>, super::admin::AdminError>")]
 pub struct ListTables;
+
+/// Like [`ListTables`], but also with each table's leadership and restore.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<TableSchema>, super::admin::AdminError>")]
+pub struct DescribeTables;
 
 /// A replica that failed to serve a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

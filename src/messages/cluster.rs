@@ -178,12 +178,16 @@ impl View {
 
     /// Returns the table's N, R and W, with the cluster's defaults for those that it does not set.
     pub fn declared(&self, known: Option<&TableSchema>) -> Quorum {
-        let or = |own: Option<u8>, default: usize| own.unwrap_or(u8::try_from(default).unwrap_or(u8::MAX));
         let own = known.map(|table| {
-            let (n, r, w) = (self.quorum.n(), self.quorum.r(), self.quorum.w());
-            Quorum::new(or(table.n, n), or(table.r, r), or(table.w, w))
+            let [n, r, w] = table.quorum_numbers(self.quorum.numbers());
+            Quorum::new(n, r, w)
         });
         own.and_then(Result::ok).unwrap_or(self.quorum)
+    }
+
+    /// Whether any table is a leader table. All members then run a version that knows them.
+    pub(crate) fn has_leader_tables(&self) -> bool {
+        self.tables.iter().any(TableSchema::has_leader)
     }
 }
 

@@ -14,6 +14,7 @@ pub mod detection;
 pub mod garbage;
 pub mod hints;
 pub mod index;
+pub mod leaders;
 pub mod lives;
 pub mod load;
 pub mod metadata;

@@ -187,7 +187,7 @@ pub struct ReadReplica {
     pub key: RecordKey,
     pub slot: Slot,
     /// Whether the read also raises the partition's fence, so that the replica refuses requests
-    /// with an older epoch from then on.
+    /// with an older epoch from then on. Such a read waits for the key's writes in flight.
     #[serde(default)]
     pub binds: bool,
     /// The reply counts toward no quorum, so a replica serves it even before it has been refilled.
@@ -247,6 +247,10 @@ pub struct ScanReplica {
     pub range: KeyRange,
     /// At most this many records.
     pub limit: u32,
+    /// Set for a consistent read of a leader table. The replica then waits for the writes in its
+    /// log, and fails rather than miss one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_consistent: bool,
 }
 
 /// The reply to [`ScanReplica`].

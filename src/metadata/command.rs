@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::membership::StagedChange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{SettingChange, TableBinding, TableName, TableSchema};
+use crate::item::{ConversionStage, SettingChange, TableBinding, TableId, TableName, TableSchema};
 
 /// How to change a table's N, R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +68,20 @@ pub enum TableChange {
     /// holds the earlier writes. `Alter` cannot do that itself, because a log that an earlier
     /// version has written must give the same metadata when it is replayed.
     RaiseW(Alteration),
+    /// Begins to convert an `lww` table to a leader table.
+    ConvertToLeader { table: TableName },
+    /// Reports that a member has done its part in a stage of some conversions.
+    ConversionStageDone(StageReport),
+}
+
+/// A member's report on conversions to leader tables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StageReport {
+    pub tables: Vec<TableId>,
+    pub stage: ConversionStage,
+    pub node: NodeId,
+    /// The epoch of the ring in which the member has worked.
+    pub ring_epoch: u64,
 }
 
 impl TableChange {
@@ -128,6 +142,12 @@ pub enum RingChange {
         /// Its bridge address.
         address: String,
     },
+    /// Like [`Sideline`](Self::Sideline), but void unless the ring still has this epoch. So a node
+    /// that was cut off cannot act on what it saw meanwhile.
+    SidelineAt { node: NodeId, sidelined: bool, epoch: u64 },
+    /// A node sidelines itself. This is void unless the ring still has this epoch, and unless
+    /// every partition keeps a sequencer.
+    Resign { node: NodeId, epoch: u64 },
 }
 
 /// One change of the metadata.

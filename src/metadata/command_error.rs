@@ -93,6 +93,17 @@ pub enum CommandError {
     /// No ring can be made of these members.
     #[error("no ring can be made of these members: {reason}")]
     NoRing { reason: String },
+    /// A leader table cannot have this R or W.
+    #[error(
+        "a leader table with n = {n} reads and writes with a majority of {majority}: leave r unset, and w too unless w = 1 is to make its followers asynchronous"
+    )]
+    LeaderQuorum { n: u8, majority: u8 },
+    /// The table cannot be converted to a leader table.
+    #[error("the table `{table}` cannot become a leader table: {reason}")]
+    NotConvertible { table: TableName, reason: String },
+    /// Some members run an older version, or have not been connected since this node started.
+    #[error("leader tables need every member up and upgraded once: start or upgrade {}", nodes.join(", "))]
+    LeaderTablesUnknown { nodes: Vec<String> },
 }
 
 impl From<SchemaError> for CommandError {

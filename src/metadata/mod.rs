@@ -14,7 +14,7 @@ mod command_error;
 mod membership;
 mod state;
 
-pub use command::{Alteration, Command, QuorumChoice, RingChange, TableChange};
+pub use command::{Alteration, Command, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use state::{LiveTables, Metadata};

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::command::{Alteration, Command, RingChange, TableChange};
+use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::{SettingChange, TableBinding, TableId, TableName, TableSchema};
+use crate::item::{Conflict, Leadership, SettingChange, TableBinding, TableId, TableName, TableSchema};
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -194,13 +194,12 @@ impl Metadata {
             Command::ChangeRing(RingChange::Stage(change)) => self.stage(change)?,
             Command::ChangeRing(RingChange::Abort) => !std::mem::take(&mut self.staged).is_empty(),
             Command::ChangeRing(RingChange::Commit { planned_at, owners }) => self.commit(*planned_at, owners)?,
-            Command::ChangeRing(RingChange::Sideline { node, sidelined }) => {
-                let mut topology = Topology::clone(&self.topology);
-                let changed = topology.sideline(node, *sidelined);
-                if changed {
-                    self.set_topology(topology);
-                }
-                changed
+            Command::ChangeRing(RingChange::Sideline { node, sidelined }) => self.sideline(node, *sidelined),
+            Command::ChangeRing(RingChange::SidelineAt { node, sidelined, epoch }) => {
+                self.topology.epoch() == *epoch && self.sideline(node, *sidelined)
+            }
+            Command::ChangeRing(RingChange::Resign { node, epoch }) => {
+                self.topology.epoch() == *epoch && self.topology.can_spare(node) && self.sideline(node, true)
             }
             Command::ChangeRing(RingChange::Cancel { began }) => self.cancel(*began)?,
             Command::ChangeRing(RingChange::Arrived { node, ring_epoch, partitions }) => {
@@ -228,6 +227,15 @@ impl Metadata {
             member.log_id = log_id;
         }
         anew
+    }
+
+    fn sideline(&mut self, node: &NodeId, sidelined: bool) -> bool {
+        let mut topology = Topology::clone(&self.topology);
+        let changed = topology.sideline(node, sidelined);
+        if changed {
+            self.set_topology(topology);
+        }
+        changed
     }
 
     fn enrol(&mut self, node: &NodeId, log_id: u64) -> Result<bool, CommandError> {
@@ -348,7 +356,10 @@ impl Metadata {
         for table in self.tables.iter_mut().filter(is_resized) {
             if let Some(numbers) = resized.get(&table.id.0) {
                 let own = |at: usize| Some(numbers[at]).filter(|number| *number != self.defaults[at]);
-                (table.n, table.r, table.w) = (own(0), own(1), own(2));
+                table.n = own(0);
+                if !table.has_leader() {
+                    (table.r, table.w) = (own(1), own(2));
+                }
             }
         }
         self.weigh(topology.ring());
@@ -429,6 +440,8 @@ impl Metadata {
             TableChange::Alter(alteration) => self.alter(alteration, false),
             TableChange::RaiseW(alteration) => self.alter(alteration, true),
             TableChange::Configure { table, changes } => self.configure(table, changes),
+            TableChange::ConvertToLeader { table } => self.convert(table),
+            TableChange::ConversionStageDone(report) => Ok(self.stage_done(report)),
             TableChange::Drop { table } => self.drop_table(table),
             TableChange::Guarded { bindings, changes } => self.change_guarded(bindings, changes),
         }
@@ -450,7 +463,9 @@ impl Metadata {
 
     fn create(&mut self, schema: &TableSchema) -> Result<bool, CommandError> {
         schema.validate()?;
-        self.check_quorum(schema)?;
+        // A new table has no earlier writes, even if it is restored from one that was converting.
+        let schema =
+            &self.with_valid_quorum(if schema.has_leader() { schema.clone().with_leader() } else { schema.clone() })?;
         let n = usize::from(schema.n.unwrap_or(self.defaults[0]));
         if self.topology.transition().is_some_and(|moving| !moving.levels().contains(&Level::same(n))) {
             // The move was not planned for this N, so it would not fill the table's replicas.
@@ -473,8 +488,7 @@ impl Metadata {
         let present = &self.tables[at];
         let n = alteration.n.of(present.n);
         let (r, w) = (alteration.r.of(present.r), alteration.w.of(present.w));
-        let altered = TableSchema { n, r, w, ..present.clone() };
-        self.check_quorum(&altered)?;
+        let altered = self.with_valid_quorum(TableSchema { n, r, w, ..present.clone() })?;
         if altered == *present {
             return Ok(false);
         }
@@ -508,8 +522,58 @@ impl Metadata {
 
     /// N, R and W of a table.
     fn numbers(&self, schema: &TableSchema) -> [u8; 3] {
-        let [n, r, w] = self.defaults;
-        [schema.n.unwrap_or(n), schema.r.unwrap_or(r), schema.w.unwrap_or(w)]
+        schema.quorum_numbers(self.defaults)
+    }
+
+    /// Returns a table's quorums under the old and the new ring.
+    pub(crate) fn quorums(&self, table: &TableSchema) -> Option<Quorums> {
+        let quorum = |[n, r, w]: [u8; 3]| Quorum::new(n, r, w).ok();
+        let now = quorum(self.numbers(table))?;
+        let before = self.topology.transition().and_then(|moving| moving.resized().get(&table.id.0));
+        Some(Quorums { before: before.copied().and_then(quorum).unwrap_or(now), now })
+    }
+
+    fn convert(&mut self, name: &TableName) -> Result<bool, CommandError> {
+        let at = self.existing(name)?;
+        let table = &self.tables[at];
+        if table.has_leader() {
+            return Ok(false);
+        }
+        let refused = |reason: String| Err(CommandError::NotConvertible { table: name.clone(), reason });
+        let ([n, _, w], owners) = (self.numbers(table), self.topology.ring().owners());
+        if table.conflict != Conflict::Lww {
+            return refused("it keeps siblings; export it, and import the file into a new table".to_owned());
+        }
+        if table.settings.later.is_restoring {
+            return refused("it is being restored".to_owned());
+        }
+        // A majority must meet every earlier write.
+        if usize::from(w) + usize::from(n / 2 + 1).min(owners) <= usize::from(n).min(owners) {
+            return refused(format!(
+                "its writes may be on only w = {w} replicas; run `alter {name} --w {}` first",
+                n / 2 + 1
+            ));
+        }
+        self.check_settled()?;
+        let table = &mut self.tables[at];
+        (table.r, table.w, table.settings.later.leadership) = (None, None, Some(Leadership::converting()));
+        // Replicas refuse the leaderless writes of older epochs, and the log's writes outrank them.
+        Arc::make_mut(&mut self.topology).leap(1);
+        Ok(true)
+    }
+
+    fn stage_done(&mut self, StageReport { tables, stage, node, ring_epoch }: &StageReport) -> bool {
+        if self.topology.transition().is_some() || self.topology.ring().epoch() != *ring_epoch {
+            return false;
+        }
+        let reported = self.tables.iter_mut().filter(|table| tables.contains(&table.id));
+        let mut changed = false;
+        for leadership in reported.filter_map(|table| table.settings.later.leadership.as_mut()) {
+            let before = leadership.clone();
+            leadership.report(node.as_str(), (*stage, *ring_epoch), self.members.keys().map(NodeId::as_str));
+            changed |= *leadership != before;
+        }
+        changed
     }
 
     fn configure(&mut self, table: &TableName, changes: &[SettingChange]) -> Result<bool, CommandError> {
@@ -535,10 +599,18 @@ impl Metadata {
         Ok(true)
     }
 
-    fn check_quorum(&self, schema: &TableSchema) -> Result<(), CommandError> {
-        let [n, r, w] = self.numbers(schema);
+    /// Checks N, R and W. A leader table does not keep a majority as its own R or W, because that
+    /// has to follow its N.
+    fn with_valid_quorum(&self, schema: TableSchema) -> Result<TableSchema, CommandError> {
+        let [n, r, w] = self.numbers(&schema);
         Quorum::new(n, r, w)?;
-        Ok(())
+        if !schema.has_leader() {
+            return Ok(schema);
+        }
+        match (schema.r.filter(|own| *own != r), schema.w.filter(|own| *own != w)) {
+            (None, w @ (None | Some(1))) => Ok(TableSchema { r: None, w, ..schema }),
+            _ => Err(CommandError::LeaderQuorum { n, majority: w }),
+        }
     }
 
     fn existing(&self, table: &TableName) -> Result<usize, CommandError> {

@@ -1,19 +1,20 @@
 //! Tables keep their ids, a dropped table never comes back, and a refused command changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use proptest::prelude::*;
 
 use super::{
-    Alteration, Command, CommandError, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange, StagedChange,
-    TABLES_MAX, TableChange,
+    Alteration, Command, CommandError, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange, StageReport,
+    StagedChange, TABLES_MAX, TableChange,
 };
 use crate::dynamo::load::placement::objection;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId, Ring};
-use crate::item::{TableId, TableName, TableSchema};
+use crate::item::{Conflict, ConversionStage, Leadership, TableId, TableName, TableSchema};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -441,4 +442,144 @@ fn a_higher_w_has_the_replicas_copy_and_a_lower_one_holds_at_once() {
     assert_eq!(moving.resized().values().next(), Some(&[3, 2, 1]));
     assert_eq!(metadata.topology().awaited(PartitionId(0)).len(), 3);
     assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata));
+}
+
+/// Applies a command under a number that no recent one has.
+fn submit(metadata: &mut Metadata, command: &Command) -> Result<(), CommandError> {
+    static NUMBERS: AtomicU64 = AtomicU64::new(0);
+    metadata.apply(NUMBERS.fetch_add(1, Ordering::Relaxed), command).map(drop)
+}
+
+fn lww_orders() -> TableSchema {
+    TableSchema { conflict: Conflict::Lww, ..table("orders") }
+}
+
+/// Returns the metadata of three members, with this table.
+fn founded_with(table: TableSchema) -> Metadata {
+    let mut metadata = founded();
+    submit(&mut metadata, &create(table)).expect("created");
+    metadata
+}
+
+fn orders(metadata: &Metadata) -> &TableSchema {
+    metadata.tables().iter().find(|table| table.name.as_str() == "orders").expect("it is there")
+}
+
+fn convert_orders() -> Command {
+    Command::ChangeTables(TableChange::ConvertToLeader { table: table("orders").name })
+}
+
+fn resize_orders(n: u8) -> Command {
+    let (table, keep) = (table("orders").name, QuorumChoice::Keep);
+    Command::ChangeTables(TableChange::Alter(Alteration { table, n: QuorumChoice::Exactly(n), r: keep, w: keep }))
+}
+
+/// Has all three members report a stage of the conversion of `orders`.
+fn report_stage(metadata: &mut Metadata, stage: ConversionStage, ring_epoch: u64) {
+    for name in ["a", "b", "c"] {
+        let report = StageReport { tables: vec![orders(metadata).id], stage, node: node(name), ring_epoch };
+        submit(metadata, &Command::ChangeTables(TableChange::ConversionStageDone(report))).expect("reported");
+    }
+}
+
+#[test]
+fn a_conversion_raises_every_fence_and_ends_after_three_stages() {
+    let mut metadata = founded_with(TableSchema { r: Some(1), w: Some(3), ..lww_orders() });
+    let before = metadata.topology().epoch();
+    assert_eq!(submit(&mut metadata, &convert_orders()), Ok(()));
+    let (topology, table) = (metadata.topology(), orders(&metadata));
+    assert_eq!((table.r, table.w, table.leadership()), (None, None, Some(&Leadership::converting())));
+    assert!(topology.ring().partition_ids().all(|at| topology.fence(at) > before && topology.tenure(at) > before));
+    assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata.clone()));
+
+    let ring_epoch = topology.ring().epoch();
+    for stage in [ConversionStage::Fencing, ConversionStage::Draining, ConversionStage::Levelling] {
+        report_stage(&mut metadata, stage, ring_epoch);
+    }
+    assert_eq!(orders(&metadata).leadership(), Some(&Leadership::default()));
+    let converted = metadata.revision();
+    assert_eq!(submit(&mut metadata, &convert_orders()), Ok(()));
+    assert_eq!(metadata.revision(), converted, "a leader table is not converted again");
+}
+
+#[test]
+fn a_conversion_is_refused_for_siblings_for_a_low_w_and_during_a_move() {
+    for schema in [table("orders"), TableSchema { w: Some(1), ..lww_orders() }] {
+        let refused = submit(&mut founded_with(schema), &convert_orders());
+        assert!(matches!(refused, Err(CommandError::NotConvertible { .. })), "{refused:?}");
+    }
+    let mut metadata = founded_with(lww_orders());
+    submit(&mut metadata, &resize_orders(2)).expect("resized");
+    assert_eq!(submit(&mut metadata, &convert_orders()), Err(CommandError::RingMoves));
+}
+
+#[test]
+fn a_stage_does_not_count_in_another_ring_or_during_a_move() {
+    let mut metadata = founded_with(lww_orders());
+    submit(&mut metadata, &convert_orders()).expect("begun");
+    let other_ring = metadata.topology().ring().epoch() + 1;
+    report_stage(&mut metadata, ConversionStage::Fencing, other_ring);
+    submit(&mut metadata, &resize_orders(2)).expect("resized");
+    let moving_ring = metadata.topology().ring().epoch();
+    report_stage(&mut metadata, ConversionStage::Fencing, moving_ring);
+    assert_eq!(orders(&metadata).leadership(), Some(&Leadership::converting()));
+}
+
+#[test]
+fn a_leader_table_takes_only_a_majority_as_r_and_w_or_else_a_w_of_1() {
+    let created = |r, w| {
+        let mut metadata = founded();
+        submit(&mut metadata, &create(TableSchema { r, w, ..lww_orders().with_leader() }))?;
+        Ok::<_, CommandError>((orders(&metadata).r, orders(&metadata).w))
+    };
+    assert_eq!(created(Some(2), Some(2)), Ok((None, None)), "a majority has to follow N");
+    assert_eq!(created(None, Some(1)), Ok((None, Some(1))));
+    let refusal = CommandError::LeaderQuorum { n: 3, majority: 2 };
+    for (r, w) in [(Some(1), None), (Some(3), None), (None, Some(3))] {
+        assert_eq!(created(r, w), Err(refusal.clone()));
+    }
+    let read_one = alter(table("orders").name, QuorumChoice::Exactly(1), QuorumChoice::Keep);
+    assert_eq!(submit(&mut founded_with(lww_orders().with_leader()), &read_one), Err(refusal));
+}
+
+#[test]
+fn the_majority_of_a_leader_table_follows_its_n_and_a_cancel_keeps_its_w() {
+    for w in [None, Some(1)] {
+        let mut metadata = founded_by(&["a", "b", "c", "d", "e"]);
+        let schema = TableSchema { n: Some(5), w, ..lww_orders().with_leader() };
+        submit(&mut metadata, &create(schema)).expect("created");
+        let before = orders(&metadata).clone();
+        submit(&mut metadata, &resize_orders(3)).expect("resized");
+        let quorums = metadata.quorums(orders(&metadata)).expect("quorums");
+        assert_eq!((quorums.before.numbers(), quorums.now.numbers()), ([5, 3, 3], [3, 2, 2]));
+        let began = metadata.topology().epoch();
+        submit(&mut metadata, &Command::ChangeRing(RingChange::Cancel { began })).expect("cancelled");
+        assert_eq!(*orders(&metadata), before);
+    }
+}
+
+/// Applies the change that `make` returns for the present epoch. Returns the sidelined nodes.
+fn sidelined_after(metadata: &mut Metadata, make: impl FnOnce(u64) -> RingChange) -> String {
+    let change = make(metadata.topology().epoch());
+    submit(metadata, &Command::ChangeRing(change)).expect("applied or void");
+    metadata.topology().sidelined().iter().map(NodeId::as_str).collect()
+}
+
+#[test]
+fn sidelining_is_void_once_its_epoch_has_passed() {
+    let mut metadata = founded();
+    let sideline = |sidelined, epoch| RingChange::SidelineAt { node: node("a"), sidelined, epoch };
+    assert_eq!(sidelined_after(&mut metadata, |epoch| sideline(true, epoch)), "a");
+    assert_eq!(sidelined_after(&mut metadata, |epoch| sideline(false, epoch - 1)), "a");
+    assert_eq!(sidelined_after(&mut metadata, |epoch| sideline(false, epoch)), "");
+}
+
+#[test]
+fn a_resignation_is_void_in_a_later_epoch_and_for_the_last_sequencer() {
+    let mut metadata = founded();
+    let resign = |name: &str, epoch| RingChange::Resign { node: node(name), epoch };
+    assert_eq!(sidelined_after(&mut metadata, |epoch| resign("a", epoch)), "a");
+    assert_eq!(sidelined_after(&mut metadata, |epoch| resign("b", epoch - 1)), "a");
+    assert_eq!(sidelined_after(&mut metadata, |epoch| resign("b", epoch)), "ab");
+    assert_eq!(sidelined_after(&mut metadata, |epoch| resign("c", epoch)), "ab");
 }

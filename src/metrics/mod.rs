@@ -12,6 +12,7 @@ mod disk;
 mod garbage;
 mod indexes;
 mod kv;
+mod leaders;
 mod load;
 mod metadata;
 mod process;
@@ -51,6 +52,7 @@ use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;
 pub use indexes::{IndexLabels, IndexMetrics};
 pub use kv::KvMetrics;
+pub(crate) use leaders::LeaderMetrics;
 pub use load::LoadMetrics;
 pub use metadata::MetadataMetrics;
 pub use process::ProcessMetrics;
@@ -300,6 +302,7 @@ pub struct Registered {
     pub repair: RepairMetrics,
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
+    pub(crate) leaders: LeaderMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
     /// Bridge connections that were closed because of what the other side sent.
@@ -375,6 +378,7 @@ impl Metrics {
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
         let transactions = TransactionMetrics::new(&mut registry);
+        let leaders = LeaderMetrics::new(&mut registry);
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -428,6 +432,7 @@ impl Metrics {
             repair,
             routing,
             transactions,
+            leaders,
             connections,
             refused_connections,
             disk,

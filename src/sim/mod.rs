@@ -37,5 +37,5 @@ pub use world::cluster::SimError;
 pub use world::defect::Defect;
 pub use world::delay::{Delay, Spread};
 pub use world::fault::Fault;
-pub use world::swarm::{Plan, Workload};
+pub use world::swarm::{Plan, TableMode, Workload};
 pub use world::trace::Line;

@@ -12,7 +12,7 @@ use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::checkers::disk_checker::{self, DiskChecker};
-use super::checkers::indexes;
+use super::checkers::{indexes, leader_tables};
 use super::history::operations::{History, Violation};
 use super::nemesis::Nemesis;
 use super::workloads::api_clients::ApiClients;
@@ -20,6 +20,7 @@ use super::workloads::backups::BackupWorkload;
 use super::workloads::bank::BankWorkload;
 use super::workloads::key_value::KeyValueClient;
 use super::workloads::last_write_wins::write_pages;
+use super::workloads::leader_tables::LeaderTableWorkload;
 use super::workloads::membership_changes::MembershipWorkload;
 use super::workloads::point_in_time::PointInTimeWorkload;
 use super::workloads::session::{Session, Value};
@@ -112,16 +113,7 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     });
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
-    let stage = Stage {
-        network: network.clone(),
-        addresses: cluster.addresses(),
-        ring: Arc::new(cluster.ring().clone()),
-        roster: cluster.roster().clone(),
-        history: Rc::new(RefCell::new(History::new(plan.promises()))),
-        trace: trace.clone(),
-        at_rest: Rc::new(Cell::new(false)),
-        over: Rc::new(Cell::new(false)),
-    };
+    let stage = set_stage(plan, &cluster, &network, &trace);
     let clients: Vec<_> = (0..plan.clients)
         .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(&mut rng)))
         .map(|session| actix::spawn(KeyValueClient::new(session, plan).play(plan.clone())))
@@ -147,6 +139,7 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let membership = actix::spawn(membership.work());
     let api_clients = ApiClients::new(stage.clone(), cluster.api_ports(), plan, StdRng::seed_from_u64(seed ^ 1 << 62));
     let api_clients = plan.checks_linearizability().then(|| actix::spawn(api_clients.work()));
+    let converter = actix::spawn(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
     let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng)).strike_until(end).await;
@@ -166,6 +159,8 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     }
     recover(plan, &stage, &mut rng).await;
     let concluding = concluded(membership, &stage, "the membership workload", MembershipWorkload::conclude);
+    supervise(&mut cluster, &mut disk_checker, concluding).await;
+    let concluding = concluded(converter, &stage, "the leader table workload", LeaderTableWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     stage.over.set(true);
     for client in clients {
@@ -201,6 +196,19 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     indexes::check(&cluster, &stage, &mut rng).await;
     cluster.end().await;
     Ok(report(seed, plan, &cluster, &stage))
+}
+
+fn set_stage(plan: &Plan, cluster: &Cluster, network: &Network, trace: &Trace) -> Stage {
+    Stage {
+        network: network.clone(),
+        addresses: cluster.addresses(),
+        ring: Arc::new(cluster.ring().clone()),
+        roster: cluster.roster().clone(),
+        history: Rc::new(RefCell::new(History::new(plan.promises()))),
+        trace: trace.clone(),
+        at_rest: Rc::new(Cell::new(false)),
+        over: Rc::new(Cell::new(false)),
+    }
 }
 
 /// Waits for a workload to stop, then runs its final checks.
@@ -303,6 +311,7 @@ pub(super) async fn compare(
             stage.history.borrow_mut().report(Some(key), None, what);
         }
     }
+    leader_tables::check(plan, cluster, stage).await;
 }
 
 type Copies = Vec<(usize, Option<Siblings>)>;

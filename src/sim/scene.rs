@@ -215,6 +215,12 @@ impl Scene {
         self.cluster.metrics(node).detection.doubles.get()
     }
 
+    /// Returns how many messages the current processes have sent to the followers of their logs.
+    #[must_use]
+    pub fn leader_messages(&self) -> u64 {
+        (0..self.cluster.count()).map(|at| self.cluster.metrics(at).leaders.messages.get()).sum()
+    }
+
     /// Suspends or resumes a node's process.
     pub fn pause(&self, node: usize, paused: bool) {
         self.cluster.pause(node, paused);

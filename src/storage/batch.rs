@@ -114,6 +114,11 @@ impl Batch {
         self.put(space, key, value);
     }
 
+    /// Lets all puts so far use the reserve of a full disk. The caller bounds their size.
+    pub(crate) fn allow_reserve(&mut self) {
+        self.reserve_puts = self.writes.iter().filter(|write| matches!(write, Write::Put { .. })).count();
+    }
+
     /// Adds a delete.
     pub fn delete(&mut self, space: Space, key: impl Into<Bytes>) {
         self.push(Write::Delete { space, key: key.into() });

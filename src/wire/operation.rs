@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::handshake::Role;
 use crate::messages::{
-    admin, archive, backup, balancing, client, detection, garbage, hints, index, lives, load, metadata, modify, repair,
-    replica, ring, transaction,
+    admin, archive, backup, balancing, client, detection, garbage, hints, index, leaders, lives, load, metadata,
+    modify, repair, replica, ring, transaction,
 };
 
 /// A message that travels over the bridge.
@@ -234,4 +234,12 @@ operations! {
     ListForeignArchives = 92 for Admin, archive::ListForeignArchives => std::collections::BTreeMap<u64, String>, admin::AdminError;
     /// Check whether an archive is in the node's backup location.
     FindArchive = 100 for Peer, archive::FindArchive => archive::ArchivePresence, archive::ChangeLogError;
+    /// Deliver a message of a leader table's log.
+    StepPartitionLog = 110 for Peer, leaders::StepPartitionLog => leaders::LogReply, leaders::LogError;
+    /// Read the logs of a partition.
+    CopyLogs = 111 for Peer, leaders::CopyLogs => Vec<leaders::LogCopy>, leaders::LogError;
+    /// Describe the leaders of the leader tables.
+    DescribeLeaders = 112 for Admin, leaders::DescribeLeaders => Vec<leaders::LeaderRow>, admin::AdminError;
+    /// List the tables with all their settings.
+    DescribeTables = 113 for Client, client::DescribeTables => Vec<crate::item::TableSchema>, admin::AdminError;
 }

@@ -220,6 +220,14 @@ fn the_status() {
 }
 
 #[test]
+fn advice_leaves_the_health_and_the_warnings_alone() {
+    let plain = StatusView::from(Status { reachable: 2, warnings: Vec::new(), ..status() });
+    let advised = StatusView { advice: Some("convert it".to_owned()), ..plain.clone() };
+    assert_eq!(text(&advised), text(&plain) + "advice      convert it\n");
+    assert!(json(&advised).trim_end().ends_with(r#""warnings":[],"advice":"convert it"}"#), "{}", json(&advised));
+}
+
+#[test]
 fn the_status_names_each_full_disk() {
     let disk = |node: &str, read_only| DiskRow { node: node.to_owned(), used_bytes: 10, free_bytes: 2048, read_only };
     let status = Status { reachable: 2, hints: Vec::new(), warnings: Vec::new(), ..status() };
@@ -459,9 +467,9 @@ fn tables() {
     quorum         n 5, r 2, w 2 (its own n)
     conflict       siblings: concurrent writes are all kept, and a client merges them
     "#);
-    insta::assert_snapshot!(json(&view), @r#"{"name":"kv","partition_key":{"name":"key","type":"S"},"sort_key":null,"conflict":"siblings","quorum":{"n":5,"r":2,"w":2},"own_quorum":["n"],"ttl_attribute":null,"hides_expired":false}"#);
+    insta::assert_snapshot!(json(&view), @r#"{"name":"kv","partition_key":{"name":"key","type":"S"},"sort_key":null,"conflict":"siblings","mode":"siblings","quorum":{"n":5,"r":2,"w":2},"own_quorum":["n"],"ttl_attribute":null,"hides_expired":false}"#);
     insta::assert_snapshot!(text(&TablesView(vec![view])), @r#"
-    TABLE  PARTITION KEY  SORT KEY  CONFLICT  QUORUM
+    TABLE  PARTITION KEY  SORT KEY  MODE      QUORUM
     kv     key (S)        -         siblings  n 5, r 2, w 2
     "#);
     assert_eq!(json(&TablesView(Vec::new())), "[]\n");

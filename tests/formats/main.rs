@@ -3,6 +3,7 @@
 mod admin_import_csv;
 mod admin_import_files;
 mod admin_import_limits;
+mod admin_leaders;
 mod admin_lines;
 mod admin_views;
 mod config_problems;

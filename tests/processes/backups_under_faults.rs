@@ -112,7 +112,8 @@ fn an_archive_that_is_lost_with_its_node_begins_anew() {
     cluster.start_all();
     let node = &cluster.nodes[0];
     node.wait_until("has an archive", || ask(node, &["archive", "list"])[0]["spans"] != json!([]));
-    put(node, "after");
+    // The item's leader may be the node that is still copying the logs.
+    node.wait_until("takes writes", || admin(node, &["put", "orders", "after", "{}"]).status.success());
     assert_eq!(ask(node, &["restore", "orders", "--as", "back"])["items"], 2);
     assert_eq!(cluster.metric_sum("slipring_archive_gaps_total"), 1.0);
     node.wait_until("mentions the gap", || warns_of(node, "has a gap"));

@@ -15,6 +15,7 @@ mod fault_proxy;
 mod history;
 mod hostile;
 mod http_client;
+mod leader_tables;
 mod machine;
 mod operator_cases;
 mod pages;

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use slipring::sim::{Plan, Report, play, run, run_plan, sweep};
+use slipring::sim::{Plan, Report, TableMode, play, run, run_plan, sweep};
 
 /// How many seeds each sweep runs by default. One seed takes about five seconds of processor time.
 const SEEDS: u64 = 8;
@@ -55,7 +55,8 @@ fn every_invariant_holds_for_the_seeds_of_the_day() {
 /// A full disk refuses to delete the mark of a dropped index, and the index is created anew.
 #[test]
 fn an_index_that_comes_back_on_a_full_disk_does_not_count_as_built() {
-    all_hold(841..842);
+    let report = run_plan(841, &Plan::drawn_from(841).without_leaders()).expect("a run");
+    assert_eq!(report.violations, [], "{}", report.explain());
 }
 
 #[test]
@@ -75,11 +76,15 @@ fn a_seed_repeats_itself_also_on_another_thread() {
 
 #[test]
 fn a_run_without_faults_acknowledges_everything() {
-    let plan = Plan { faults: Vec::new(), n: 3, r: 2, w: 2, ..Plan::drawn_from(1).without_moves() };
-    let report = run_plan(1, &plan).expect("a run");
-    assert_eq!(report.violations, [], "{}", report.explain());
-    assert_eq!(report.writes, report.acknowledged);
-    assert!(linearizable_operations(&report) > 500, "the clients of the DynamoDB API have hardly been served");
+    let calm = Plan { faults: Vec::new(), n: 3, r: 2, w: 2, other_n: None, ..Plan::drawn_from(1).without_moves() };
+    for table_mode in [TableMode::Leaderless, TableMode::Leader, TableMode::Converted { after_ms: 60_000 }] {
+        let report = run_plan(1, &Plan { table_mode, ..calm.clone() }).expect("a run");
+        assert_eq!(report.violations, [], "{}", report.explain());
+        assert_eq!(report.writes, report.acknowledged, "{table_mode:?}");
+        assert!(linearizable_operations(&report) > 500, "the API's clients have hardly been served: {table_mode:?}");
+        let has_strict_items = report.lines.iter().any(|line| line.what.contains("native Put"));
+        assert_eq!(has_strict_items, table_mode != TableMode::Leaderless, "{table_mode:?}");
+    }
 }
 
 /// How many operations of the DynamoDB API were checked.

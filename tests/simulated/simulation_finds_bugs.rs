@@ -15,7 +15,7 @@ const KEY: &str = "basket";
 /// the mistake, and the test prints that one.
 fn likely_seed(defect: Defect) -> u64 {
     match defect {
-        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode => 1,
+        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::OldBallotCounted => 1,
         Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
         Defect::ClockNotPersisted => 3,
         Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch | Defect::HintGoneBeforeItsAcknowledgement => 4,
@@ -134,6 +134,26 @@ fn a_plain_put_that_bypasses_the_sequencer() {
 #[test]
 fn an_empty_replica_that_votes() {
     is_found_by(Defect::EmptyReplicaVotes, "not linearizable");
+}
+
+#[test]
+fn a_consistent_read_that_does_not_wait_for_the_log() {
+    is_found_by(Defect::ReadWithoutConfirmation, "not linearizable");
+}
+
+#[test]
+fn a_promise_that_is_not_durable() {
+    is_found_by(Defect::PromiseNotDurable, "not linearizable");
+}
+
+#[test]
+fn a_follower_that_acknowledges_before_its_disk() {
+    is_found_by(Defect::FollowerAcknowledgesBeforeItsDisk, "not linearizable");
+}
+
+#[test]
+fn a_deposed_leader_that_commits_under_its_old_ballot() {
+    is_found_by(Defect::OldBallotCounted, "not linearizable");
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! are still marked on disk.
 
 pub(super) mod exchange_range;
+mod leader_tables;
 mod refill;
 pub mod repair_marks;
 pub mod repair_recipients;
@@ -31,6 +32,7 @@ use crate::actors::anti_entropy::repair_marks::{
 };
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::links::LinksChanged;
+use crate::actors::bridge::peer_register::PeerRegister;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::exchange::Schedule;
 use crate::dynamo::anti_entropy::pace::Pace;
@@ -41,6 +43,7 @@ use crate::item::Conflict;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{View, ViewChanged};
 use crate::messages::hints::HintedPartitions;
+use crate::messages::leaders::{CopyLogs, FetchRecords, RestoreLog};
 use crate::messages::repair::{
     AuditPartition, ControlRepair, ControlRepairError, DescribeRepair, MarkDirty, MarkDirtyError, PeerRepair,
     RepairAction, RepairRun, RepairStatus,
@@ -49,6 +52,7 @@ use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
+use leader_tables::LogSources;
 
 /// How often the schedule is checked for due ranges.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -119,6 +123,9 @@ pub(super) struct ComparisonState {
     pub(super) metrics: Metrics,
     /// Serializes audits, because a shard can audit only one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
+    /// Serializes the fetches for leader tables.
+    fetching: tokio::sync::Mutex<()>,
+    logs: RefCell<LogSources>,
     pub(super) repairing: RefCell<BTreeMap<NodeId, PartitionId>>,
     /// The data that this node has lost and not yet refilled.
     unfilled: OnceCell<Arc<Unfilled>>,
@@ -163,6 +170,8 @@ impl AntiEntropy {
             transfer: parts.transfer,
             metrics: parts.metrics,
             auditing: tokio::sync::Mutex::new(()),
+            fetching: tokio::sync::Mutex::new(()),
+            logs: RefCell::default(),
             repairing: RefCell::default(),
             unfilled: OnceCell::new(),
             audit_interval: Duration::from_secs(parts.audit_interval_s),
@@ -177,6 +186,11 @@ impl AntiEntropy {
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
         };
         Ok(Self(Rc::new(state)))
+    }
+
+    /// Enables the copying of lost logs into these shards.
+    pub(crate) fn restore_logs_to(&self, shards: Vec<Recipient<RestoreLog>>, register: Arc<PeerRegister>) {
+        self.0.logs.replace(LogSources { shards, peers: BTreeMap::new(), register });
     }
 
     /// Enables refilling of the data that this node loses. If the disk replaces a lost one, all
@@ -440,6 +454,23 @@ impl Handler<LinksChanged<RepairPeer>> for AntiEntropy {
         if self.0.enabled {
             self.0.compare_with_all();
         }
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<CopyLogs>>>> for AntiEntropy {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<Recipient<Together<CopyLogs>>>, _: &mut Self::Context) {
+        self.0.logs.borrow_mut().peers = peers;
+    }
+}
+
+impl Handler<FetchRecords> for AntiEntropy {
+    type Result = ResponseFuture<Vec<NodeId>>;
+
+    fn handle(&mut self, fetch: FetchRecords, _: &mut Self::Context) -> Self::Result {
+        let state = Rc::clone(&self.0);
+        Box::pin(async move { leader_tables::fetch_records(&state, fetch).await })
     }
 }
 

@@ -15,6 +15,7 @@ use tracing::{debug, info, warn};
 
 use super::ComparisonState;
 use super::exchange_range::{fetch_partition, fetch_record};
+use super::leader_tables::{fetch_from_majority, restore_logs};
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::anti_entropy::refill::{Fetched, sources};
 use crate::dynamo::node_id::NodeId;
@@ -26,6 +27,9 @@ use crate::messages::repair::RefillStatus;
 
 /// How many partitions are fetched at once. Their records share disk syncs.
 const PARTITIONS_AT_ONCE: usize = 4;
+
+/// For how many partitions the logs are copied at once.
+const LOGS_AT_ONCE: usize = 32;
 
 /// The pause before retrying partitions whose replicas did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -50,6 +54,10 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) 
             return info!("this node has been refilled");
         }
         refill.set_gauge();
+        // The logs come first, because they are short, and writes of leader tables need their
+        // votes.
+        let without_logs = held.iter().copied().filter(|partition| unfilled.lacks_logs(*partition));
+        stream::iter(without_logs).for_each_concurrent(LOGS_AT_ONCE, |partition| refill.restore_logs(partition)).await;
         let left = progress.iter_mut().filter(|(partition, _)| held.contains(partition));
         let fetch = |(partition, fetched): (&PartitionId, _)| refill.fetch(*partition, fetched);
         stream::iter(left).for_each_concurrent(PARTITIONS_AT_ONCE, fetch).await;
@@ -62,7 +70,11 @@ pub(super) async fn refill_records(state: Rc<ComparisonState>, unfilled: Arc<Unf
     loop {
         let mut are_all_fetched = true;
         for key in unfilled.records().await {
-            if fetch_from_all(&state, &key).await {
+            let is_fetched = match unfilled.is_skipped(&key) {
+                true => fetch_from_majority(&state, &key).await && unfilled.is_skipped(&key),
+                false => fetch_from_all(&state, &key).await,
+            };
+            if is_fetched {
                 unfilled.remove_record(&key);
                 state.marks.borrow_mut().record_filled(&key);
             } else {
@@ -123,10 +135,18 @@ struct Refill<'a> {
 }
 
 impl Refill<'_> {
+    async fn restore_logs(&self, partition: PartitionId) {
+        if restore_logs(self.state, partition).await {
+            self.unfilled.logs_restored(partition);
+        }
+    }
+
     /// Fetches a partition from the reachable replicas that it has not been fetched from yet.
     async fn fetch(&self, partition: PartitionId, fetched: &mut Fetched) {
         let view = Arc::clone(&self.state.view.borrow());
-        let fence = view.topology.fence(partition);
+        // A fetch counts only after the logs are copied, because an entry may become a record and
+        // leave its log in between. Until then it still makes another copy of the data.
+        let fence = if self.unfilled.lacks_logs(partition) { 0 } else { view.topology.fence(partition) };
         let sources = sources(&view.topology, &view.local, partition, view.widest());
         for &source in &sources {
             let is_due = self.state.works() && view.reachable.contains(source) && !fetched.has(source, fence);

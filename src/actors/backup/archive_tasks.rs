@@ -128,7 +128,7 @@ pub(super) async fn holding(
         {
             return Err(ArchiveError::Behind { table: name.to_owned(), until_ms, problem }.into());
         }
-        for [from, until] in archive.head.heading.timeline.spans().into_iter().rev() {
+        for [from, until] in archive.head.heading.spans().into_iter().rev() {
             if at_ms.is_none_or(|at_ms| (from..=until).contains(&at_ms)) {
                 return Ok((archive, at_ms.unwrap_or(until)));
             }
@@ -175,7 +175,8 @@ pub(super) async fn replay(
     at_ms: u64,
 ) -> Result<Box<dyn Entries>, BackupError> {
     let (scratch, chain, head) = (backups.parts.scratch.clone(), Arc::clone(&archive.chain), archive.head.clone());
-    match backups.blocking(move || Replay::of(&chain, &head, at_ms, &scratch)).await? {
+    let until_ms = head.heading.replayed_until(at_ms);
+    match backups.blocking(move || Replay::of(&chain, &head, until_ms, &scratch)).await? {
         Ok(replay) => Ok(Box::new(replay)),
         Err(cause) if is_damage(&cause) => {
             let sound = inspect(backups, archive).await.unwrap_or_default().sound_until_ms;

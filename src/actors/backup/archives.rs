@@ -208,7 +208,8 @@ fn next_heading(backups: &Backups, last: &Heading) -> Option<Heading> {
         let is_on = table.archive_id() == last.table.archive_id();
         return is_on.then(|| Heading { table: table.clone(), dropped_ms: None, ..next });
     }
-    let dropped_ms = last.dropped_ms.unwrap_or(now_ms);
+    let heard_ms = last.table.archive_id().and_then(|id| backups.drops.borrow().get(&id).copied());
+    let dropped_ms = last.dropped_ms.or(heard_ms).unwrap_or(now_ms);
     let is_recent = now_ms.abs_diff(dropped_ms) < kept_ms(last);
     (is_recent && last.timeline.latest_ms()? < dropped_ms).then_some(Heading { dropped_ms: Some(dropped_ms), ..next })
 }
@@ -233,6 +234,7 @@ async fn delete_if_outlived(
     let place = Arc::clone(place);
     backups.blocking(move || Chain::open(&place, id)?.delete(&place)).await??;
     backups.archives.borrow_mut().remove(&id);
+    backups.drops.borrow_mut().remove(&id);
     info!(table = %last.table.name, "deleting a closed archive because its retention period has ended");
     Ok(())
 }
@@ -347,7 +349,7 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
         ArchiveSummary {
             table: present.unwrap_or(&head.heading.table).clone(),
             is_on: present.is_some(),
-            spans: head.heading.timeline.spans(),
+            spans: head.heading.spans(),
             problem: head.damage.clone().or(problem).or_else(|| flaw(&head.heading)),
         }
     });
@@ -370,6 +372,7 @@ fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use super::super::archive_tasks::holding;
     use super::super::scheduled::tests::node;
     use super::*;
     use crate::backup::archive::log_entry;
@@ -444,6 +447,27 @@ mod tests {
         let (archive, gaps) = drop_while_away(change(), 3 * DAY_MS).await;
         assert!(archive.spans[0][1] > CHANGED_MS, "{archive:?}");
         assert_eq!((archive.problem, gaps), (None, 0));
+    }
+
+    #[actix::test]
+    async fn no_time_after_the_drop_of_a_table_can_be_restored() {
+        let (folder, now_ms) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(DAY_MS)));
+        let backups = node(folder.path(), &now_ms, 1);
+        archive_table(&backups).await;
+        run_rounds(&backups, &now_ms).await;
+        let ([key, value], mut batch) = (change(), Batch::default());
+        batch.put(Space::Meta, key, value);
+        backups.commit(batch).await.unwrap();
+        set_tables(&backups, Vec::new());
+        now_ms.store(CHANGED_MS, Ordering::Relaxed);
+        // The first of these rounds finds the table dropped, and the second completes the archive.
+        let (listed, dropped_ms) = (run_rounds(&backups, &now_ms).await, CHANGED_MS + 1_000);
+        assert_eq!(listed.spans[0][1], dropped_ms);
+        let (archive, latest_ms) = holding(&backups, "kv", None).await.unwrap();
+        assert_eq!(latest_ms, dropped_ms);
+        assert!(archive.head.heading.replayed_until(dropped_ms) > dropped_ms);
+        let refused = holding(&backups, "kv", Some(dropped_ms + 1)).await.err();
+        assert!(matches!(refused, Some(BackupError::Archive(ArchiveError::TimeNotHeld { .. }))), "{refused:?}");
     }
 
     #[actix::test]

@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
@@ -177,7 +178,13 @@ impl Handler<ViewChanged> for BackupManager {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
-        self.0.view.replace(view);
+        let before = self.0.view.replace(Arc::clone(&view));
+        let archives = before.tables.iter().filter_map(|table| Some((table, table.archive_id()?)));
+        for (_, archive) in
+            archives.filter(|(table, _)| view.table(table.name.as_str()).is_none_or(|now| now.id != table.id))
+        {
+            self.0.drops.borrow_mut().insert(archive, self.0.now_ms());
+        }
     }
 }
 
@@ -213,8 +220,10 @@ impl Handler<Together<HoldInstant>> for BackupManager {
 
     fn handle(&mut self, Together { requests, answers }: Together<HoldInstant>, _: &mut Self::Context) {
         let members = self.0.view().members.len();
-        let held = requests.iter().map(|asked| self.0.snapshots.hold(asked.number, members));
-        held.enumerate().for_each(|(at, held)| answers.give(at, held));
+        for (at, asked) in requests.into_iter().enumerate() {
+            let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
+            actix::spawn(async move { answers.give(at, snapshots.hold(asked.number, members).await) });
+        }
     }
 }
 

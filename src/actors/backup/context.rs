@@ -34,6 +34,7 @@ use crate::messages::archive::ConfirmLogging;
 use crate::messages::backup::{BackupTask, DeleteNothing, FailureKind};
 use crate::messages::client::{Get, Put, Scan};
 use crate::messages::cluster::View;
+use crate::messages::leaders::DrainLogs;
 use crate::messages::metadata::ChangeTables;
 use crate::messages::together::Together;
 use crate::metadata::TableChange;
@@ -57,6 +58,8 @@ pub struct BackupParts {
     pub shards: Vec<Recipient<DeleteNothing>>,
     /// The same shards, to confirm that they log changes.
     pub logging: Vec<Recipient<ConfirmLogging>>,
+    /// The same shards, to have their logs applied before a snapshot.
+    pub(crate) draining: Vec<Recipient<DrainLogs>>,
     /// The time between two segments of an archive.
     pub archive_interval: Duration,
     /// The most bytes of changes that this node keeps for archives.
@@ -91,7 +94,7 @@ impl BackupParts {
     /// Collects the parts for a node with these shards.
     pub fn of<S>(blueprint: &Blueprint, view: &Arc<View>, shards: &[Addr<S>], tables: Recipient<ChangeTables>) -> Self
     where
-        S: Actor<Context = Context<S>> + Handler<DeleteNothing> + Handler<ConfirmLogging>,
+        S: Actor<Context = Context<S>> + Handler<DeleteNothing> + Handler<ConfirmLogging> + Handler<DrainLogs>,
     {
         let settings = &blueprint.config.backup;
         let schedule = Schedule {
@@ -107,6 +110,7 @@ impl BackupParts {
             schedule: (settings.interval_s > 0).then_some(schedule),
             shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             logging: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+            draining: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             archive_interval: Duration::from_secs(settings.archive_interval_s),
             log_max_bytes: settings.log_max_bytes,
             rates: [settings.records_per_s, settings.bytes_per_s],
@@ -157,6 +161,8 @@ pub(super) struct Backups {
     /// A transfer holds a permit while it has records in memory.
     pub(super) transfer_permits: Semaphore,
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
+    /// When this node heard that the table of an archive was dropped, by archive.
+    pub(super) drops: RefCell<BTreeMap<u64, u64>>,
     /// When this node's log was last read for each archive.
     pub(super) log_reads: RefCell<BTreeMap<u64, Instant>>,
     /// When this node last found a gap in each table's archive, in ms since the Unix epoch.
@@ -231,7 +237,7 @@ impl Backups {
             storage,
             parts.aside,
             gate,
-            parts.shards.clone(),
+            (parts.shards.clone(), parts.draining.clone()),
             Arc::clone(&parts.unfilled),
             parts.frame_max_bytes,
         ));
@@ -239,6 +245,7 @@ impl Backups {
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {
             archives: RefCell::default(),
+            drops: RefCell::default(),
             has_caught_up: Cell::default(),
             log_reads: RefCell::default(),
             gaps: RefCell::default(),

@@ -145,6 +145,7 @@ pub(super) mod tests {
             schedule: None,
             shards: Vec::new(),
             logging: Vec::new(),
+            draining: Vec::new(),
             archive_interval: STEP,
             log_max_bytes: 10_000,
             rates: [u64::MAX; 2],

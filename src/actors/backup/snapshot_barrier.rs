@@ -123,7 +123,7 @@ async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) ->
         |peer: BackupPeer| async move { was_paused(ask(Some(&peer.resume_writes), ResumeWrites { number }).await?) };
     let mut held = on_all(backups, &members, Rc::clone(own).pause_writes(number), pause).await;
     if held.is_ok() {
-        held = on_all(backups, &members, async { own.hold(number, view.members.len()) }, hold).await;
+        held = on_all(backups, &members, own.hold(number, view.members.len()), hold).await;
     }
     // Writes must resume also after a failure.
     let resumed = on_all(backups, &members, async { was_paused(own.resume_writes(number)) }, resume).await;

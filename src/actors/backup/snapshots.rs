@@ -28,12 +28,16 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
+use crate::messages::leaders::DrainLogs;
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// A node resumes writes by itself after this time, because the node that takes the backup may be
 /// gone.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How long a snapshot waits for the writes in the logs of leader tables.
+const DRAIN_MAX: Duration = Duration::from_millis(700);
 
 /// A snapshot that is not read for this long is released, because it pins disk space.
 const UNREAD_MAX: Duration = Duration::from_secs(600);
@@ -51,6 +55,7 @@ pub(super) struct Snapshots {
     frame_max_bytes: usize,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
+    logs: Vec<Recipient<DrainLogs>>,
     /// The number of the snapshot for which writes are paused.
     paused_for: Cell<Option<u64>>,
     unfilled: Arc<Unfilled>,
@@ -68,7 +73,7 @@ impl Snapshots {
         storage: Arc<dyn Storage>,
         blocking: Blocking,
         gate: Arc<WriteGate>,
-        shards: Vec<Recipient<DeleteNothing>>,
+        (shards, logs): (Vec<Recipient<DeleteNothing>>, Vec<Recipient<DrainLogs>>),
         unfilled: Arc<Unfilled>,
         frame_max_bytes: usize,
     ) -> Self {
@@ -78,6 +83,7 @@ impl Snapshots {
             frame_max_bytes,
             gate,
             shards,
+            logs,
             unfilled,
             paused_for: Cell::default(),
             held: RefCell::default(),
@@ -107,7 +113,12 @@ impl Snapshots {
 
     /// Takes a snapshot. Each of the `members` takes one backup at a time, so any further snapshots
     /// were abandoned by dead nodes. The least recently read one is evicted.
-    pub(super) fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
+    pub(super) async fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
+        // An acknowledged write of a leader table may still be only in the logs.
+        let drained = join_all(self.logs.iter().map(|shard| shard.send(DrainLogs(DRAIN_MAX)))).await;
+        if !drained.into_iter().all(|drained| drained.unwrap_or(false)) {
+            return Err(HeldError::Unreadable { reason: "a write of a leader table is still undecided".to_owned() });
+        }
         if self.paused_for.get() != Some(number) {
             return Err(HeldError::GoneOn);
         }

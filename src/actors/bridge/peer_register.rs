@@ -48,6 +48,8 @@ struct State {
     /// The data directories of the members that have dialled, with the number of their connections.
     directories: BTreeMap<NodeId, (u64, usize)>,
     lives: Lives,
+    /// The nodes whose latest process has stated that it knows leader tables.
+    with_leader_tables: BTreeSet<NodeId>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
     /// Generations that run in two processes, and when that was detected. This happens when a
@@ -131,6 +133,7 @@ impl PeerRegister {
             port: own.port,
             held_ms,
             link: u32::try_from(link).unwrap_or(u32::MAX),
+            knows_leader_tables: true,
         })
     }
 
@@ -162,6 +165,11 @@ impl PeerRegister {
             Verdict::Twice { other } => return Err(Refusal::RunsTwice { node: node.clone(), other }),
         }
         state.replace(node, generation, link, now);
+        if knock.claim.knows_leader_tables {
+            state.with_leader_tables.insert(node.clone());
+        } else {
+            state.with_leader_tables.remove(node);
+        }
         let gone = state.lives.enter(node, generation, now);
         state.close(node, &gone);
         state.next_connection += 1;
@@ -183,6 +191,11 @@ impl PeerRegister {
     /// `ReadLives`.
     pub fn knows_lives(&self, node: &NodeId) -> bool {
         self.state().lives.is_connected(node)
+    }
+
+    /// Whether `node` ran a version with leader tables when it was last connected to this process.
+    pub(crate) fn knows_leader_tables(&self, node: &NodeId) -> bool {
+        self.state().with_leader_tables.contains(node)
     }
 
     /// The processes that are connected.
@@ -441,7 +454,7 @@ mod tests {
     /// Dials link 0 of one fixed generation from this address.
     fn dials(register: &Arc<PeerRegister>, address: &str) -> Result<(Entry, Outbox), Refusal> {
         let (now, outbox) = (register.now(), Outbox::new(1 << 20));
-        let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0 };
+        let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0, knows_leader_tables: true };
         let knock = Knock { claim, address: address.to_owned(), born_by: now, alive_at: now };
         register.enter(&node("c"), &knock, Dialled::There, &outbox).map(|entry| (entry, outbox))
     }

@@ -1,4 +1,4 @@
-//! Which actor receives which operation of a connection. `assembly.rs` has one line for each.
+//! Which actor receives which operation of a connection. `assembly` has one line for each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use super::coordination::{Coordination, ask};
+use super::leader_tables::await_leader;
 use super::replicas::{KeyRead, nearest_first, resolved, slot};
 use crate::dynamo::quorum::{ReadTally, Verdict};
 use crate::dynamo::replicas::copies::Quorum;
@@ -24,6 +25,7 @@ type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Result<Siblings,
 
 pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, GetError> {
     loop {
+        await_leader(&cx, read.trace, read.key.table(), read.key.partition(), read.terms).await?;
         let failed = match read_once(Rc::clone(&cx), read.clone()).await {
             Ok(siblings) => return Ok(siblings),
             Err(failed) => failed,
@@ -114,7 +116,8 @@ fn ask_replica(
 ) -> LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)> {
     let replicas = cx.replicas.of(&replica.node, read.key.partition()).cloned();
     let (epoch, key, slot) = (cx.epoch(), read.key.clone(), slot(replica));
-    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds: read.terms.strict, is_for_repair: false };
+    let binds = if read.terms.has_leader() { read.terms.awaits_log() } else { read.terms.strict };
+    let message = ReadReplica { trace: read.trace, epoch, key, slot, binds, is_for_repair: false };
     let (asked_at, cx) = (Instant::now(), Rc::clone(cx));
     let asked = cx.ask_peer(&replica.node, 1);
     Box::pin(async move {

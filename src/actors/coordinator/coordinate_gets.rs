@@ -104,7 +104,14 @@ impl ReadGroup {
         let (slot, epoch) = (slot(&self.order[at]), cx.epoch());
         let message = |one: &PlacedRead| {
             let (trace, key) = (one.read.trace, one.read.key.clone());
-            ReadReplica { trace, epoch, key, slot: slot.clone(), binds: false, is_for_repair: false }
+            ReadReplica {
+                trace,
+                epoch,
+                key,
+                slot: slot.clone(),
+                binds: one.read.terms.awaits_log(),
+                is_for_repair: false,
+            }
         };
         let messages = self.reads.iter().map(message).collect();
         let recipient = self.recipients(cx, at).map(|recipients| recipients.read.clone());
@@ -144,7 +151,13 @@ impl ReadGroup {
     }
 }
 
-pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
+pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, answers: GetAnswers) {
+    for one in group.reads.extract_if(.., |one| one.read.terms.awaits_leader()) {
+        actix::spawn(retry_alone(Rc::clone(&cx), one, answers.clone()));
+    }
+    if group.reads.is_empty() {
+        return;
+    }
     if group.reads[0].needed == 1 && group.begins_here(&cx) {
         answer_from_here(cx, group, answers).await;
     } else {
@@ -271,7 +284,7 @@ fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers
     }
 }
 
-/// Retries a read on its own after it missed its quorum in the group.
+/// Runs a read on its own, because the group cannot serve it or has missed its quorum.
 async fn retry_alone(cx: Rc<Coordination>, one: PlacedRead, answers: GetAnswers) {
     match coordinate_get(Rc::clone(&cx), one.read.clone()).await {
         Ok(found) => answer(&cx, &one, found, (cx.wall)(), &answers),

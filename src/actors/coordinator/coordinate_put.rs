@@ -16,6 +16,7 @@ use tokio::time::{sleep_until, timeout_at};
 use tracing::debug;
 
 use super::coordination::{Coordination, Group, Terms, ask_all};
+use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, nearest, slot, slot_of};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{Verdict, WriteTally};
@@ -28,7 +29,7 @@ use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::precedence::{Insistence, tombstone_of};
 use crate::dynamo::versions::siblings::{Change, Siblings, Version};
 use crate::dynamo::versions::version::VersionVector;
-use crate::item::Conflict;
+use crate::item::{Conflict, TableSchema};
 use crate::messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
 use crate::messages::replica::{
     CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica, WriteReplicaError,
@@ -57,9 +58,20 @@ pub(crate) struct KeyWrite {
     /// The latest timestamp that outranked an earlier attempt. No write that was acknowledged
     /// before this one began has a later timestamp.
     pub(crate) above: Option<HlcTime>,
+    /// Set for a client's put or delete, which goes to the leader if its table has one.
+    pub(super) plain: Option<PlainWrite>,
 }
 
 impl KeyWrite {
+    /// Takes what the leader needs, if the table has one. It may have got one since the write
+    /// began.
+    fn for_leader(&mut self, cx: &Coordination) -> Option<PlainWrite> {
+        let is_converted =
+            || cx.is_newer && cx.view.stored_table(self.key.table()).is_some_and(TableSchema::has_leader);
+        let has_leader = self.terms.has_leader() || is_converted();
+        self.plain.take_if(|_| has_leader)
+    }
+
     /// Returns which stored versions make a replica object to this write. A sequenced write has
     /// read all earlier writes, and a restamped one ranks above them. Any version with a still
     /// later timestamp is concurrent with such a write, so only a later tenure matters.
@@ -159,9 +171,19 @@ type Tally = WriteTally<WriteReplicaError>;
 
 pub(crate) async fn coordinate_puts(
     cx: Rc<Coordination>,
-    WriteGroup { list, writes }: WriteGroup,
+    WriteGroup { list, mut writes }: WriteGroup,
     answers: PutAnswers,
 ) {
+    writes.retain_mut(|PlacedWrite { place, write, .. }| {
+        let Some(plain) = write.for_leader(&cx) else { return true };
+        let written = write_at_leader(Rc::clone(&cx), write.trace, write.key.clone(), write.change.value.take(), plain);
+        let (place, answers) = (*place, answers.clone());
+        actix::spawn(async move { answers.give(place, written.await) });
+        false
+    });
+    if writes.is_empty() {
+        return;
+    }
     cx.gate.pass().await;
     let minted = mint(&cx, &list, writes, &answers).await;
     replicate(cx, list, minted, answers).await;
@@ -273,7 +295,7 @@ pub(crate) async fn coordinate_put(cx: Rc<Coordination>, write: KeyWrite) -> Res
 pub(crate) async fn put_back(cx: Rc<Coordination>, read: KeyRead, found: Siblings) -> Result<(), PutError> {
     let KeyRead { trace, key, terms, conflict } = read;
     let (change, decided_in) = (Change { value: None, expires_at_ms: None, tenure: 0 }, Some(cx.epoch()));
-    let write = KeyWrite { trace, key, terms, conflict, context: None, change, decided_in, above: None };
+    let write = KeyWrite { trace, key, terms, conflict, context: None, change, decided_in, above: None, plain: None };
     let insists = write.insistence();
     replicate_as_it_is(cx, write, found, insists).await.map(drop)
 }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::coordinate_get::newest;
 use super::coordination::{Coordination, Terms, ask};
+use super::leader_tables::await_leader;
 use super::replicas::{nearest_first, resolved};
 use super::settle_intents::{holds_intent, settle};
 use crate::dynamo::key_range::KeyRange;
@@ -177,6 +178,7 @@ async fn scan_partition(
     part: &PartitionRead<'_>,
 ) -> Result<(Vec<(RecordKey, Siblings)>, Option<RecordKey>), GetError> {
     loop {
+        await_leader(cx, part.trace, part.table, part.partition, part.terms).await?;
         let (tally, order, quorum) = scan_once(cx, part).await;
         if tally.verdict() == Verdict::Reached {
             return Ok(merged(&tally, part));
@@ -211,7 +213,8 @@ async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<R
 impl PartitionRead<'_> {
     fn message(&self, epoch: u64) -> ScanReplica {
         let (trace, partition, table) = (self.trace, self.partition, self.table.to_owned());
-        ScanReplica { trace, epoch, partition, table, range: self.range.clone(), limit: self.limit }
+        let (range, limit, is_consistent) = (self.range.clone(), self.limit, self.terms.awaits_log());
+        ScanReplica { trace, epoch, partition, table, range, limit, is_consistent }
     }
 }
 

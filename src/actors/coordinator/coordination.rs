@@ -26,6 +26,7 @@ use crate::item::TableSchema;
 use crate::messages::cluster::View;
 use crate::messages::index::ReadIndex;
 use crate::messages::metadata::HeardOfRing;
+use crate::messages::modify::Modify;
 use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica};
 use crate::messages::together::Together;
 use crate::messages::{LinkError, TraceId};
@@ -116,12 +117,43 @@ pub struct Terms {
     w: Option<u8>,
     /// Whether only primaries count, and no fallbacks.
     pub strict: bool,
+    mode: Mode,
+}
+
+/// How a table's mode bears on a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Leaderless,
+    Leader,
+    /// A leader table with asynchronous followers.
+    Asynchronous,
+    /// An eventually consistent read of a leader table, which any healthy replica may serve alone.
+    FollowerRead,
 }
 
 impl Terms {
     /// Returns these terms without fallbacks.
     pub fn strictly(self) -> Self {
         Self { strict: true, ..self }
+    }
+
+    /// Returns these terms for an eventually consistent read of the DynamoDB API.
+    pub(crate) fn eventually(self) -> Self {
+        Self { mode: if self.has_leader() { Mode::FollowerRead } else { self.mode }, ..self.strictly() }
+    }
+
+    pub(crate) fn has_leader(self) -> bool {
+        self.mode != Mode::Leaderless
+    }
+
+    /// Whether replicas must wait for the writes in their logs, as for a linearizable read.
+    pub(crate) fn awaits_log(self) -> bool {
+        matches!(self.mode, Mode::Leader | Mode::Asynchronous) && self.quorum.r() + self.quorum.w() > self.quorum.n()
+    }
+
+    /// Whether a majority may lack acknowledged writes that only the leader has.
+    pub(crate) fn awaits_leader(self) -> bool {
+        self.awaits_log() && self.mode == Mode::Asynchronous
     }
 }
 
@@ -151,6 +183,8 @@ pub struct Coordination {
     pub rings: Recipient<HeardOfRing>,
     /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
+    /// Takes the writes of leader tables.
+    pub(crate) sequencer: Option<Recipient<Modify>>,
 }
 
 impl Coordination {
@@ -164,7 +198,14 @@ impl Coordination {
             false => terms.quorum.into(),
         };
         let sloppy = view.sloppy && !terms.strict;
-        replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node))
+        let (list, quorum) =
+            replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node));
+        // A replica that is cut off, or that has just come back, may be far behind.
+        let is_healthy = || {
+            list.absent().is_empty() && !list.primaries().iter().any(|node| view.topology.sidelined().contains(node))
+        };
+        let is_enough = terms.mode == Mode::FollowerRead && is_healthy();
+        (list, quorum.wanting(is_enough.then_some(1), None))
     }
 
     /// The ring epoch that replica messages carry.
@@ -189,11 +230,14 @@ impl Coordination {
     /// Returns the table's quorum, overridden by the request's R and W. In a small cluster,
     /// [`replicas_of`](Self::replicas_of) lowers it.
     pub fn terms(&self, table: &TableSchema, r: Option<u8>, w: Option<u8>) -> Result<Terms, QuorumError> {
-        let defaults = self.view.quorum;
-        let or = |own: Option<u8>, default: usize| own.unwrap_or(u8::try_from(default).unwrap_or(u8::MAX));
-        let n = or(table.n, defaults.n());
-        let quorum = Quorum::new(n, or(r.or(table.r), defaults.r()), or(w.or(table.w), defaults.w()))?;
-        Ok(Terms { quorum, r, w, strict: false })
+        let [n, own_r, own_w] = table.quorum_numbers(self.view.quorum.numbers());
+        let quorum = Quorum::new(n, r.unwrap_or(own_r), w.unwrap_or(own_w))?;
+        let mode = match (table.has_leader(), table.has_asynchronous_followers()) {
+            (false, _) => Mode::Leaderless,
+            (true, false) => Mode::Leader,
+            (true, true) => Mode::Asynchronous,
+        };
+        Ok(Terms { quorum, r, w, strict: table.has_leader(), mode })
     }
 
     /// Returns terms for a read from enough primaries to overlap every write quorum.

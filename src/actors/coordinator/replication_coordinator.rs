@@ -24,6 +24,7 @@ use super::coordinate_put::{
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
+use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
 use super::settle_intents::{holds_intent, not_put_back, settle};
@@ -44,19 +45,20 @@ use crate::dynamo::versions::context;
 use crate::dynamo::versions::precedence::later_tenure;
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
-use crate::item::expiry::hidden_from_ms;
+use crate::item::expiry::{self, hidden_from_ms};
 use crate::item::{Conflict, Item, Key, TableSchema};
 use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
-    Delete, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put, PutError, PutReply, Query,
-    QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
+    Delete, DescribeTables, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put, PutError,
+    PutReply, Query, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
 use crate::messages::cluster::{ReadView, View, ViewChanged};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
+use crate::messages::leaders::CountKey;
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{ReadSurely, WriteSequenced};
+use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
@@ -123,6 +125,7 @@ pub struct ReplicationCoordinator {
     /// Each scan and query starts with a copy of this.
     page_budget: PageBudget,
     unfilled: Arc<Unfilled>,
+    sequencer: Option<Recipient<Modify>>,
     started: Instant,
     metrics: Metrics,
 }
@@ -146,6 +149,7 @@ impl ReplicationCoordinator {
             rings: parts.rings,
             page_budget: PageBudget::default(),
             unfilled: Arc::default(),
+            sequencer: None,
             started: Instant::now(),
             metrics: parts.metrics,
         }
@@ -159,6 +163,11 @@ impl ReplicationCoordinator {
     /// Sets the partitions that this node has lost with its disk and not yet refilled.
     pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
         Self { unfilled, ..self }
+    }
+
+    /// Sets the sequencer through which plain writes of leader tables go.
+    pub(crate) fn with_sequencer(self, sequencer: Recipient<Modify>) -> Self {
+        Self { sequencer: Some(sequencer), ..self }
     }
 
     /// Subscribes to the views that this coordinator receives.
@@ -185,6 +194,7 @@ impl ReplicationCoordinator {
             metrics: self.metrics.clone(),
             rings: self.rings.clone(),
             permit: Rc::new(permit),
+            sequencer: self.sequencer.clone(),
         }))
     }
 
@@ -214,6 +224,13 @@ impl ReplicationCoordinator {
         millis(self.started.elapsed())
     }
 
+    /// The writes of a leader table are counted at its leader.
+    fn count_write(&mut self, write: &KeyWrite, now_ms: u64) {
+        if !write.terms.has_leader() {
+            self.keys.count(&write.key, now_ms);
+        }
+    }
+
     fn shed(&self) -> Overloaded {
         self.metrics.shed.inc();
         Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.inflight_max as u64 }
@@ -229,8 +246,8 @@ impl ReplicationCoordinator {
         let context = seen(table, delete.context.as_ref(), &key)?;
         let change = Change { value: None, expires_at_ms: None, tenure: 0 };
         let conflict = table.conflict;
-        let write =
-            KeyWrite { trace: delete.trace, key, terms, conflict, context, change, decided_in: None, above: None };
+        let (trace, plain) = (delete.trace, Some(PlainWrite { table: delete.table.clone(), ttl_ms: None }));
+        let write = KeyWrite { trace, key, terms, conflict, context, change, decided_in: None, above: None, plain };
         Ok((cx, write))
     }
 
@@ -244,14 +261,21 @@ impl ReplicationCoordinator {
         let (terms, conflict) = (cx.terms(table, None, None)?.strictly(), table.conflict);
         let key = cx.record_key(table, &key);
         let context = Some(write.seen.for_key(key.as_bytes())?.clone());
-        // A transaction's intent does not decode as an item, so the TTL attribute never hides it.
-        let item = write.item.as_ref().filter(|_| table.settings.later.hides_expired);
-        let item = item.and_then(|bytes| Item::from_bytes(bytes).ok());
-        let hidden_from_ms = item.and_then(|item| hidden_from_ms(&item, &table.settings, (cx.wall)()));
-        let expires_at_ms = write.expires_at_ms.into_iter().chain(hidden_from_ms).min();
+        let expires_at_ms =
+            expiry::expires_at_ms(write.item.as_deref(), write.expires_at_ms, &table.settings, (cx.wall)());
         let change = Change { value: write.item.clone(), expires_at_ms, tenure: 0 };
         let decided_in = Some(write.epoch);
-        let write = KeyWrite { trace: write.trace, key, terms, conflict, context, change, decided_in, above: None };
+        let write = KeyWrite {
+            trace: write.trace,
+            key,
+            terms,
+            conflict,
+            context,
+            change,
+            decided_in,
+            above: None,
+            plain: None,
+        };
         Ok((cx, write))
     }
 
@@ -307,7 +331,8 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     let expires_at_ms = own.into_iter().chain(hidden_from_ms(&item, &table.settings, now_ms)).min();
     let change = Change { value: Some(put.item), expires_at_ms, tenure: 0 };
     let conflict = table.conflict;
-    Ok(KeyWrite { trace: put.trace, key, terms, conflict, context, change, decided_in: None, above: None })
+    let (trace, plain) = (put.trace, Some(PlainWrite { table: put.table, ttl_ms: put.ttl_ms }));
+    Ok(KeyWrite { trace, key, terms, conflict, context, change, decided_in: None, above: None, plain })
 }
 
 /// Returns the versions that a write supersedes: those in its context. Without a context it
@@ -348,7 +373,7 @@ impl Handler<Together<Put>> for ReplicationCoordinator {
         for Admitted { cx, requests } in self.begin_all(requests, |put| put.timeout_ms, refuse) {
             let checked = requests.into_iter().filter_map(|(place, put)| match key_write(&cx, put) {
                 Ok(write) => {
-                    self.keys.count(&write.key, now_ms);
+                    self.count_write(&write, now_ms);
                     Some(PlacedWrite::new(&cx, place, write))
                 }
                 Err(refused) => {
@@ -369,7 +394,7 @@ impl Handler<Delete> for ReplicationCoordinator {
     fn handle(&mut self, delete: Delete, _: &mut Self::Context) -> Self::Result {
         let (checked, measured) = (self.check_delete(&delete), self.metrics.request("delete"));
         if let Ok((_, write)) = &checked {
-            self.keys.count(&write.key, self.now_ms());
+            self.count_write(write, self.now_ms());
         }
         let blind = delete.context.is_none();
         Box::pin(async move {
@@ -519,7 +544,7 @@ impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<GetFromPrimaries>, _: &mut Self::Context) {
-        self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, Terms::strictly);
+        self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, Terms::eventually);
     }
 }
 
@@ -601,6 +626,14 @@ impl Handler<ListTables> for ReplicationCoordinator {
     type Result = Result<Vec<TableSchema>, AdminError>;
 
     fn handle(&mut self, _: ListTables, _: &mut Self::Context) -> Self::Result {
+        Ok(self.view.tables.iter().cloned().map(TableSchema::for_released_clients).collect())
+    }
+}
+
+impl Handler<DescribeTables> for ReplicationCoordinator {
+    type Result = Result<Vec<TableSchema>, AdminError>;
+
+    fn handle(&mut self, _: DescribeTables, _: &mut Self::Context) -> Self::Result {
         Ok(self.view.tables.as_ref().clone())
     }
 }
@@ -611,6 +644,14 @@ impl Handler<RankKeys> for ReplicationCoordinator {
     fn handle(&mut self, RankKeys { keys }: RankKeys, _: &mut Self::Context) -> Self::Result {
         let ranking: Ranking<RecordKey> = self.keys.ranking(self.now_ms());
         MessageResult(ranking.first(keys))
+    }
+}
+
+impl Handler<CountKey> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, CountKey(key): CountKey, _: &mut Self::Context) {
+        self.keys.count(&key, self.now_ms());
     }
 }
 

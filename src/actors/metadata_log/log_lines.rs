@@ -53,6 +53,8 @@ fn table_event(change: &TableChange) -> Event<'_> {
         TableChange::Alter(alteration) | TableChange::RaiseW(alteration) => {
             Event::about_table("table replication changed", &alteration.table)
         }
+        TableChange::ConvertToLeader { table } => Event::about_table("conversion to a leader table begun", table),
+        TableChange::ConversionStageDone(report) => Event::about_node("stage of a conversion finished", &report.node),
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));
@@ -91,8 +93,13 @@ fn ring_event(change: &RingChange) -> Event<'_> {
         RingChange::Release { partitions, .. } => {
             Event { partitions: Some(partitions.len()), ..Event::new("partitions released by their old replicas") }
         }
-        RingChange::Sideline { node, sidelined: true } => Event::about_node("node suspended as a sequencer", node),
-        RingChange::Sideline { node, sidelined: false } => Event::about_node("node restored as a sequencer", node),
+        RingChange::Resign { node, .. } => Event::about_node("node resigned as a sequencer", node),
+        RingChange::Sideline { node, sidelined: true } | RingChange::SidelineAt { node, sidelined: true, .. } => {
+            Event::about_node("node suspended as a sequencer", node)
+        }
+        RingChange::Sideline { node, sidelined: false } | RingChange::SidelineAt { node, sidelined: false, .. } => {
+            Event::about_node("node restored as a sequencer", node)
+        }
         RingChange::Cancel { .. } => Event::new("move of partitions cancelled"),
         RingChange::Dismiss { node } => Event::about_node("member removed", node),
         RingChange::Readdress { node, address } => {

@@ -12,6 +12,7 @@ mod in_force;
 mod log_lines;
 pub mod log_on_disk;
 pub mod log_recipients;
+mod mixed_versions;
 mod recover;
 
 use std::cell::RefCell;
@@ -28,6 +29,7 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use crate::actors::bridge::links::LinksChanged;
+use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
 use crate::actors::metadata_log::in_force::InForce;
 use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_change};
@@ -136,6 +138,8 @@ pub struct MetadataLog {
     /// The current leader, shared with the futures of running changes.
     leader: Rc<RefCell<Leader>>,
     in_force: InForce,
+    /// Knows the peers' versions.
+    register: Arc<PeerRegister>,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
     metrics: Metrics,
@@ -199,6 +203,7 @@ impl MetadataLog {
             is_refused: false,
             leader: Rc::default(),
             in_force,
+            register: Arc::default(),
             storage_failed: parts.storage_failed,
             rng,
             metrics: parts.metrics,
@@ -206,6 +211,11 @@ impl MetadataLog {
         let effects = log.group.take_effects();
         log.apply_effects(effects, None);
         Ok(log)
+    }
+
+    /// Sets the register that tells whether all members know leader tables.
+    pub(crate) fn with_register(self, register: Arc<PeerRegister>) -> Self {
+        Self { register, ..self }
     }
 
     /// Returns the metadata that the local log has applied.
@@ -569,7 +579,10 @@ impl Handler<ChangeTables> for MetadataLog {
     type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeTables { change }: ChangeTables, ctx: &mut Self::Context) -> Self::Result {
-        self.change(Command::ChangeTables(change), ctx)
+        match mixed_versions::understood_by_all(change, &self.told, &self.view.local, &self.register) {
+            Ok(change) => self.change(Command::ChangeTables(change), ctx),
+            Err(refused) => Box::pin(std::future::ready(Err(refused.into()))),
+        }
     }
 }
 

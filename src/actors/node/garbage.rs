@@ -93,7 +93,7 @@ impl Node {
             return CopyState::Hinted;
         }
         let at = StorageKey::of(&tombstone.key, &Slot::Own);
-        if self.pending.contains(&at) {
+        if self.pending.contains(&at) || self.logs.mentions(&tombstone.key) {
             return CopyState::Other;
         }
         // Bypass the cache, because only the copy on disk counts.

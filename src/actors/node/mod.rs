@@ -13,8 +13,10 @@ mod hints;
 mod index_check;
 mod indexes;
 mod load;
+mod logs;
 pub(super) mod node_parts;
 pub mod node_trees;
+mod reads;
 mod repair;
 mod ring;
 mod sequencer_ceiling;
@@ -25,12 +27,14 @@ mod votes;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, Message, Recipient};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient};
 use bytes::Bytes;
 use change_log::ShardLog;
 use hints::Losses;
 use indexes::NodeIndexes;
 pub(crate) use indexes::built_on;
+pub(crate) use logs::AttachLogs;
+use logs::Logs;
 use ring::KnownRing;
 use sequencer_ceiling::SequencedWrites;
 use sweep::Sweep;
@@ -50,12 +54,12 @@ use crate::dynamo::tombstones::garbage_list::GarbageEntry;
 use crate::dynamo::versions::hlc::{HlcTime, TooFarAhead};
 use crate::dynamo::versions::minter::{Ground, Minter};
 use crate::dynamo::versions::precedence::{Objection, later_tenure, objection};
-use crate::dynamo::versions::siblings::{Fingerprint, Siblings};
+use crate::dynamo::versions::siblings::Siblings;
 use crate::dynamo::versions::version::{ReplicaId, VersionVector};
 use crate::item::{Conflict, Key};
 use crate::messages::replica::{
-    CompareReplica, CoordinateWrite, CoordinateWriteError, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice, Slot,
-    StaleEpoch, StorageRefusal, StoredRecord, WriteReplica, WriteReplicaError,
+    CoordinateWrite, CoordinateWriteError, ReadReplicaError, Slot, StaleEpoch, StorageRefusal, StoredRecord,
+    WriteReplica, WriteReplicaError,
 };
 use crate::messages::storage::StorageFailed;
 use crate::messages::together::Together;
@@ -135,6 +139,8 @@ pub struct Node {
     trees: NodeTrees,
     indexes: NodeIndexes,
     log: ShardLog,
+    /// The logs of leader tables.
+    logs: Logs,
     /// The existing tables. Records of a dropped table are neither accepted nor kept.
     tables: LiveTables,
     ring: KnownRing,
@@ -188,6 +194,7 @@ impl Node {
         let trees = NodeTrees::open(storage, shard, shards, parts.replica.epoch, parts.limits.keeps_trees)?;
         let indexes = NodeIndexes::load(storage, [shard, shards], Arc::clone(&parts.indexes))?;
         let log = ShardLog::load(storage, parts.replica.epoch);
+        let logs = Logs::load(storage, |partition| partition.shard_of(shards) == shard)?;
         Ok(Self {
             shard: parts.shard,
             shards: parts.shards,
@@ -207,6 +214,7 @@ impl Node {
             trees,
             indexes,
             log,
+            logs,
             tables: LiveTables::default(),
             ring,
             sweep: None,
@@ -485,42 +493,6 @@ impl Node {
         }
     }
 
-    /// Reads a copy, unless the request's ring epoch is stale.
-    fn read(&mut self, key: &RecordKey, slot: &Slot, epoch: u64) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        match self.ring.refuses(key.partition(), epoch) {
-            Some(stale) => Err(stale.into()),
-            None => self.committed(&StorageKey::of(key, slot)),
-        }
-    }
-
-    fn scan(&mut self, scan: &ScanReplica) -> Result<ScanSlice, ReadReplicaError> {
-        if let Some(stale) = self.ring.refuses(scan.partition, scan.epoch) {
-            return Err(stale.into());
-        }
-        self.check_filled(scan.partition)?;
-        let stored = scan.range.in_storage(scan.partition, &scan.table);
-        let up = ScanRange::prefix(&stored.prefix)
-            .between(stored.from.as_ref().map(AsRef::as_ref), stored.to.as_ref().map(AsRef::as_ref));
-        let range = if scan.range.descends { up.descending() } else { up };
-        let mut page = self.storage.scan(Space::Records, range, scan.limit as usize).map_err(unreadable)?;
-        let mut budget = self.limits.page_budget();
-        if let Some(fitting) = page.entries.iter().position(|(key, value)| !budget.admit(key.len() + value.len())) {
-            page.entries.truncate(fitting);
-            page.resume_after = page.entries.last().map(|(key, _)| key.clone());
-        }
-        // Damaged records are left out. The other replicas of the read quorum supply them.
-        self.metrics.corrupt_records.inc_by(page.corrupt.len() as u64);
-        if !page.corrupt.is_empty() {
-            self.trees.distrust_partition(scan.partition);
-        }
-        let record = |(key, value): (Bytes, Bytes)| {
-            Some((RecordKey::try_from(key).ok()?, StoredRecord::from_bytes(&value)?.siblings))
-        };
-        let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
-        let slice = ScanSlice { records: page.entries.into_iter().filter_map(record).collect(), covers_up_to };
-        Ok(slice)
-    }
-
     fn unreadable(&mut self, at: &StorageKey, error: &ReadError) -> ReadReplicaError {
         match error {
             ReadError::Corrupt { .. } => self.corrupt(at),
@@ -552,6 +524,7 @@ impl Actor for Node {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
+        self.logs.start(ctx.address().downgrade());
     }
 }
 
@@ -619,59 +592,10 @@ impl Handler<Committed> for Node {
                 acknowledgement.give(refusal.clone().map_or(Ok(()), |refusal| Err(refusal.into())));
             }
         }
+        self.answer_binding_reads(outcome.last);
+        self.logs_settled(outcome.last, refusal.as_ref());
         self.send_off();
         self.sequencer_ceiling_settled(outcome.last, refusal.as_ref());
-    }
-}
-
-impl Handler<Together<ReadReplica>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<ReadReplica>, _: &mut Self::Context) {
-        for (at, read) in requests.into_iter().enumerate() {
-            let partition = read.key.partition();
-            let record = match read.is_for_repair {
-                true => self.read(&read.key, &read.slot, read.epoch),
-                false => self.vote(&read.key, &read.slot, read.epoch),
-            };
-            self.count_read(partition, &record);
-            match record.map(|held| held.map(|record| record.siblings.clone()).unwrap_or_default()) {
-                Ok(found) if read.binds => self.answer_bound(partition, read.epoch, found, &answers, at),
-                found => answers.give(at, found),
-            }
-        }
-        self.send_off();
-    }
-}
-
-impl Handler<Together<CompareReplica>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<CompareReplica>, _: &mut Self::Context) {
-        for (at, read) in requests.into_iter().enumerate() {
-            let record = self.vote(&read.key, &read.slot, read.epoch);
-            self.count_read(read.key.partition(), &record);
-            answers.give(at, record.map(|held| differing(held.as_deref(), read.known)));
-        }
-    }
-}
-
-/// Returns the replica's siblings, unless they match the fingerprint `known`.
-fn differing(held: Option<&StoredRecord>, known: Fingerprint) -> Option<Siblings> {
-    let nothing = Siblings::default();
-    let siblings = held.map_or(&nothing, |record| &record.siblings);
-    (siblings.fingerprint() != known).then(|| siblings.clone())
-}
-
-impl Handler<Together<ScanReplica>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<ScanReplica>, _: &mut Self::Context) {
-        for (at, scan) in requests.iter().enumerate() {
-            let slice = self.scan(scan);
-            self.count_scan(scan.partition, &slice);
-            answers.give(at, slice);
-        }
     }
 }
 

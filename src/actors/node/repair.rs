@@ -85,13 +85,13 @@ impl Handler<Together<ReadRoot>> for Node {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadRoot>, _: &mut Self::Context) {
-        let epoch = self.ring.lasting_epoch();
         for (at, read) in requests.into_iter().enumerate() {
             // A comparison with an unfilled replica proves nothing, above all to a new owner.
             if self.check_filled(read.partition).is_err() {
                 answers.give(at, Err(RepairError::Unfilled));
                 continue;
             }
+            let epoch = self.vouched_epoch(read.partition);
             let state = self.trees.log().map(|log| RootState {
                 root: log.root(read.partition),
                 trusted: log.trusts(read.partition),

@@ -14,7 +14,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::metadata::MetadataChanged;
-use crate::messages::replica::{ReadReplicaError, StaleEpoch, StorageRefusal};
+use crate::messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
 use crate::messages::together::Answers;
 use crate::storage::{ReadError, ScanRange, Space, Storage};
 
@@ -37,16 +37,19 @@ pub(super) struct KnownRing {
     on_its_way: Option<(u64, u64)>,
     /// The epoch promised for each partition to a sender that knows a newer ring than this shard.
     promised: BTreeMap<PartitionId, u64>,
-    /// Binding reads whose promised epoch is not on disk yet.
+    /// Binding reads that wait for the disk.
     bound: Vec<BindingRead>,
 }
 
-/// A binding read that waits for its promise to reach the disk.
+/// A binding read that waits for its promise, and for the key's pending write, to reach the disk.
 struct BindingRead {
+    /// 0 once the promise is as durable as it will get.
     epoch: u64,
+    /// The ticket of the pending write, or 0 if there is none.
+    ticket: u64,
+    key: StorageKey,
     answers: Answers<Result<Siblings, ReadReplicaError>>,
     at: usize,
-    read: Siblings,
 }
 
 impl KnownRing {
@@ -65,6 +68,10 @@ impl KnownRing {
             promised: BTreeMap::new(),
             bound: Vec::new(),
         })
+    }
+
+    pub(super) fn local(&self) -> &NodeId {
+        &self.local
     }
 
     /// Returns the ring's partition count, or 0 until the metadata arrives.
@@ -103,7 +110,7 @@ impl KnownRing {
     }
 
     /// Returns the topology, unless it is unknown or older than the inherited epoch.
-    fn up_to_date(&self) -> Option<&Arc<Topology>> {
+    pub(super) fn up_to_date(&self) -> Option<&Arc<Topology>> {
         self.topology.as_ref().filter(|known| known.epoch() >= self.inherited)
     }
 
@@ -120,22 +127,36 @@ impl KnownRing {
 }
 
 impl Node {
-    /// Answers a binding read once its promise is on disk. [`send_off`](Self::send_off) must
-    /// follow.
-    pub(super) fn answer_bound(
+    /// Makes a binding read's promise. Returns whether the read may be answered at once.
+    ///
+    /// It must wait for a pending write of its key. A former sequencer may still count that write,
+    /// and the reader would decide without it.
+    pub(super) fn bind(&mut self, read: &ReadReplica) -> bool {
+        self.ring.promise(read.key.partition(), read.epoch);
+        read.epoch <= self.ring.on_disk && !self.pending.contains(&StorageKey::of(&read.key, &read.slot))
+    }
+
+    /// Queues a binding read. [`send_off`](Self::send_off) must follow.
+    pub(super) fn answer_later(
         &mut self,
-        partition: PartitionId,
-        epoch: u64,
-        read: Siblings,
+        read: &ReadReplica,
         answers: &Answers<Result<Siblings, ReadReplicaError>>,
         at: usize,
     ) {
-        self.ring.promise(partition, epoch);
-        if epoch <= self.ring.on_disk {
-            return answers.give(at, Ok(read));
-        }
-        self.ring.bound.push(BindingRead { epoch, answers: answers.clone(), at, read });
+        let key = StorageKey::of(&read.key, &read.slot);
+        let ticket = self.pending.ticket(&key).unwrap_or(0);
+        self.ring.bound.push(BindingRead { epoch: read.epoch, ticket, key, answers: answers.clone(), at });
         self.remember_epoch();
+    }
+
+    /// Answers the binding reads that waited for the writes up to ticket `last`.
+    pub(super) fn answer_binding_reads(&mut self, last: u64) {
+        let on_disk = self.ring.on_disk;
+        let is_due = |read: &mut BindingRead| read.epoch <= on_disk && read.ticket <= last;
+        for BindingRead { key, answers, at, .. } in self.ring.bound.extract_if(.., is_due).collect::<Vec<_>>() {
+            let found = self.committed(&key);
+            answers.give(at, found.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default()));
+        }
     }
 
     /// Adds the newest used or promised epoch to the current batch, unless it is already stored.
@@ -155,22 +176,21 @@ impl Node {
     /// Handles the commit or refusal of all writes up to ticket `last`.
     pub(super) fn epoch_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
         let Some((_, epoch)) = self.ring.on_its_way.take_if(|(ticket, _)| *ticket <= last) else { return };
-        if let Some(refused) = refused {
-            for BindingRead { answers, at, read, .. } in self.ring.bound.drain(..) {
-                // Reads continue on a full disk. The promise is then kept in memory only, and the
-                // next binding read tries to store it again.
-                let is_full = matches!(refused, StorageRefusal::DiskFull { .. });
-                let unkept = || ReadReplicaError::Unreadable { reason: refused.to_string() };
-                answers.give(at, is_full.then_some(read).ok_or_else(unkept));
+        match refused {
+            None => {
+                self.ring.on_disk = self.ring.on_disk.max(epoch);
+                // A newer epoch may be waiting by now.
+                self.remember_epoch();
             }
-            return;
+            // Reads continue on a full disk. The promise is then kept in memory only, and the next
+            // binding read tries to store it again.
+            Some(StorageRefusal::DiskFull { .. }) => self.ring.bound.iter_mut().for_each(|read| read.epoch = 0),
+            Some(refused) => {
+                for BindingRead { answers, at, .. } in self.ring.bound.drain(..) {
+                    answers.give(at, Err(ReadReplicaError::Unreadable { reason: refused.to_string() }));
+                }
+            }
         }
-        self.ring.on_disk = self.ring.on_disk.max(epoch);
-        for BindingRead { answers, at, read, .. } in self.ring.bound.extract_if(.., |bound| bound.epoch <= epoch) {
-            answers.give(at, Ok(read));
-        }
-        // A newer epoch may be waiting by now.
-        self.remember_epoch();
     }
 }
 
@@ -186,6 +206,7 @@ impl Handler<MetadataChanged> for Node {
         self.follow_indexes(&metadata, &known);
         self.follow_archives(&metadata);
         self.remember_epoch();
+        self.follow_logs(&metadata);
         self.send_off();
     }
 }

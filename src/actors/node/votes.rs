@@ -18,6 +18,7 @@ use crate::storage::Space;
 impl Node {
     /// Makes the shard track lost data, on a node whose `AntiEntropy` refills it.
     pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
+        unfilled.add_partitions(self.logs.damaged());
         Self { unfilled: Some(unfilled), ..self }
     }
 

@@ -3,8 +3,11 @@
 //!
 //! The sequencer of a partition is the first replica on its walk of the ring that the metadata log
 //! has not sidelined. Each change of sequencer begins a *tenure* and raises the partition's fence.
-//! A *turn* is one read-modify-write of a key. Five rules keep a former sequencer from undoing the
-//! decisions of the new one:
+//! A *turn* is one read-modify-write of a key.
+//!
+//! On a leader table the sequencer is the partition's leader, and a turn appends its result to the
+//! log (`dynamo::leaders`). On an `lww` table a turn reads and writes a quorum. Five rules then
+//! keep a former sequencer from undoing the decisions of the new one:
 //!
 //! - The reads and writes of a turn count only primaries, and a read asks max(R, N - W + 1) of
 //!   them. So it sees every acknowledged write.
@@ -16,9 +19,10 @@
 //!   falls behind a dot that has left the node, not even after a restart.
 //! - Under last-write-wins, a later tenure beats a later timestamp.
 //!
-//! One gap remains. A read may return a change that a sequencer was writing when it failed, and
-//! that change may later be undone.
+//! One gap remains on an `lww` table. A read may return a change that a sequencer was writing when
+//! it failed, and that change may later be undone.
 
+pub(super) mod leader_log;
 pub(super) mod modify_in_turn;
 pub(super) mod pass_on_modify;
 pub mod sideliner;

@@ -1,24 +1,27 @@
 //! Runs one turn of a key. It reads the item once, applies the queued steps in order, writes the
 //! final result, and answers all clients.
 //!
-//! No step is acknowledged before W replicas hold the result of the whole turn. If that write
-//! fails, every step in it fails, and so does every step that was refused because of one of them.
-//! If an undecided transaction has prepared the item, changes go back to the queue.
+//! No step is acknowledged before the result of the whole turn is committed, or on W replicas. If
+//! that write fails, every step in it fails, and so does every step that was refused because of one
+//! of them. If an undecided transaction has prepared the item, changes go back to the queue.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Recipient;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::leader_log::{AttachLeader, Basis, LeaderLog};
 use crate::actors::node::WallClock;
 use crate::calendar::millis_u32;
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Version;
+use crate::dynamo::versions::siblings::{Change, Version, Versions};
 use crate::item::{
-    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, TableSchema, TransactionRecord, Turn,
+    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, TableSchema, TransactionRecord, Turn, expiry,
 };
-use crate::messages::client::{GetError, GetReply};
+use crate::messages::client::{GetError, GetReply, TableRefusal};
 use crate::messages::cluster::View;
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
 use crate::messages::together::Answers;
@@ -29,6 +32,9 @@ use crate::messages::{LinkError, TraceId};
 pub(crate) struct TurnContext {
     pub(crate) read: Recipient<ReadSurely>,
     pub(crate) write: Recipient<WriteSequenced>,
+    /// Takes the place of `read` and `write` on a leader table.
+    pub(crate) leader: Option<AttachLeader>,
+    pub(crate) key: RecordKey,
     /// Changes the records of transactions.
     pub(crate) modify: Recipient<Modify>,
     /// The cluster as it was when the turn began.
@@ -52,11 +58,18 @@ pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> V
             return Vec::new();
         }
     };
-    let Taken { answers, waiting } = take_all(queue, &mut turn, subject.decides());
-    let done = match turn.to_write() {
-        Some(stored) => cx.write(&subject, found, &turn, stored).await,
-        None if answers.is_empty() => Ok(()),
-        None => cx.put_back(&subject).await,
+    // If a prepared or settled item were lost, a part of its transaction would be.
+    let is_of_transaction = |queued: &Queued| matches!(queued.modify.step, Step::Prepare { .. } | Step::Settle { .. });
+    let may_be_asynchronous = !queue.iter().any(is_of_transaction);
+    let confirms = subject.decides() || matches!(found, Found::Leader(_));
+    let Taken { answers, waiting } = take_all(queue, &mut turn, confirms);
+    let done = match (found, turn.to_write()) {
+        (_, None) if answers.is_empty() => Ok(()),
+        (Found::Leader(basis), _) => cx.propose(&subject, basis, &turn, may_be_asynchronous).await,
+        (Found::Quorum { version, context }, Some(stored)) => {
+            cx.write(&subject, (version, context), &turn, stored).await
+        }
+        (Found::Quorum { .. }, None) => cx.put_back(&subject).await,
     };
     for (answer, outcome) in answers {
         answer.give(done.clone().and(outcome));
@@ -70,13 +83,21 @@ struct Subject {
     trace: TraceId,
     table: String,
     key: Bytes,
-    timeout_ms: u32,
+    overdue_at: Instant,
 }
 
 impl Subject {
     fn of(modify: &Modify, overdue_at: Instant) -> Self {
         let (trace, table, key) = (modify.trace, modify.table.clone(), modify.key.clone());
-        Self { trace, table, key, timeout_ms: milliseconds_until(overdue_at) }
+        Self { trace, table, key, overdue_at }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.overdue_at.saturating_duration_since(Instant::now())
+    }
+
+    fn timeout_ms(&self) -> Option<u32> {
+        Some(millis_u32(self.time_left()))
     }
 
     /// Whether other nodes act on what this turn reads: a transaction's decision, or an idempotency
@@ -87,10 +108,13 @@ impl Subject {
 }
 
 /// The result of the read at the start of a turn.
-struct Found {
-    /// `None` if there is no item.
-    version: Option<Version>,
-    context: Context,
+enum Found {
+    Quorum {
+        /// `None` if there is no item.
+        version: Option<Version>,
+        context: Context,
+    },
+    Leader(Basis),
 }
 
 /// The outcomes of the steps of a turn.
@@ -101,8 +125,9 @@ struct Taken {
     waiting: Vec<Queued>,
 }
 
-/// Applies the queued steps. With `decides`, every answer waits until W replicas hold the item.
-fn take_all(queue: Vec<Queued>, turn: &mut Turn, decides: bool) -> Taken {
+/// Applies the queued steps. With `confirms`, every answer waits for the write, even if nothing
+/// has changed.
+fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> Taken {
     let mut taken = Taken { answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
     for queued in queue {
         let outcome = match turn.take(&queued.modify.step) {
@@ -119,7 +144,7 @@ fn take_all(queue: Vec<Queued>, turn: &mut Turn, decides: bool) -> Taken {
         };
         // A `Settle` is answered only once W replicas hold the settled item: an earlier write that
         // settled it may have missed some of them.
-        if decides || turn.is_changed() || matches!(queued.modify.step, Step::Settle { .. }) {
+        if confirms || turn.is_changed() || matches!(queued.modify.step, Step::Settle { .. }) {
             taken.answers.push((queued.answer, outcome));
         } else {
             queued.answer.give(outcome);
@@ -134,7 +159,51 @@ fn damaged(_: CodecError) -> ModifyError {
 
 impl TurnContext {
     fn table(&self, subject: &Subject) -> Result<&TableSchema, ModifyError> {
-        self.view.table(&subject.table).ok_or_else(|| ModifyError::NoSuchTable { table: subject.table.clone() })
+        self.view.served_table(&subject.table).map_err(|refusal| match refusal {
+            TableRefusal::Missing(table) => ModifyError::NoSuchTable { table },
+            restoring @ TableRefusal::Restoring(_) => ModifyError::Read(restoring.into()),
+        })
+    }
+
+    fn log<'a>(&'a self, table: &'a TableSchema) -> Result<LeaderLog<'a>, ModifyError> {
+        let node = self.leader.as_ref().ok_or(ModifyError::NotFirst)?;
+        Ok(LeaderLog { node, view: &self.view, table, key: &self.key })
+    }
+
+    /// Returns the item's latest version, and what the turn's write builds on.
+    async fn find(&self, subject: &Subject, table: &TableSchema) -> Result<(Option<Version>, Found), ModifyError> {
+        let latest = |versions: Versions| versions.into_iter().max_by_key(Version::rank);
+        if !table.has_leader() {
+            let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+            let version = latest(versions);
+            return Ok((version.clone(), Found::Quorum { version, context }));
+        }
+        let read = self.log(table)?.read(subject.time_left()).await?;
+        let (seen, versions) = match read.latest {
+            Some(siblings) => siblings.into_visible((self.wall)()),
+            None => {
+                let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+                // The context is of another key only if the table was replaced meanwhile.
+                (context.for_key(self.key.as_bytes()).map_err(|_| ModifyError::NotFirst)?.clone(), versions)
+            }
+        };
+        Ok((latest(versions), Found::Leader(Basis { ballot: read.ballot, seen })))
+    }
+
+    async fn propose(
+        &self,
+        subject: &Subject,
+        basis: Basis,
+        turn: &Turn,
+        may_be_asynchronous: bool,
+    ) -> Result<(), ModifyError> {
+        let table = self.table(subject)?;
+        let change = turn.to_write().map(|value| {
+            let expires_at_ms =
+                expiry::expires_at_ms(value.as_deref(), turn.expires_at_ms(), &table.settings, (self.wall)());
+            Change { value, expires_at_ms, tenure: 0 }
+        });
+        self.log(table)?.write(basis, change, may_be_asynchronous, subject.time_left()).await
     }
 
     /// Reads the item and starts a turn. Resolves an intent that blocks a step, if its transaction
@@ -143,12 +212,14 @@ impl TurnContext {
         let table = self.table(subject)?;
         let key =
             Key::from_bytes(&subject.key).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
-        let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
-        let version = versions.into_iter().max_by_key(Version::rank);
+        let (version, found) = self.find(subject, table).await?;
         let stored = version.as_ref().and_then(|version| version.value.clone());
         let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
-        turn.enforce(table.index_key_rules());
+        // A backup may hold items that are older than an index of their table.
+        if !table.settings.later.is_restoring {
+            turn.enforce(table.index_key_rules());
+        }
         // A `Settle` step carries the decision, so no lookup is needed.
         let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
         let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));
@@ -157,7 +228,7 @@ impl TurnContext {
         {
             turn.settle(decision).map_err(damaged)?;
         }
-        Ok((turn, Found { version, context }))
+        Ok((turn, found))
     }
 
     /// Returns the decision of the transaction that prepared the item, or `None` if it is still
@@ -178,7 +249,7 @@ impl TurnContext {
             return Ok(None);
         }
         let (trace, table) = (subject.trace, table.to_owned());
-        let (step, timeout_ms) = (Step::Change(TransactionRecord::abort()), Some(subject.timeout_ms));
+        let (step, timeout_ms) = (Step::Change(TransactionRecord::abort()), subject.timeout_ms());
         match self.modify.send(Modify { trace, table, key, step, timeout_ms }).await {
             Ok(Ok(_)) => Ok(Some(Decision::Aborted)),
             Ok(Err(ModifyError::ConditionFailed { present: Some(present) })) => match standing(&present) {
@@ -201,7 +272,7 @@ impl TurnContext {
 
     async fn ask(&self, subject: &Subject, table: &str, key: &Bytes, puts_back: bool) -> Result<GetReply, ModifyError> {
         let (trace, table, key) = (subject.trace, table.to_owned(), key.clone());
-        let (least_epoch, timeout_ms) = (self.view.topology.epoch(), Some(subject.timeout_ms));
+        let (least_epoch, timeout_ms) = (self.view.topology.epoch(), subject.timeout_ms());
         let read = ReadSurely { trace, table, key, least_epoch, as_stored: true, puts_back, timeout_ms };
         let stopped = |_| ModifyError::Link(LinkError::Stopped);
         self.read.send(read).await.map_err(stopped)?.map_err(ModifyError::Read)
@@ -210,7 +281,7 @@ impl TurnContext {
     async fn write(
         &self,
         subject: &Subject,
-        found: Found,
+        (version, seen): (Option<Version>, Context),
         turn: &Turn,
         item: Option<Bytes>,
     ) -> Result<(), ModifyError> {
@@ -219,11 +290,11 @@ impl TurnContext {
             epoch: self.view.topology.epoch(),
             table: subject.table.clone(),
             key: subject.key.clone(),
-            seen: found.context,
+            seen,
             item,
             expires_at_ms: turn.expires_at_ms(),
-            expired: found.version.filter(|_| turn.only_expires()),
-            timeout_ms: Some(subject.timeout_ms),
+            expired: version.filter(|_| turn.only_expires()),
+            timeout_ms: subject.timeout_ms(),
         };
         let stopped = |_| ModifyError::Link(LinkError::Stopped);
         self.write.send(write).await.map_err(stopped)?.map(drop).map_err(ModifyError::Write)
@@ -245,10 +316,6 @@ pub(crate) fn standing_in(record: impl IntoIterator<Item = Version>) -> Option<S
 pub(crate) fn standing(record: &Bytes) -> Option<Standing> {
     let item = Item::from_bytes(record).ok()?;
     TransactionRecord::of_item(&item).map(|record| record.standing)
-}
-
-fn milliseconds_until(instant: Instant) -> u32 {
-    millis_u32(instant.saturating_duration_since(Instant::now()))
 }
 
 /// A change whose turn has not come yet.

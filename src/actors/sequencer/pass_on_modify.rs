@@ -37,6 +37,7 @@ pub(crate) struct SequencerPaths {
 /// Sends a change to its sequencer until there is a final answer. It retries only if the change was
 /// certainly not applied. `NoSuchTable` always means that this node does not know the table.
 pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
+    let mut misses = 0;
     loop {
         let view = paths.views.now();
         let key = record_key(&view, &modify)?;
@@ -47,7 +48,9 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
             forwarded: false,
             modify: modify.clone(),
         };
-        let refused = match paths.ask(&view, first, sequence).await {
+        let answer = paths.ask(&view, next_hop(&view, first, misses), sequence).await;
+        misses += usize::from(answer == Err(ModifyError::Link(LinkError::Unreachable)));
+        let refused = match answer {
             Err(ModifyError::Stale(stale)) => {
                 paths.catch_up(stale).await;
                 ModifyError::Stale(stale)
@@ -72,6 +75,16 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
             return Err(refused);
         }
     }
+}
+
+/// Returns the node to ask after this many attempts have not reached the sequencer. Every second
+/// attempt goes through another member, which may have the link that this node lacks.
+fn next_hop(view: &View, sequencer: NodeId, misses: usize) -> NodeId {
+    if misses.is_multiple_of(2) {
+        return sequencer;
+    }
+    let relays = view.reachable.iter().filter(|node| **node != view.local && **node != sequencer);
+    relays.cycle().nth(misses / 2).cloned().unwrap_or(sequencer)
 }
 
 /// Forwards a change to `first`, without retries. Used when the sender takes this node for the
@@ -129,5 +142,51 @@ pub(crate) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result
 }
 
 fn table<'a>(view: &'a View, modify: &Modify) -> Result<&'a TableSchema, ModifyError> {
-    view.table(&modify.table).ok_or_else(|| ModifyError::NoSuchTable { table: modify.table.clone() })
+    let by_binding = || view.served_table(&modify.table).ok();
+    view.table(&modify.table)
+        .or_else(by_binding)
+        .ok_or_else(|| ModifyError::NoSuchTable { table: modify.table.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::next_hop;
+    use crate::dynamo::node_id::NodeId;
+    use crate::dynamo::replicas::copies::Quorum;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::messages::cluster::View;
+
+    fn node(name: &str) -> NodeId {
+        NodeId::new(name).unwrap()
+    }
+
+    /// Returns the nodes that `a` asks in six attempts to reach the sequencer `b`.
+    fn hops(reachable: &[&str]) -> String {
+        let members = ["a", "b", "c", "d"].map(|name| Member { id: node(name), zone: None, weight: 1 });
+        let view = View {
+            local: node("a"),
+            topology: Arc::new(Topology::settled(claim(None, &members, 16, 3).unwrap())),
+            members: Arc::default(),
+            quorum: Quorum::new(3, 2, 2).unwrap(),
+            sloppy: true,
+            reachable: reachable.iter().copied().map(node).collect(),
+            tables: Arc::default(),
+        };
+        (0..6).map(|misses| next_hop(&view, node("b"), misses).to_string()).collect()
+    }
+
+    #[test]
+    fn every_second_attempt_goes_through_the_next_reachable_member() {
+        assert_eq!(hops(&["a", "b", "c", "d"]), "bcbdbc");
+        assert_eq!(hops(&["a", "d"]), "bdbdbd");
+    }
+
+    #[test]
+    fn without_another_member_every_attempt_goes_to_the_sequencer() {
+        assert_eq!(hops(&["a"]), "bbbbbb");
+    }
 }

@@ -1,35 +1,63 @@
-//! Proposes to sideline unreachable nodes, so that other nodes take over as sequencers. It acts
-//! only while this node leads the metadata log.
+//! Proposes which nodes may be sequencers and leaders. While this node leads the metadata log, it
+//! sidelines unreachable nodes. With leader tables, it also resigns and returns for itself.
 //!
-//! `Sidelining` picks the node, and the log makes the change known to all members. If this actor
-//! dies, so does the process, and the next leader takes over.
+//! `Sidelining` and `Fitness` decide, and the log makes the change known to all members. If this
+//! actor dies, so does the process, and the next leader of the log takes over.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
-use tokio::time::Instant;
+use actix::{
+    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
+};
+use futures_util::future::join_all;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use crate::actors::bridge::links::LinksChanged;
+use crate::actors::coordinator::coordination::ask;
+use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::sidelining::Sidelining;
+use crate::dynamo::ring::sidelining::{Fitness, Sidelining, Wish, is_cut_off};
 use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::hints::HintedPartitions;
+use crate::messages::leaders::HandOverLeadership;
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::ring::ChangeRing;
+use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
+use crate::storage::Storage;
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How often the free disk space is checked.
+const DISK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest that a stopping node waits for others to take over.
+const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 
 /// This node's sideliner.
 pub struct Sideliner {
     view: Arc<View>,
     seen: Sidelining,
+    fitness: Fitness,
     started: Instant,
     /// Whether a proposal is in flight.
     busy: bool,
+    is_stopping: bool,
+    /// Dropped when a stopping node has nothing left to hand over.
+    handing_over: Option<oneshot::Sender<()>>,
+    /// Tells whether the disk is full.
+    storage: Option<Arc<dyn Storage>>,
+    is_full: bool,
+    unfilled: Arc<Unfilled>,
+    /// Tell whether they keep hints for this node.
+    peers: BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>,
     /// Reports which node leads the log.
     metadata: Recipient<DescribeMetadata>,
     /// Takes the proposals.
@@ -45,35 +73,128 @@ impl Sideliner {
         log: Recipient<ChangeRing>,
         metrics: Metrics,
     ) -> Self {
-        Self { view, seen: Sidelining::default(), started: Instant::now(), busy: false, metadata, log, metrics }
+        Self {
+            view,
+            seen: Sidelining::default(),
+            fitness: Fitness::default(),
+            started: Instant::now(),
+            busy: false,
+            is_stopping: false,
+            handing_over: None,
+            storage: None,
+            is_full: false,
+            unfilled: Arc::default(),
+            peers: BTreeMap::new(),
+            metadata,
+            log,
+            metrics,
+        }
+    }
+
+    /// Makes the node resign while this storage is full, or lacks the logs of a lost disk.
+    pub(crate) fn with_storage(self, storage: Arc<dyn Storage>, unfilled: Arc<Unfilled>) -> Self {
+        Self { storage: Some(storage), unfilled, ..self }
+    }
+
+    /// Returns what the leader of the metadata log would propose.
+    fn verdict(&mut self, now_ms: u64) -> Option<RingChange> {
+        let (node, sidelined) = self.seen.next(&self.view.topology, &self.view.reachable, now_ms)?;
+        match self.view.has_leader_tables() {
+            false => Some(RingChange::Sideline { node, sidelined }),
+            true => sidelined.then(|| RingChange::SidelineAt { node, sidelined, epoch: self.view.topology.epoch() }),
+        }
+    }
+
+    fn wish(&mut self, now_ms: u64) -> Option<Wish> {
+        let View { topology, local, reachable, .. } = &*self.view;
+        if !self.view.has_leader_tables() {
+            return None;
+        }
+        if self.is_stopping {
+            return self.can_hand_over().then_some(Wish::Resign);
+        }
+        let is_held = |partition| topology.holds(local, partition, topology.ring().n());
+        let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
+        let is_fit = !self.is_full && !lacks_logs && !is_cut_off(topology, local, reachable);
+        self.fitness.next(topology, local, is_fit, now_ms)
+    }
+
+    /// Whether this node leads partitions that others could take over.
+    fn can_hand_over(&self) -> bool {
+        let View { topology, local, .. } = &*self.view;
+        let leads = topology.ring().member(local).is_some() && !topology.sidelined().contains(local);
+        self.view.has_leader_tables() && leads && self.reaches_majority() && topology.can_spare(local)
+    }
+
+    fn reaches_majority(&self) -> bool {
+        self.view.reachable.len() > self.view.members.len() / 2
     }
 
     fn look(&mut self, ctx: &mut Context<Self>) {
         let now_ms = millis(self.started.elapsed());
-        let next = self.seen.next(&self.view.topology, &self.view.reachable, now_ms);
-        let Some((node, sidelined)) = next.filter(|_| !self.busy) else { return };
+        let (verdict, wish) = (self.verdict(now_ms), self.wish(now_ms));
+        if self.busy || (verdict.is_none() && wish.is_none()) {
+            return;
+        }
         self.busy = true;
-        let (status, log, local) = (self.metadata.send(DescribeMetadata), self.log.clone(), self.view.local.clone());
+        let (status, log, view) = (self.metadata.send(DescribeMetadata), self.log.clone(), Arc::clone(&self.view));
+        let peers = self.peers.values().cloned().collect();
         let proposed = async move {
-            let leads = status.await.is_ok_and(|status| status.is_ok_and(|status| status.leader == Some(local)));
-            if leads {
-                propose(&log, node, sidelined).await;
+            // Without a leader, a proposal would wait, and be out of date by the time it is made.
+            let Ok(Ok(Some(leader))) = status.await.map(|status| status.map(|status| status.leader)) else { return };
+            let change = match (verdict.filter(|_| leader == view.local), wish) {
+                (Some(verdict), _) => Some(verdict),
+                (None, Some(wish)) => own_change(&view, wish, peers).await,
+                (None, None) => None,
+            };
+            if let Some(change) = change {
+                propose(&log, change).await;
             }
         };
-        ctx.spawn(proposed.into_actor(self).map(|(), sideliner, _| sideliner.busy = false));
+        ctx.spawn(proposed.into_actor(self).map(|(), sideliner, _| {
+            sideliner.busy = false;
+            sideliner.end_hand_over();
+        }));
+    }
+
+    /// Lets a stopping node go on once it leads nothing. A proposal in flight may still make it
+    /// lead.
+    fn end_hand_over(&mut self) {
+        let may_return = self.busy && self.view.has_leader_tables() && self.reaches_majority();
+        if self.is_stopping && !may_return && !self.can_hand_over() {
+            self.handing_over = None;
+        }
     }
 }
 
-async fn propose(log: &Recipient<ChangeRing>, node: NodeId, sidelined: bool) {
-    let change = RingChange::Sideline { node: node.clone(), sidelined };
-    match log.send(ChangeRing { change }).await {
-        Ok(Ok(_)) if sidelined => info!(%node, "a sequencer is unreachable: other nodes take over its partitions"),
-        Ok(Ok(_)) => info!(%node, "a sequencer is reachable again and takes back its partitions"),
-        Ok(Err(error)) => {
-            warn!(%node, sidelined, %error, "the cluster could not agree on a change of sequencer: will retry")
+/// A node returns only when it has its hints, because from then on it serves reads on its own.
+async fn own_change(view: &View, wish: Wish, peers: Vec<Recipient<Together<HintedPartitions>>>) -> Option<RingChange> {
+    let (node, epoch) = (view.local.clone(), view.topology.epoch());
+    if wish == Wish::Return {
+        let hinted = peers.iter().map(|peer| ask(Some(peer), HintedPartitions { targets: vec![node.clone()] }));
+        if join_all(hinted).await.into_iter().flatten().any(|partitions| !partitions.is_empty()) {
+            return None;
         }
-        // The process is ending.
-        Err(_) => {}
+    }
+    Some(match wish {
+        Wish::Resign => RingChange::Resign { node, epoch },
+        Wish::Return | Wish::ReturnAtOnce => RingChange::SidelineAt { node, sidelined: false, epoch },
+    })
+}
+
+async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
+    match &change {
+        RingChange::Sideline { node, sidelined: true } | RingChange::SidelineAt { node, sidelined: true, .. } => {
+            info!(%node, "a sequencer is unreachable: other nodes take over its partitions");
+        }
+        RingChange::Sideline { node, .. } | RingChange::SidelineAt { node, .. } => {
+            info!(%node, "a sequencer is reachable again and takes back its partitions");
+        }
+        _ => info!("this node resigns as a leader: it is stopping, its disk is full or new, or it lacks a majority"),
+    }
+    // The mailbox is closed only when the process is ending.
+    if let Ok(Err(error)) = log.send(ChangeRing { change }).await {
+        warn!(%error, "the cluster could not agree on a change of sequencer: will retry");
     }
 }
 
@@ -83,6 +204,10 @@ impl Actor for Sideliner {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         ctx.run_interval(LOOK_INTERVAL, Self::look);
+        ctx.run_interval(DISK_INTERVAL, |sideliner, _| {
+            let storage = sideliner.storage.as_ref().filter(|_| sideliner.view.has_leader_tables());
+            sideliner.is_full = storage.is_some_and(|storage| storage.usage().refuses_puts);
+        });
     }
 }
 
@@ -92,5 +217,26 @@ impl Handler<ViewChanged> for Sideliner {
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.metrics.ring.sidelines(view.topology.sidelined().len());
         self.view = view;
+        self.end_hand_over();
+    }
+}
+
+impl Handler<HandOverLeadership> for Sideliner {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: HandOverLeadership, ctx: &mut Self::Context) -> Self::Result {
+        let (waiting, handed_over) = oneshot::channel();
+        (self.is_stopping, self.handing_over) = (true, Some(waiting));
+        self.end_hand_over();
+        self.look(ctx);
+        Box::pin(async move { drop(timeout(HAND_OVER_MAX, handed_over).await) })
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<HintedPartitions>>>> for Sideliner {
+    type Result = ();
+
+    fn handle(&mut self, changed: LinksChanged<Recipient<Together<HintedPartitions>>>, _: &mut Self::Context) {
+        self.peers = changed.0;
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
 use tokio::time::Instant;
 
+use super::leader_log::AttachLeader;
 use super::modify_in_turn::{ModifyReply, Queued, TurnContext, modify_in_turn};
 use super::pass_on_modify::{SequencerPaths, pass_on, pass_on_once, record_key, sequencer};
 use crate::actors::bridge::links::LinksChanged;
@@ -42,7 +43,7 @@ pub struct SequencerParts {
     pub view: Arc<View>,
     /// The longest a request may take.
     pub request_timeout: Duration,
-    /// The most changes that may be queued.
+    /// The most changes that may be queued, and the most keys that may be changed at once.
     pub waiting_max: usize,
     pub wall: WallClock,
     pub metrics: Metrics,
@@ -58,6 +59,7 @@ pub struct WriteSequencer {
     metrics: Metrics,
     peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
     attached: Option<Attach>,
+    leader: Option<AttachLeader>,
     /// One queue for each key that is being changed.
     queues: BTreeMap<RecordKey, KeyQueue>,
     /// The number of requests in all queues.
@@ -111,6 +113,7 @@ impl WriteSequencer {
             metrics: parts.metrics,
             peers: BTreeMap::new(),
             attached: None,
+            leader: None,
             queues: BTreeMap::new(),
             waiting: 0,
         }
@@ -148,14 +151,14 @@ impl WriteSequencer {
             }
             Err(refused) => return answer.give(Err(refused)),
         };
-        if self.waiting >= self.waiting_max {
+        let is_first = !self.queues.contains_key(&key);
+        if self.waiting >= self.waiting_max || (is_first && self.queues.len() >= self.waiting_max) {
             self.metrics.shed.inc();
             let overloaded = Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.waiting_max as u64 };
             return answer.give(Err(overloaded.into()));
         }
         let queued = Queued { overdue_at: self.overdue_at(&modify), modify, has_waited: false, answer };
         self.waiting += 1;
-        let is_first = !self.queues.contains_key(&key);
         let queue = self.queues.entry(key.clone()).or_default();
         // A `Settle` step jumps the queue, because the other requests may be waiting for it.
         let settles = matches!(queued.modify.step, Step::Settle { .. });
@@ -197,9 +200,11 @@ impl WriteSequencer {
             return;
         }
         self.waiting -= turn.len();
-        // The view may have changed while the requests waited, and made another node the sequencer.
+        // The view may have changed while the requests waited, and made another node the sequencer
+        // or given the name to another table.
         let is_first = turn.first().is_some_and(|queued| {
-            sequencer(&self.view, &queued.modify, &key).is_ok_and(|first| first == self.view.local)
+            let is_same_table = record_key(&self.view, &queued.modify).is_ok_and(|present| present == key);
+            is_same_table && sequencer(&self.view, &queued.modify, &key).is_ok_and(|first| first == self.view.local)
         });
         if !is_first {
             turn.into_iter().for_each(|queued| queued.answer.give(Err(ModifyError::NotFirst)));
@@ -208,6 +213,8 @@ impl WriteSequencer {
         let cx = TurnContext {
             read: attached.read.clone(),
             write: attached.write.clone(),
+            leader: self.leader.clone(),
+            key: key.clone(),
             modify: ctx.address().recipient(),
             view: Arc::clone(&self.view),
             wall: Arc::clone(&self.wall),
@@ -239,6 +246,14 @@ impl Handler<Attach> for WriteSequencer {
 
     fn handle(&mut self, attach: Attach, _: &mut Self::Context) {
         self.attached = Some(attach);
+    }
+}
+
+impl Handler<AttachLeader> for WriteSequencer {
+    type Result = ();
+
+    fn handle(&mut self, attach: AttachLeader, _: &mut Self::Context) {
+        self.leader = Some(attach);
     }
 }
 

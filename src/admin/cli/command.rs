@@ -8,11 +8,12 @@ use encoding_rs::Encoding;
 
 use super::archive_command::{ArchiveCommand, RestoreArguments};
 use super::help_texts::{
-    ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP, LINE_HELP,
-    PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, TASK_HELP, TOP_HELP,
+    ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
+    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, TASK_HELP, TOP_HELP,
 };
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::encoding;
+use crate::admin::mode::Mode;
 use crate::item::KeyKind;
 use crate::messages::ring::TaskRow;
 
@@ -120,19 +121,23 @@ pub enum Command {
     /// List the tables
     #[command(after_help = "Example:\n  tables")]
     Tables,
-    /// Show a table's keys, quorums and type
+    /// Show a table's keys, quorums and mode
     #[command(after_help = "Example:\n  describe kv")]
     Describe {
         /// The table
         table: String,
     },
+    /// Show who leads the partitions of leader tables, and how far followers lag
+    #[command(after_help = LEADERS_HELP)]
+    Leaders {
+        /// Only this table
+        table: Option<String>,
+    },
     /// Create a table
     #[command(after_help = CREATE_HELP)]
     Create(CreateArguments),
-    /// Change a table's number of replicas, quorums or expiry
-    #[command(
-        after_help = "Examples:\n  alter orders --n 5 --r 3 --w 3\n  alter orders --r 1 --w 3\n  alter orders --default-r --default-w"
-    )]
+    /// Change a table's mode, number of replicas, quorums or expiry
+    #[command(after_help = ALTER_HELP)]
     Alter(AlterArguments),
     /// Permanently delete a table and all its items
     #[command(after_help = "Example:\n  drop orders --confirm orders")]
@@ -464,8 +469,12 @@ pub struct CreateArguments {
     /// Its own N, R and W.
     #[command(flatten)]
     pub quorum: OwnQuorum,
-    /// How concurrent writes are resolved
+    /// How writes are ordered [default: as --conflict says]
+    #[arg(long, value_enum)]
+    pub mode: Option<Mode>,
+    /// How concurrent writes are resolved in a table without leaders
     #[arg(long, value_enum, default_value = "siblings")]
+    #[arg(default_value_ifs = [("mode", "leader", Some("lww")), ("mode", "lww", Some("lww"))])]
     pub conflict: ConflictArgument,
 }
 
@@ -475,10 +484,11 @@ pub struct OwnQuorum {
     /// How many replicas each item has [default: the cluster's]
     #[arg(long, value_name = "N")]
     pub n: Option<u8>,
-    /// How many of them a read waits for [default: the cluster's]
+    /// How many of them a read waits for; a majority in a leader table [default: the cluster's]
     #[arg(long, value_name = "R")]
     pub r: Option<u8>,
-    /// How many of them a write waits for [default: the cluster's]
+    /// How many of them a write waits for; in a leader table a majority, or 1 for asynchronous
+    /// followers [default: the cluster's]
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
 }
@@ -522,25 +532,29 @@ impl FromStr for KeyAttributeArgument {
 pub struct AlterArguments {
     /// The table
     pub table: String,
+    /// Convert an `lww` table to a leader table while it serves; there is no way back
+    #[arg(long, value_enum, group = "alteration")]
+    pub mode: Option<Mode>,
     /// How many replicas each item has; a change moves partitions, see `tasks`
     #[arg(long, value_name = "N", group = "alteration", conflicts_with = "default_n")]
     pub n: Option<u8>,
-    /// How many replicas a read waits for
+    /// How many replicas a read waits for; a majority in a leader table
     #[arg(long, value_name = "R", group = "alteration", conflicts_with = "default_r")]
     pub r: Option<u8>,
-    /// How many replicas a write waits for
+    /// How many replicas a write waits for; in a leader table a majority, or 1 for asynchronous
+    /// followers
     #[arg(long, value_name = "W", group = "alteration", conflicts_with = "default_w")]
     pub w: Option<u8>,
     /// Use the cluster's default N
     #[arg(long, group = "alteration")]
     pub default_n: bool,
-    /// Use the cluster's default R
+    /// Use the cluster's default R, or a majority in a leader table
     #[arg(long, group = "alteration")]
     pub default_r: bool,
-    /// Use the cluster's default W
+    /// Use the cluster's default W, or a majority in a leader table
     #[arg(long, group = "alteration")]
     pub default_w: bool,
-    /// Delete items after the time in this attribute (seconds since 1970); `lww` tables only
+    /// Delete items after the time in this attribute (seconds since 1970); not in `siblings` tables
     #[arg(long, value_name = "ATTRIBUTE", group = "alteration", conflicts_with = "no_ttl_attribute")]
     pub ttl_attribute: Option<String>,
     /// Turn off expiry by attribute
@@ -585,7 +599,7 @@ pub struct PutArguments {
     /// Hide the item after this many seconds
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=MAX_TTL_S))]
     pub ttl: Option<u64>,
-    /// Wait for this many replicas instead of the table's W
+    /// Wait for this many replicas instead of the table's W; a leader table ignores it
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
     /// Replace the siblings that this context covers; `last` is the session's latest context
@@ -602,7 +616,7 @@ pub struct GetArguments {
     /// Which item.
     #[command(flatten)]
     pub key: KeyArguments,
-    /// Ask this many replicas instead of the table's R
+    /// Ask this many replicas instead of the table's R; in a leader table, 1 may be stale
     #[arg(long, value_name = "R")]
     pub r: Option<u8>,
 }
@@ -616,7 +630,7 @@ pub struct DeleteArguments {
     /// Delete only the siblings that this context covers; `last` is the session's latest context
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
-    /// Wait for this many replicas instead of the table's W
+    /// Wait for this many replicas instead of the table's W; a leader table ignores it
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
 }
@@ -742,6 +756,9 @@ impl FromStr for TaskName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.starts_with("convert-") {
+            return Err("a conversion retries by itself and cannot be cancelled; `tasks` shows its state".to_owned());
+        }
         let parsed = text.strip_prefix("move-").and_then(|rest| {
             let (number, owner) = rest.split_once('-').map_or((rest, None), |(number, owner)| (number, Some(owner)));
             Some(Self { began: number.parse().ok()?, owner: owner.map(str::to_owned) })

@@ -73,7 +73,29 @@ When the command returns, the table exists on every reachable node. Other nodes 
 
 Examples:
   create sessions --key id --w 1
-  create orders --key customer --sort at:N --conflict lww";
+  create orders --key customer --sort at:N --conflict lww
+  create accounts --key id --mode leader";
+
+/// What follows the help of `alter`.
+pub(crate) const ALTER_HELP: &str = "\
+A conversion to a leader table needs every member up, and `tasks` shows its progress. It begins before N, R and W \
+are changed.
+
+Examples:
+  alter orders --n 5 --r 3 --w 3
+  alter orders --r 1 --w 3
+  alter orders --default-r --default-w
+  alter orders --mode leader";
+
+/// What follows the help of `leaders`.
+pub(crate) const LEADERS_HELP: &str = "\
+Each partition of a leader table has a log, which its leader takes over at the first write. A follower's lag counts \
+the entries of those logs that it lacks. Older writes wait for it as hints, which are counted over all tables.
+
+Examples:
+  leaders
+  leaders accounts
+  watch 2 leaders";
 
 /// What follows the help of `cluster`.
 pub(crate) const CLUSTER_HELP: &str = "\

@@ -8,6 +8,7 @@ use super::command::Line;
 use super::json_text::JsonTextError;
 use crate::admin::exit::Exit;
 use crate::admin::files::encoding::NotText;
+use crate::admin::mode::Mode;
 use crate::dynamo::node_id::NodeIdError;
 use crate::dynamo::versions::context::ContextError;
 use crate::item::expression::PlainTextError;
@@ -53,6 +54,14 @@ pub enum UsageError {
     /// A table that keeps siblings cannot have a TTL attribute.
     #[error("`{table}` keeps siblings: its items expire by `put --ttl SECONDS`, not by an attribute")]
     NoTtlAttribute { table: String },
+    /// `--mode` and `--conflict` ask for different tables.
+    #[error("--mode {mode} contradicts --conflict {conflict}: leave --conflict out")]
+    ModeAndConflict { mode: Mode, conflict: Mode },
+    /// Only an `lww` table can change its mode, and only to `leader`.
+    #[error(
+        "the mode of `{table}` cannot change from {present} to {asked}: export it, and import the file into a new table"
+    )]
+    OtherMode { table: String, present: Mode, asked: Mode },
     /// The key does not fit the table's schema.
     #[error(transparent)]
     Key(#[from] KeyError),

@@ -8,8 +8,9 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::archive::{ArchiveView, ArchivesView, RestoredView};
 use crate::admin::view::units;
+use crate::item::TableSchema;
 use crate::messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
-use crate::messages::backup::BackupTask;
+use crate::messages::backup::{BackupTask, FailureKind};
 
 /// Runs an `archive` command, and shows the affected archives.
 pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: Format) -> Result<Answer, Failure> {
@@ -44,11 +45,60 @@ pub(crate) async fn restore(
     format: Format,
 ) -> Result<Answer, Failure> {
     let RestoreArguments { table, at, target } = arguments.clone();
-    let task = BackupTask::RestoreTime { table, at_ms: at, target: target.clone(), settings: None };
-    let done = watch_task(session, task, format).await?;
+    let task = BackupTask::RestoreTime { table: table.clone(), at_ms: at, target: target.clone(), settings: None };
+    let done = match (watch_task(session, task, format).await, at) {
+        (Err(Failure::BackupTask { kind: kind @ FailureKind::TimeNotArchived, mut reason }), Some(at_ms)) => {
+            if let Some(end_ms) = end_of_dropped(session, &table, at_ms).await {
+                reason += &format!("; `{table}` was dropped, and the latest possible time is {}", units::utc(end_ms));
+            }
+            return Err(Failure::BackupTask { kind, reason });
+        }
+        (outcome, _) => outcome?,
+    };
+    let is_dropped = at.is_none() && end_of_dropped(session, &table, done.taken_at_ms).await.is_some();
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
     let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format);
     let is_behind = |problem| format!("newer changes are missing, because they could not be archived: {problem}");
-    let answer = done.problems.iter().filter(|_| arguments.at.is_none()).map(is_behind).fold(answer, Answer::note);
+    let mut answer = done.problems.iter().filter(|_| arguments.at.is_none()).map(is_behind).fold(answer, Answer::note);
+    if is_dropped {
+        let end = units::utc(done.taken_at_ms);
+        answer =
+            answer.note(format!("these are the items of the `{table}` that was dropped, whose archive ends at {end}"));
+    }
     Ok(with_expiry_notes(session, &[&target], answer).await)
+}
+
+/// Returns the end of a dropped table's archive, if that is the last one by `at_ms`. It only serves
+/// an explanation, so a request that fails gives `None`.
+async fn end_of_dropped(session: &Session, table: &str, at_ms: u64) -> Option<u64> {
+    let mut archives =
+        session.link.ask(&ListArchives { table: Some(table.to_owned()), up_to_ms: None }).await.ok()?.ok()?;
+    // This cluster cannot know what became of the tables of another one.
+    let foreign = unless_unknown(session.link.ask(&ListForeignArchives).await).ok()?;
+    archives.retain(|archive| archive.table.archive_id().is_none_or(|id| !foreign.contains_key(&id)));
+    dropped_by(&archives, &session.tables().await.ok()?, at_ms)
+}
+
+/// Returns the end of the archive that ended last by `at_ms`, unless its table still exists.
+fn dropped_by(archives: &[ArchiveSummary], tables: &[TableSchema], at_ms: u64) -> Option<u64> {
+    let begun = archives.iter().filter(|archive| archive.spans.first().is_some_and(|[from, _]| *from <= at_ms));
+    let ends = begun.filter_map(|archive| Some((archive.spans.last()?[1], archive.table.id)));
+    let (end_ms, id) = ends.max_by_key(|(end_ms, _)| *end_ms)?;
+    (end_ms <= at_ms && tables.iter().all(|table| table.id != id)).then_some(end_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::dropped_by;
+    use crate::item::{TableId, TableSchema};
+    use crate::messages::archive::ArchiveSummary;
+
+    #[test]
+    fn a_drop_explains_only_the_times_from_its_archives_end_to_the_next_archive() {
+        let table = |id| TableSchema { id: TableId(id), ..TableSchema::kv() };
+        let archive = |id, span| ArchiveSummary { table: table(id), is_on: id == 2, spans: vec![span], problem: None };
+        let archives = [archive(1, [10, 20]), archive(2, [30, 40])];
+        let found = [5, 15, 20, 25, 35, 45].map(|at_ms| dropped_by(&archives, &[table(2)], at_ms));
+        assert_eq!(found, [None, None, Some(20), Some(20), None, None]);
+    }
 }

@@ -5,6 +5,7 @@ pub(super) mod backups;
 pub(super) mod export;
 pub mod import;
 pub(super) mod indexes;
+pub(super) mod leaders;
 pub(super) mod members;
 pub(super) mod query;
 pub(super) mod repair;

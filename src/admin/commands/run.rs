@@ -3,7 +3,9 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use super::{archives, backups, export, import, indexes, members, query, repair, scan, status, tables, tasks, top};
+use super::{
+    archives, backups, export, import, indexes, leaders, members, query, repair, scan, status, tables, tasks, top,
+};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
 use crate::admin::cli::json_text;
@@ -25,6 +27,7 @@ use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, ReadMet
 use crate::messages::client::{Delete, Get, Put, Where};
 use crate::messages::detection::DescribeLinks;
 use crate::messages::garbage::DescribeTombstones;
+use crate::messages::leaders::DescribeLeaders;
 use crate::messages::load::DescribeLoad;
 
 /// Runs a command.
@@ -49,6 +52,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         }
         Command::Tables => tables::list(session, format).await,
         Command::Describe { table } => tables::describe(session, table, format).await,
+        Command::Leaders { table } => leaders::run(session, table.as_deref(), format).await,
         Command::Create(arguments) => tables::create(session, arguments, format).await,
         Command::Alter(arguments) => tables::alter(session, arguments, format).await,
         Command::Drop(arguments) => tables::drop_table(session, arguments, format).await,
@@ -188,7 +192,12 @@ async fn place(session: &Session, arguments: &KeyArguments, format: Format) -> R
     let (table, key) = key_of(session, arguments).await?;
     let message = Where { trace: session.trace(), table: arguments.table.clone(), key: key.to_bytes() };
     let reply = session.link.ask(&message).await?;
-    Ok(Answer::of(&PlaceView::new(&reply, table.conflict, now_ms()), format))
+    let mut view = PlaceView::new(&reply, table.conflict, now_ms());
+    if table.has_leader() {
+        let asked = DescribeLeaders { table: Some(arguments.table.clone()), partition: Some(reply.partition) };
+        view = view.with_leader(&session.link.ask(&asked).await?);
+    }
+    Ok(Answer::of(&view, format))
 }
 
 async fn watch(session: &Session, arguments: &WatchArguments, format: Format) -> Result<Answer, Failure> {

@@ -1,20 +1,15 @@
 //! `status`: the state of the connected node, and of the other members' disks and backups.
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
-use crate::admin::view::status::{DiskRow, StatusView, clocks};
+use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
 use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
-
-/// A member that does not reply within this time is left out.
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Clock offsets come from the node's metrics, because the status reply of an earlier version has
 /// no field for them.
@@ -23,12 +18,14 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
     let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
-    let others = join_all(nodes.into_iter().filter(|row| !row.this_node).map(|row| status_of(session, row))).await;
+    let others = nodes.iter().filter(|row| !row.this_node);
+    let others = join_all(others.map(|row| session.ask_member(row, &DescribeStatus))).await;
     let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
     let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
     status.warnings.extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING)));
     disks.sort_by(|a, b| a.node.cmp(&b.node));
-    let mut view = StatusView { clocks: clocks(&metrics), disks, ..status.into() };
+    let advice = conversion_advice(&session.tables().await?);
+    let mut view = StatusView { clocks: clocks(&metrics), disks, advice, ..status.into() };
     view.warnings.extend(refills.into_iter().flatten());
     view.warnings.extend(too_few_voters(view.members, session.link.ask(&DescribeMetadata).await?.voters.len()));
     Ok(Answer::of(&view, format))
@@ -41,26 +38,10 @@ fn too_few_voters(members: u32, voters: usize) -> Option<String> {
     })
 }
 
-/// Returns `None` if the member cannot be reached from here.
-async fn status_of(session: &Session, NodeRow { address, reachable, .. }: NodeRow) -> Option<Status> {
-    if !reachable {
-        return None;
-    }
-    let asked = async { session.link.elsewhere(&address).await.ok()?.request(&DescribeStatus).await.ok() };
-    tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()?
-}
-
 /// Returns a warning if the member is being refilled, because stopping another node would then stop
 /// reads.
 async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
-    let asked = async {
-        match (row.this_node, row.reachable) {
-            (true, _) => session.link.ask(&DescribeRepair).await.ok(),
-            (false, true) => session.link.elsewhere(&row.address).await.ok()?.request(&DescribeRepair).await.ok(),
-            (false, false) => None,
-        }
-    };
-    let RefillStatus { partitions_left, waits_for } = tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()??.refill?;
+    let RefillStatus { partitions_left, waits_for } = session.ask_member(row, &DescribeRepair).await?.refill?;
     let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
     let advice = match names.is_empty() {
         true => "stop no other node until it has fetched them".to_owned(),

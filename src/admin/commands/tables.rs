@@ -10,14 +10,17 @@ use crate::admin::cli::command::{
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
+use crate::admin::mode::Mode;
 use crate::admin::view::metadata::MetadataView;
 use crate::admin::view::table::{TableView, TablesView};
+use crate::client::CallError;
 use crate::item::{Conflict, KeyAttribute, SettingChange, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::admin::{DescribeStatus, Status};
 use crate::messages::index::DescribeIndexes;
-use crate::messages::metadata::{ChangeTables, DescribeMetadata};
+use crate::messages::leaders::DescribeLeaders;
+use crate::messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
 use crate::messages::ring::DescribeTasks;
-use crate::metadata::{Alteration, QuorumChoice, TableChange};
+use crate::metadata::{Alteration, CommandError, QuorumChoice, TableChange};
 
 /// The longest wait for a committed change to become visible. It may never be, because another
 /// client may have changed the table again.
@@ -40,7 +43,11 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
 pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> Result<Answer, Failure> {
     let schema = session.table(table).await?;
     let status = status(session).await?;
-    let view = TableView::new(&schema, status.quorum.into());
+    let mut view = TableView::new(&schema, status.quorum.into());
+    if schema.has_leader() {
+        let asked = DescribeLeaders { table: Some(table.to_owned()), partition: None };
+        view = view.with_leaders(&session.link.ask(&asked).await?);
+    }
     if view.indexes.is_empty() {
         return Ok(Answer::of(&view, format));
     }
@@ -52,8 +59,9 @@ async fn status(session: &Session) -> Result<Status, Failure> {
     session.link.ask(&DescribeStatus).await
 }
 
-/// Creates a table and shows it.
-pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
+/// Returns the table that `create` asks for. Fails if the name is invalid, or if `--mode` and
+/// `--conflict` disagree.
+pub fn new_table(arguments: &CreateArguments) -> Result<TableSchema, UsageError> {
     let OwnQuorum { n, r, w } = arguments.quorum;
     let schema = TableSchema {
         name: name(&arguments.table)?,
@@ -69,6 +77,16 @@ pub(crate) async fn create(session: &Session, arguments: &CreateArguments, forma
         },
         settings: TableSettings::default(),
     };
+    match (arguments.mode, Mode::of(&schema)) {
+        (Some(Mode::Leader), Mode::Lww) => Ok(schema.with_leader()),
+        (Some(mode), conflict) if mode != conflict => Err(UsageError::ModeAndConflict { mode, conflict }),
+        _ => Ok(schema),
+    }
+}
+
+/// Creates a table and shows it.
+pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
+    let schema = new_table(arguments)?;
     session.link.change(&ChangeTables { change: TableChange::Create(schema) }).await?;
     until_shown(session, &arguments.table, |shown| shown.is_some()).await?;
     describe(session, &arguments.table, format).await
@@ -90,6 +108,10 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
     if arguments.end_restore {
         end_restore(session, &arguments.table).await?;
     }
+    let converts = match arguments.mode {
+        Some(mode) => change_mode(session, mode, &alteration).await?,
+        None => false,
+    };
     let keeps_quorum = [alteration.n, alteration.r, alteration.w] == [QuorumChoice::Keep; 3];
     let moves = !keeps_quorum && change_quorum(session, alteration).await?;
     let has_hidden = hides_expired(&session.table(&arguments.table).await?).map(str::to_owned);
@@ -100,6 +122,9 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
         show_expired(session, &arguments.table, expired).await?;
     }
     let mut answer = describe(session, &arguments.table, format).await?;
+    if converts {
+        answer = answer.note("the table is converted while it serves: `watch 2 tasks` shows the progress");
+    }
     if moves {
         answer = answer.note(
             "replicas copy the table's items: `watch 2 tasks` shows the progress, `task cancel` undoes the change",
@@ -119,18 +144,53 @@ fn hides_expired(table: &TableSchema) -> Option<&str> {
     table.settings.ttl_attribute.as_deref().filter(|_| table.settings.later.hides_expired)
 }
 
+/// Begins to convert a table, unless it has the `asked` mode already. Returns whether it has begun.
+async fn change_mode(session: &Session, asked: Mode, alteration: &Alteration) -> Result<bool, Failure> {
+    let table = session.table(alteration.table.as_str()).await?;
+    let present = Mode::of(&table);
+    if present == asked {
+        return Ok(false);
+    }
+    if (present, asked) != (Mode::Lww, Mode::Leader) {
+        return Err(UsageError::OtherMode { table: table.name.to_string(), present, asked }.into());
+    }
+    // There is no way back, so quorums that would be refused afterwards are refused now.
+    let [default_n, ..] = status(session).await?.quorum;
+    check_leader_quorum(alteration, alteration.n.of(table.n).unwrap_or(default_n))
+        .map_err(|error| Failure::Change(CallError::Refused(ChangeError::Refused(error))))?;
+    session.link.change(&ChangeTables { change: TableChange::ConvertToLeader { table: table.name } }).await?;
+    until_shown(session, alteration.table.as_str(), |shown| shown.is_none_or(TableSchema::has_leader)).await?;
+    Ok(true)
+}
+
+/// Checks that a leader table with `n` replicas can have the R and W that are asked for.
+fn check_leader_quorum(alteration: &Alteration, n: u8) -> Result<(), CommandError> {
+    let majority = n / 2 + 1;
+    match [alteration.r, alteration.w].map(|choice| choice.of(None).filter(|own| *own != majority)) {
+        [None, None | Some(1)] => Ok(()),
+        _ => Err(CommandError::LeaderQuorum { n, majority }),
+    }
+}
+
+/// Whether a table has the chosen N, R and W. A leader table does not store a majority as its own
+/// R or W.
+fn is_altered(shown: &TableSchema, [n, r, w]: [QuorumChoice; 3], default_n: u8) -> bool {
+    let implied = shown.has_leader().then_some(shown.n.unwrap_or(default_n) / 2 + 1);
+    let is_stored = |choice: QuorumChoice, own: Option<u8>| choice.of(own).filter(|it| Some(*it) != implied) == own;
+    n.of(shown.n) == shown.n && is_stored(r, shown.r) && is_stored(w, shown.w)
+}
+
 /// Changes N, R and W. Returns whether replicas may still be copying for that.
 async fn change_quorum(session: &Session, alteration: Alteration) -> Result<bool, Failure> {
     let (table, choices) = (alteration.table.to_string(), [alteration.n, alteration.r, alteration.w]);
-    let (present, [.., default_w]) = (session.table(&table).await?, status(session).await?.quorum);
-    let raises_w = alteration.w.of(present.w).unwrap_or(default_w) > present.w.unwrap_or(default_w);
+    let (present, [default_n, _, default_w]) = (session.table(&table).await?, status(session).await?.quorum);
+    // A majority has the writes of a leader table whatever its W is, so nothing has to be copied.
+    let raises_w =
+        !present.has_leader() && alteration.w.of(present.w).unwrap_or(default_w) > present.w.unwrap_or(default_w);
     let resizes = alteration.n.of(present.n) != present.n;
     let change = if raises_w { TableChange::RaiseW(alteration) } else { TableChange::Alter(alteration) };
     session.link.change(&ChangeTables { change }).await?;
-    let is_altered = |shown: &TableSchema| {
-        choices.into_iter().zip([shown.n, shown.r, shown.w]).all(|(choice, number)| choice.of(number) == number)
-    };
-    until_shown(session, &table, |shown| shown.is_none_or(is_altered)).await?;
+    until_shown(session, &table, |shown| shown.is_none_or(|shown| is_altered(shown, choices, default_n))).await?;
     Ok(resizes || (raises_w && !ring_comes_to_rest(session).await?))
 }
 
@@ -224,4 +284,32 @@ fn name(text: &str) -> Result<TableName, UsageError> {
 
 fn key(argument: &KeyAttributeArgument) -> KeyAttribute {
     KeyAttribute { name: argument.name.clone(), kind: argument.kind }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{check_leader_quorum, is_altered};
+    use crate::item::{TableName, TableSchema};
+    use crate::metadata::QuorumChoice::{Exactly, Keep};
+    use crate::metadata::{Alteration, CommandError};
+
+    #[test]
+    fn a_majority_counts_as_shown_only_in_a_leader_table() {
+        let (leader, majorities) = (TableSchema::kv().with_leader(), [Keep, Exactly(2), Exactly(2)]);
+        assert!(is_altered(&leader, majorities, 3));
+        assert!(!is_altered(&TableSchema::kv(), majorities, 3));
+        assert!(!is_altered(&leader, [Keep, Keep, Exactly(1)], 3));
+        let asynchronous = TableSchema { w: Some(1), ..leader };
+        assert!(is_altered(&asynchronous, [Keep, Keep, Exactly(1)], 3));
+        assert!(!is_altered(&asynchronous, majorities, 3));
+    }
+
+    #[test]
+    fn a_conversion_is_refused_with_quorums_that_a_leader_table_cannot_have() {
+        let check = |r, w| check_leader_quorum(&Alteration { table: TableName::kv(), n: Keep, r, w }, 5);
+        assert_eq!(check(Exactly(3), Exactly(3)), Ok(()));
+        assert_eq!(check(Keep, Exactly(1)), Ok(()));
+        assert_eq!(check(Exactly(1), Keep), Err(CommandError::LeaderQuorum { n: 5, majority: 3 }));
+        assert_eq!(check(Keep, Exactly(2)), Err(CommandError::LeaderQuorum { n: 5, majority: 3 }));
+    }
 }

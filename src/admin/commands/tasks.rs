@@ -5,21 +5,30 @@ use crate::admin::cli::command::{TaskCommand, TaskName};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::tasks::{TaskDetailsView, TaskView, TasksView};
+use crate::dynamo::node_id::NodeId;
+use crate::item::TableSchema;
+use crate::messages::admin::DescribeNodes;
 use crate::messages::backup::DescribeBackupTask;
 use crate::messages::index::DescribeIndexes;
 use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use crate::metadata::RingChange;
 
-/// Lists partition moves, index builds and restores.
+/// Lists partition moves, index builds, restores and conversions to leader tables.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
+    let ring_moves = !tasks.0.is_empty();
     // A node of an earlier version does not know this request, and builds no indexes.
     let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
     tasks.0.extend(indexes.iter().flat_map(TaskView::of_index));
-    for table in session.tables().await?.iter().filter(|table| table.settings.later.is_restoring) {
+    let tables = session.tables().await?;
+    for table in tables.iter().filter(|table| table.settings.later.is_restoring) {
         let number = table.unfinished_restore().map_or(0, |restore| restore.run);
         let progress = session.link.ask(&DescribeBackupTask { number }).await?;
         tasks.0.push(TaskView::of_restore(table, progress.and_then(|progress| progress.percent)));
+    }
+    if tables.iter().filter_map(TableSchema::leadership).any(|leadership| leadership.conversion.is_some()) {
+        let members: Vec<NodeId> = session.link.ask(&DescribeNodes).await?.into_iter().map(|row| row.name).collect();
+        tasks.0.extend(tables.iter().filter_map(|table| TaskView::of_conversion(table, &members, ring_moves)));
     }
     Ok(Answer::of(&tasks, format))
 }

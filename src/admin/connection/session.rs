@@ -1,7 +1,7 @@
 //! The state that commands share: the connection and the known tables.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::link::Link;
 use crate::admin::failure::Failure;
@@ -10,7 +10,12 @@ use crate::client::CallError;
 use crate::dynamo::versions::context::Context;
 use crate::item::{TableBinding, TableSchema};
 use crate::messages::TraceId;
-use crate::messages::client::{GetError, ListTables, Where};
+use crate::messages::admin::NodeRow;
+use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
+use crate::wire::operation::BridgeRequest;
+
+/// A member that does not reply within this time is left out.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One run of the program.
 pub struct Session {
@@ -112,9 +117,22 @@ impl Session {
 
     /// Fetches all tables from the node.
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
-        let tables = self.link.ask(&ListTables).await?;
+        let tables = self.link.ask_or(&DescribeTables, &ListTables).await?;
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
+    }
+
+    /// Sends a read-only request to one member. Returns `None` if it gives no answer in time.
+    pub(crate) async fn ask_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
+        let asked = async {
+            let client = match (member.this_node, member.reachable) {
+                (true, _) => self.link.client().await.ok()?,
+                (false, true) => self.link.elsewhere(&member.address).await.ok()?,
+                (false, false) => return None,
+            };
+            client.request(message).await.ok()
+        };
+        tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()?
     }
 
     /// Returns a shared handle on the most recently listed tables.

@@ -117,6 +117,9 @@ mod tests {
     fn completes_commands_tables_and_options() {
         assert_eq!(offered("de"), ["delete", "describe"]);
         assert_eq!(offered("get o"), ["orders"]);
+        assert_eq!(offered("lea"), ["leaders"]);
+        assert_eq!(offered("leaders o"), ["orders"]);
+        assert_eq!(offered("alter orders --m"), ["--mode"]);
         assert_eq!(offered("get kv "), [""; 0]);
         assert_eq!(offered("status "), [""; 0]);
         assert_eq!(offered("put kv a {} --c"), ["--context"]);

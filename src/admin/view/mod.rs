@@ -8,6 +8,7 @@ mod grid;
 pub mod hints;
 pub mod index;
 pub mod item;
+pub mod leaders;
 pub mod links;
 pub mod metadata;
 pub mod metrics;

@@ -15,6 +15,7 @@ use crate::dynamo::ring::preference_list::Role;
 use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{Conflict, Item, item_to_json};
 use crate::messages::client::{WhereReplica, WhereReply};
+use crate::messages::leaders::LeaderRow;
 use crate::messages::replica::ReadReplicaError;
 
 /// How much of a value is shown, in characters.
@@ -28,6 +29,17 @@ pub struct PlaceView {
     pub agree: bool,
     /// The primaries in order, then the fallbacks.
     pub replicas: Vec<ReplicaView>,
+    /// Who leads the partition. Omitted unless the table is a leader table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leadership: Option<LeadershipView>,
+}
+
+/// The leader of a partition. The other primaries are its followers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LeadershipView {
+    /// `null` if all replicas are sidelined.
+    pub leader: Option<String>,
+    pub term: u64,
 }
 
 /// One replica's copy of the key.
@@ -103,7 +115,16 @@ impl PlaceView {
             reply.replicas.iter().map(|replica| ReplicaView::new(replica, &all, now_ms)).collect();
         let agrees = |replica: &&ReplicaView| matches!(replica.state, CopyState::Current | CopyState::Empty);
         let agree = replicas.iter().filter(|replica| replica.is_primary()).all(|replica| agrees(&replica));
-        Self { partition: reply.partition.0, agree, replicas }
+        Self { partition: reply.partition.0, agree, replicas, leadership: None }
+    }
+
+    /// Adds the leader, from the reply to a `DescribeLeaders` for this table and partition.
+    #[must_use]
+    pub fn with_leader(mut self, rows: &[LeaderRow]) -> Self {
+        self.leadership = rows
+            .first()
+            .map(|row| LeadershipView { leader: row.leader.as_ref().map(ToString::to_string), term: row.term });
+        self
     }
 
     fn summary(&self) -> String {
@@ -125,6 +146,9 @@ impl PlaceView {
         }
         if !failed.is_empty() {
             parts.push(format!("no copy from: {}", failed.join(", ")));
+        }
+        if let Some(LeadershipView { leader, term }) = &self.leadership {
+            parts.push(format!("{} leads in term {term}", leader.as_deref().unwrap_or("no node")));
         }
         format!("partition {}: {}\n\n", self.partition, parts.join("; "))
     }
@@ -160,8 +184,13 @@ impl ReplicaView {
     }
 
     /// The first row names the replica, the others only add versions.
-    fn rows(&self) -> Vec<[Cell; 6]> {
-        let role = self.for_node.as_ref().map_or(self.role.to_owned(), |primary| format!("hint for {primary}"));
+    fn rows(&self, leadership: Option<&LeadershipView>) -> Vec<[Cell; 6]> {
+        let role = match (&self.for_node, leadership) {
+            (Some(primary), _) => format!("hint for {primary}"),
+            (None, Some(leadership)) if leadership.leader.as_ref() == Some(&self.node) => "leader".to_owned(),
+            (None, Some(_)) => "follower".to_owned(),
+            (None, None) => self.role.to_owned(),
+        };
         let state = format!("{:?}", self.state).to_lowercase();
         let alarm = matches!(self.state, CopyState::Behind | CopyState::Failed);
         let mut lead = vec![[Cell::new(&self.node), Cell::new(role), alarming(&state, alarm)]];
@@ -225,7 +254,7 @@ impl VersionView {
 impl View for PlaceView {
     fn text(&self, paint: Paint) -> String {
         let mut grid = Grid::new(&["NODE", "ROLE", "STATE", "DOT", "WRITTEN", "HOLDS"], paint);
-        for row in self.replicas.iter().flat_map(ReplicaView::rows) {
+        for row in self.replicas.iter().flat_map(|replica| replica.rows(self.leadership.as_ref())) {
             grid.row(row);
         }
         self.summary() + &grid.text()

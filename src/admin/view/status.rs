@@ -7,8 +7,13 @@ use serde::Serialize;
 use super::metrics::MetricsView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::{Paint, View};
+use crate::admin::mode::Mode;
+use crate::item::TableSchema;
 use crate::messages::admin::{BACKUP_WARNING, Status};
 use crate::messages::hints::HintsPending;
+
+/// How many tables the advice names.
+const ADVISED_MAX: usize = 3;
 
 /// A one-screen summary of a node and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -51,6 +56,25 @@ pub struct StatusView {
     pub disks: Vec<DiskRow>,
     /// Problems that need attention, one sentence each.
     pub warnings: Vec<String>,
+    /// A suggestion that says nothing about the cluster's health. Omitted if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+}
+
+/// Advises converting the `lww` tables that were made through the DynamoDB API, which now makes
+/// leader tables.
+#[must_use]
+pub fn conversion_advice(tables: &[TableSchema]) -> Option<String> {
+    let is_advised = |table: &&TableSchema| {
+        Mode::of(table) == Mode::Lww && table.settings.created_ms > 0 && !table.settings.later.is_restoring
+    };
+    let names: Vec<&str> = tables.iter().filter(is_advised).map(|table| table.name.as_str()).collect();
+    let first = names.first()?;
+    let mut listed = names[..names.len().min(ADVISED_MAX)].join(", ");
+    if names.len() > ADVISED_MAX {
+        listed += &format!(" and {} more", names.len() - ADVISED_MAX);
+    }
+    Some(format!("DynamoDB tables without leaders: {listed}; convert with `alter {first} --mode leader`"))
 }
 
 /// N, R and W.
@@ -91,6 +115,7 @@ impl From<Status> for StatusView {
             warnings: status.warnings,
             clocks: Vec::new(),
             disks: Vec::new(),
+            advice: None,
         }
     }
 }
@@ -175,6 +200,9 @@ impl View for StatusView {
         let mut text: String = lines.map(|(name, value)| format!("{name:<11} {value}\n")).collect();
         for warning in &self.warnings {
             text += &format!("{} {warning}\n", paint.red("warning    "));
+        }
+        if let Some(advice) = &self.advice {
+            text += &format!("advice      {advice}\n");
         }
         text
     }

@@ -8,19 +8,34 @@ use super::grid::Grid;
 use super::index::DefinitionView;
 use super::restore::RestoreView;
 use super::status::QuorumView;
+use super::tasks::stage_of;
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
+use crate::admin::mode::Mode;
 use crate::item::{Conflict, KeyAttribute, TableSchema};
 use crate::messages::index::IndexRow;
+use crate::messages::leaders::LeaderRow;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableView {
     pub name: String,
     pub partition_key: KeyView,
     pub sort_key: Option<KeyView>,
-    /// `siblings` or `lww`.
+    /// `siblings` or `lww`, which is also what a leader table has.
     pub conflict: Conflict,
-    /// N, R and W: the table's own, or else the cluster's.
+    /// `siblings`, `lww` or `leader`.
+    pub mode: Mode,
+    /// `synchronous` or `asynchronous`. Omitted unless it is a leader table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub followers: Option<&'static str>,
+    /// `fencing`, `draining` or `levelling`. Omitted unless the table is being converted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<&'static str>,
+    /// How many partitions each node leads. Only `describe` fills this in, for a leader table.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub leaders: BTreeMap<String, u32>,
+    /// N, R and W: the table's own, or else the cluster's. In a leader table R and W are a
+    /// majority, but W is 1 if the followers are asynchronous.
     pub quorum: QuorumView,
     /// Which of `n`, `r` and `w` the table sets itself.
     pub own_quorum: Vec<String>,
@@ -60,16 +75,19 @@ impl TableView {
     pub fn new(table: &TableSchema, cluster: QuorumView) -> Self {
         let own = [("n", table.n), ("r", table.r), ("w", table.w)];
         let indexes = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
+        let [n, r, w] = table.quorum_numbers([cluster.n, cluster.r, cluster.w]);
+        let (followers, w) = if table.has_asynchronous_followers() { ("asynchronous", 1) } else { ("synchronous", w) };
+        let conversion = table.leadership().and_then(|leadership| leadership.conversion.as_ref());
         Self {
             name: table.name.as_str().to_owned(),
             partition_key: (&table.partition_key).into(),
             sort_key: table.sort_key.as_ref().map(KeyView::from),
             conflict: table.conflict,
-            quorum: QuorumView {
-                n: table.n.unwrap_or(cluster.n),
-                r: table.r.unwrap_or(cluster.r),
-                w: table.w.unwrap_or(cluster.w),
-            },
+            mode: Mode::of(table),
+            followers: table.has_leader().then_some(followers),
+            conversion: conversion.map(|conversion| stage_of(conversion).0),
+            leaders: BTreeMap::new(),
+            quorum: QuorumView { n, r, w },
             own_quorum: own.iter().filter(|(_, own)| own.is_some()).map(|(name, _)| (*name).to_owned()).collect(),
             ttl_attribute: table.settings.ttl_attribute.clone(),
             hides_expired: table.settings.later.hides_expired,
@@ -86,6 +104,33 @@ impl TableView {
         self
     }
 
+    /// Adds how many partitions each node leads.
+    #[must_use]
+    pub fn with_leaders(mut self, rows: &[LeaderRow]) -> Self {
+        self.leaders = rows.iter().filter_map(|row| Some((row.leader.as_ref()?.to_string(), row.partitions))).collect();
+        self
+    }
+
+    /// The lines that say how writes are ordered.
+    fn mode_lines(&self) -> Vec<(&'static str, String)> {
+        let (label, meaning) = match self.mode {
+            Mode::Siblings => ("conflict", "concurrent writes are all kept, and a client merges them"),
+            Mode::Lww => ("conflict", "the latest write wins"),
+            Mode::Leader => ("mode", "each partition's leader orders the writes"),
+        };
+        let mut lines = vec![(label, format!("{}: {meaning}", self.mode))];
+        if let Some(followers) = self.followers {
+            let holder = if self.quorum.w == 1 { "the leader" } else { "a majority" };
+            lines.push(("followers", format!("{followers}: a write is acknowledged once {holder} has stored it")));
+        }
+        if !self.leaders.is_empty() {
+            let shares: Vec<String> = self.leaders.iter().map(|(node, led)| format!("{node} {led}")).collect();
+            lines.push(("leaders", format!("partitions led: {}; see `leaders {}`", shares.join(", "), self.name)));
+        }
+        lines.extend(self.conversion.map(|stage| ("conversion", format!("{stage}: `tasks` shows the progress"))));
+        lines
+    }
+
     fn index_text(&self, name: &str, index: &DefinitionView) -> String {
         let lag = match self.index_lag_s.get(name) {
             None => String::new(),
@@ -100,11 +145,8 @@ impl TableView {
         key.map_or("-".to_owned(), |key| format!("{} ({})", key.name, key.kind))
     }
 
-    fn conflict_text(&self) -> &'static str {
-        match self.conflict {
-            Conflict::Siblings => "siblings",
-            Conflict::Lww => "lww",
-        }
+    fn mode_text(&self) -> String {
+        self.conversion.map_or_else(|| self.mode.to_string(), |stage| format!("{} (converting: {stage})", self.mode))
     }
 
     fn quorum_text(&self) -> String {
@@ -116,12 +158,9 @@ impl TableView {
 impl View for TableView {
     fn text(&self, _: Paint) -> String {
         let own = match self.own_quorum.as_slice() {
+            [] if self.mode == Mode::Leader => "a majority of the cluster's n".to_owned(),
             [] => "the cluster's".to_owned(),
             own => format!("its own {}", own.join(", ")),
-        };
-        let meaning = match self.conflict {
-            Conflict::Siblings => "concurrent writes are all kept, and a client merges them",
-            Conflict::Lww => "the latest write wins",
         };
         let hidden = if self.hides_expired { ", and hidden at once" } else { "" };
         let expiry = self
@@ -133,11 +172,10 @@ impl View for TableView {
             ("partition key", Self::key_text(Some(&self.partition_key))),
             ("sort key", Self::key_text(self.sort_key.as_ref())),
             ("quorum", format!("{} ({own})", self.quorum_text())),
-            ("conflict", format!("{}: {meaning}", self.conflict_text())),
         ];
         let indexes = self.indexes.iter().map(|(name, index)| ("index", self.index_text(name, index)));
-        let lines =
-            lines.into_iter().chain(expiry).chain(indexes).chain(self.restore.iter().flat_map(RestoreView::lines));
+        let lines = lines.into_iter().chain(self.mode_lines()).chain(expiry).chain(indexes);
+        let lines = lines.chain(self.restore.iter().flat_map(RestoreView::lines));
         lines.map(|(name, value)| format!("{name:<13}  {value}\n")).collect()
     }
 }
@@ -148,14 +186,14 @@ pub struct TablesView(pub Vec<TableView>);
 
 impl View for TablesView {
     fn text(&self, paint: Paint) -> String {
-        let mut grid = Grid::new(&["TABLE", "PARTITION KEY", "SORT KEY", "CONFLICT", "QUORUM"], paint);
+        let mut grid = Grid::new(&["TABLE", "PARTITION KEY", "SORT KEY", "MODE", "QUORUM"], paint);
         for table in &self.0 {
             let is_restoring = table.restore.as_ref().is_some_and(|restore| restore.in_progress);
             grid.row([
                 if is_restoring { format!("{} (being restored)", table.name) } else { table.name.clone() },
                 TableView::key_text(Some(&table.partition_key)),
                 TableView::key_text(table.sort_key.as_ref()),
-                table.conflict_text().to_owned(),
+                table.mode_text(),
                 table.quorum_text(),
             ]);
         }

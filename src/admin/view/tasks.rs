@@ -7,7 +7,7 @@ use super::grid::{Grid, alarming, number};
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
 use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
+use crate::item::{Conversion, ConversionStage, TableSchema};
 use crate::messages::index::{IndexRow, IndexState};
 use crate::messages::ring::{MoveTended, TaskRow, TaskState};
 
@@ -22,14 +22,15 @@ pub struct TaskView {
     pub id: String,
     /// The node that does the work.
     pub owner: String,
-    /// `copying`, `returning`, `releasing` or `stalled` for a move, `building` for an index, and
-    /// `restoring` for a restore.
+    /// `copying`, `returning`, `releasing` or `stalled` for a move, `building` for an index,
+    /// `restoring` for a restore, and `fencing`, `draining` or `levelling` for a conversion.
     pub state: &'static str,
     /// Whether the move was cancelled and is being reversed.
     pub returns: bool,
-    /// Partitions that are done. For a restore, a percentage.
+    /// Partitions that are done. For a restore, a percentage. For a conversion, the stages that
+    /// members have finished.
     pub done: u32,
-    /// Partitions in total. For a restore, 100.
+    /// Partitions in total. For a restore, 100. For a conversion, three for each member.
     pub total: u32,
     /// The recent rate, in partitions per minute.
     pub per_minute: f64,
@@ -45,6 +46,21 @@ pub struct TaskView {
     pub next_try_s: Option<u64>,
     /// Why nothing is fetched at all.
     pub held_up: Option<String>,
+    /// The members that have not finished the current stage of a conversion. Omitted if empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waits_for: Vec<String>,
+}
+
+/// How many stages a conversion has.
+const STAGES: usize = 3;
+
+/// Returns the name of a conversion's stage, and how many stages come before it.
+pub(super) fn stage_of(conversion: &Conversion) -> (&'static str, usize) {
+    match conversion.stage {
+        ConversionStage::Fencing => ("fencing", 0),
+        ConversionStage::Draining => ("draining", 1),
+        ConversionStage::Levelling => ("levelling", 2),
+    }
 }
 
 impl From<TaskRow> for TaskView {
@@ -70,6 +86,7 @@ impl From<TaskRow> for TaskView {
             waiting,
             next_try_s: next_try_ms.map(|ms| ms.div_ceil(1_000)),
             held_up,
+            waits_for: Vec::new(),
         }
     }
 }
@@ -102,6 +119,7 @@ impl TaskView {
                 waiting: None,
                 next_try_s: None,
                 held_up: None,
+                waits_for: Vec::new(),
             }
         };
         building.map(view).collect()
@@ -124,7 +142,34 @@ impl TaskView {
             waiting: None,
             next_try_s: None,
             held_up: None,
+            waits_for: Vec::new(),
         }
+    }
+
+    /// The conversion of a table to a leader table, if one is in progress. It rests while
+    /// partitions move.
+    pub fn of_conversion(table: &TableSchema, members: &[NodeId], ring_moves: bool) -> Option<Self> {
+        let conversion = table.leadership()?.conversion.as_ref()?;
+        let (state, stages_over) = stage_of(conversion);
+        let waits_for: Vec<String> =
+            members.iter().map(ToString::to_string).filter(|member| !conversion.finished.contains(member)).collect();
+        let done = (stages_over + 1) * members.len() - waits_for.len();
+        Some(Self {
+            id: format!("convert-{}", table.name),
+            owner: "-".to_owned(),
+            state,
+            returns: false,
+            done: u32::try_from(done).unwrap_or(u32::MAX),
+            total: u32::try_from(STAGES * members.len()).unwrap_or(u32::MAX),
+            per_minute: 0.0,
+            eta_s: None,
+            idle_s: 0,
+            last_error: None,
+            waiting: None,
+            next_try_s: None,
+            held_up: ring_moves.then(|| "it rests until the move has ended".to_owned()),
+            waits_for,
+        })
     }
 
     fn eta(&self) -> String {
@@ -161,7 +206,11 @@ impl View for TasksView {
                 Cell::new(task.trouble()),
             ]);
         }
-        grid.text()
+        let mut text = grid.text();
+        for task in self.0.iter().filter(|task| !task.waits_for.is_empty()) {
+            text += &format!("{} waits for {}\n", task.id, task.waits_for.join(", "));
+        }
+        text
     }
 }
 

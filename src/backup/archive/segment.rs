@@ -37,6 +37,22 @@ pub struct Heading {
     pub timeline: Timeline,
 }
 
+impl Heading {
+    /// The times that can be restored. The timeline runs on after a drop until it has the last
+    /// changes, but the table did not exist then.
+    pub(crate) fn spans(&self) -> Vec<[u64; 2]> {
+        let end_ms = self.dropped_ms.unwrap_or(u64::MAX);
+        self.timeline.spans().into_iter().map(|[from, until]| [from, until.min(end_ms).max(from)]).collect()
+    }
+
+    /// The time up to which a restore of `at_ms` replays changes. The time of the drop gets all of
+    /// them, because a member's clock may have stamped the last ones later.
+    pub(crate) fn replayed_until(&self, at_ms: u64) -> u64 {
+        let last_ms = self.timeline.latest_ms().filter(|_| self.dropped_ms == Some(at_ms));
+        last_ms.map_or(at_ms, |last_ms| last_ms.max(at_ms))
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Segment {
     pub(super) before: Hash,

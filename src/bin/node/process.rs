@@ -33,6 +33,7 @@ use slipring::http::gathering::Gathering;
 use slipring::http::store::{Store, Traces};
 use slipring::http::{self, Admission, Health, Hosts, Origins, Worker};
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
+use slipring::messages::leaders::HandOverLeadership;
 use slipring::messages::lives::RunsTwice;
 use slipring::messages::storage::StorageFailed;
 use slipring::metrics::Metrics;
@@ -222,11 +223,11 @@ impl Opened {
         };
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
-        let listeners = start_actors(&blueprint, &view, &handles, bridge).await?;
+        let (listeners, hand_over) = start_actors(&blueprint, &view, &handles, bridge).await?;
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
-        let open_connections = Connections { health, http: server, bridge: listeners, metrics };
+        let open_connections = Connections { health, http: server, bridge: listeners, hand_over, metrics };
         let limits = &self.config.limits;
         let stopped = async {
             signals.next().await;
@@ -327,7 +328,7 @@ async fn start_actors(
     view: &Arc<View>,
     workers: &[Worker],
     bridge: StdListener,
-) -> Result<Vec<Recipient<TakeLeave>>, StartError> {
+) -> Result<(Vec<Recipient<TakeLeave>>, Recipient<HandOverLeadership>), StartError> {
     let mut shards: Vec<Shard> = Vec::new();
     for (number, worker) in workers.iter().enumerate() {
         let blueprint = blueprint.clone();
@@ -358,7 +359,7 @@ async fn start_actors(
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
     workers.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
-    Ok(listeners)
+    Ok((listeners, foundation.control.hand_over()))
 }
 
 /// Builds the store of a worker's HTTP APIs.

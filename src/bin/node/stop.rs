@@ -1,7 +1,8 @@
 //! Shuts a node down gracefully, without losing a request.
 //!
 //! ```text
-//!   signal ──▶ /health returns 503 for limits.stop_notice_ms; requests are still served
+//!   signal ──▶ /health returns 503 for limits.stop_notice_ms; requests are still served;
+//!              other nodes take over as leaders
 //!          ──▶ no new connections; requests in flight are answered;
 //!              idle clients get one second to send a last request
 //!          ──▶ connections from other nodes are closed in the same way
@@ -15,6 +16,7 @@ use futures_util::future::join_all;
 use slipring::config::LimitsSection;
 use slipring::http::{Health, Server};
 use slipring::messages::cluster::TakeLeave;
+use slipring::messages::leaders::HandOverLeadership;
 use slipring::metrics::Metrics;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{sleep, timeout};
@@ -81,6 +83,8 @@ pub struct Connections {
     pub http: Server,
     /// The listeners of the bridge.
     pub bridge: Vec<Recipient<TakeLeave>>,
+    /// Has other nodes take over the partitions that this one leads.
+    pub hand_over: Recipient<HandOverLeadership>,
     pub metrics: Metrics,
 }
 
@@ -105,9 +109,8 @@ impl Connections {
     async fn take_leave(&self, notice: Duration) {
         self.health.stopping();
         self.metrics.process.stopping.set(1);
-        if self.health.was_asked_within(HEALTH_CHECK_WINDOW) {
-            sleep(notice).await;
-        }
+        let notice = if self.health.was_asked_within(HEALTH_CHECK_WINDOW) { notice } else { Duration::ZERO };
+        let _ = tokio::join!(sleep(notice), self.hand_over.send(HandOverLeadership));
         self.http.close();
         tokio::join!(self.leave_http(), self.leave_bridge(false));
         self.leave_bridge(true).await;

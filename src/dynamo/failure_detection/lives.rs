@@ -58,6 +58,9 @@ pub struct Claim {
     pub port: u16,
     /// The number of this link. A process has at most one link per number to each member.
     pub link: u32,
+    /// Whether its version has leader tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub knows_leader_tables: bool,
 }
 
 /// A life's request to be accepted as a node.
@@ -285,7 +288,13 @@ impl Lives {
             // that makes the span shorter.
             let Some(alive_at) = asked_at.checked_sub(Duration::from_millis(told.alive_ms)) else { continue };
             let born_by = now.saturating_sub(Duration::from_millis(told.born_ms));
-            let claim = Claim { generation: told.generation, held_ms: told.held_ms, port: 0, link: 0 };
+            let claim = Claim {
+                generation: told.generation,
+                held_ms: told.held_ms,
+                port: 0,
+                link: 0,
+                knows_leader_tables: false,
+            };
             let life = self.entry(&told.node, told.generation, now);
             if life.connections > 0 {
                 life.alive_at = life.alive_at.max(alive_at);
@@ -377,7 +386,7 @@ mod tests {
     }
 
     fn knock_of(generation: u64, held_ms: u64, now: Duration) -> Knock {
-        let claim = Claim { generation, held_ms, port: 7402, link: 0 };
+        let claim = Claim { generation, held_ms, port: 7402, link: 0, knows_leader_tables: true };
         Knock { claim, address: format!("life {generation}"), born_by: now, alive_at: now }
     }
 

@@ -46,6 +46,11 @@ impl Quorum {
         self.n - self.w + 1
     }
 
+    /// Returns N, R and W.
+    pub(crate) const fn numbers(self) -> [u8; 3] {
+        [self.n, self.r, self.w]
+    }
+
     /// Copies of each key.
     pub const fn n(self) -> usize {
         self.n as usize

@@ -7,6 +7,9 @@
 //!
 //! The leader of the metadata log proposes each change from its own view of the other nodes. The
 //! change takes effect once the log commits it.
+//!
+//! With leader tables, a node also judges itself (`Fitness`). It resigns if it cannot do a
+//! leader's work, and it alone decides when it returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +44,63 @@ impl Sidelining {
     }
 }
 
+/// A node resigns once it has been unable to lead for this long.
+const RESIGN_AFTER_MS: u64 = 600;
+
+/// A node returns after this time if another one is sidelined too, so that a rolling restart always
+/// leaves a node to hand over to.
+const RETURN_SOON_MS: u64 = 1_000;
+
+/// A node's own judgement of whether it should lead.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Fitness {
+    /// Whether it is able to lead, and since when, in ms.
+    state: Option<(bool, u64)>,
+}
+
+/// What a node proposes for itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wish {
+    Resign,
+    /// It has been fit for long enough. It should still wait for its hints.
+    Return,
+    /// Other nodes need it now.
+    ReturnAtOnce,
+}
+
+impl Fitness {
+    /// `now_ms` must be monotonic.
+    pub(crate) fn next(&mut self, topology: &Topology, local: &NodeId, is_fit: bool, now_ms: u64) -> Option<Wish> {
+        let is_sidelined = topology.sidelined().contains(local);
+        // Only the time since it was sidelined counts toward a return.
+        let since = self.state.filter(|(was_fit, _)| *was_fit == is_fit && (is_sidelined || !is_fit));
+        let since_ms = since.map_or(now_ms, |(_, since_ms)| since_ms);
+        self.state = Some((is_fit, since_ms));
+        match (is_sidelined, is_fit, now_ms.saturating_sub(since_ms)) {
+            (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local) => Some(Wish::Resign),
+            (true, true, RETURN_SOON_MS..) if topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
+            (true, true, RETURN_AFTER_MS..) => Some(Wish::Return),
+            _ => None,
+        }
+    }
+}
+
+/// Whether this node cannot reach a majority of some partition's replicas, although the cluster
+/// takes a majority for alive.
+pub(crate) fn is_cut_off(topology: &Topology, local: &NodeId, reachable: &BTreeSet<NodeId>) -> bool {
+    let (ring, sidelined) = (topology.ring(), topology.sidelined());
+    let is_alive = |node: &NodeId| reachable.contains(node) || !sidelined.contains(node);
+    let is_hidden = |node: &NodeId| is_alive(node) && !reachable.contains(node);
+    let lacks_majority = |partition| {
+        let replicas: Vec<&NodeId> = topology.rings(partition).reading.primaries(partition, ring.n()).collect();
+        let is_majority = |count: usize| count > replicas.len() / 2;
+        replicas.contains(&local)
+            && is_majority(replicas.iter().filter(|node| is_alive(node)).count())
+            && !is_majority(replicas.iter().filter(|node| reachable.contains(**node)).count())
+    };
+    ring.members().iter().any(|member| is_hidden(&member.id)) && ring.partition_ids().any(lacks_majority)
+}
+
 /// When nodes are sidelined, and the effect on the topology.
 #[cfg(test)]
 mod tests {
@@ -48,7 +108,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::{RETURN_AFTER_MS, Sidelining};
+    use super::{Fitness, RESIGN_AFTER_MS, RETURN_AFTER_MS, RETURN_SOON_MS, Sidelining, Wish, is_cut_off};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::ring::Member;
     use crate::dynamo::ring::claim::claim;
@@ -85,6 +145,59 @@ mod tests {
         assert_eq!(seen.next(&topology, &all_but(&[]), 300 + RETURN_AFTER_MS), Some((node(1), false)));
         assert!(topology.sideline(&node(1), false));
         assert_eq!(seen.next(&topology, &all_but(&[]), 301 + RETURN_AFTER_MS), None);
+    }
+
+    /// Returns a topology in which the first three nodes hold every partition.
+    fn three_with_sidelined(sidelined: &[usize]) -> Topology {
+        let members = [0, 1, 2].map(|number| Member { id: node(number), zone: None, weight: 1 });
+        let mut topology = Topology::settled(claim(None, &members, 16, 3).expect("a ring"));
+        sidelined.iter().for_each(|number| assert!(topology.sideline(&node(*number), true)));
+        topology
+    }
+
+    #[test]
+    fn a_node_resigns_after_it_has_been_unfit_without_a_gap() {
+        let (topology, mut fitness) = (three_with_sidelined(&[]), Fitness::default());
+        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), is_fit, now_ms);
+        assert_eq!([wish(false, 0), wish(true, 100), wish(false, 200)], [None; 3]);
+        assert_eq!(wish(false, 199 + RESIGN_AFTER_MS), None);
+        assert_eq!(wish(false, 200 + RESIGN_AFTER_MS), Some(Wish::Resign));
+    }
+
+    #[test]
+    fn the_last_sequencer_does_not_resign() {
+        let (topology, mut fitness) = (three_with_sidelined(&[1, 2]), Fitness::default());
+        assert_eq!([0, RESIGN_AFTER_MS].map(|now_ms| fitness.next(&topology, &node(0), false, now_ms)), [None; 2]);
+    }
+
+    #[test]
+    fn only_the_time_since_a_node_was_sidelined_counts_toward_its_return() {
+        let (active, sidelined) = (three_with_sidelined(&[]), three_with_sidelined(&[0]));
+        let mut fitness = Fitness::default();
+        let mut wish = |topology: &Topology, now_ms| fitness.next(topology, &node(0), true, now_ms);
+        assert_eq!([wish(&active, 0), wish(&active, RETURN_AFTER_MS)], [None; 2]);
+        assert_eq!(wish(&sidelined, 2 * RETURN_AFTER_MS - 1), None);
+        assert_eq!(wish(&sidelined, 2 * RETURN_AFTER_MS), Some(Wish::Return));
+    }
+
+    #[test]
+    fn a_fit_node_returns_sooner_if_another_one_is_sidelined_too() {
+        let (topology, mut fitness) = (three_with_sidelined(&[0, 1]), Fitness::default());
+        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), is_fit, now_ms);
+        assert_eq!([wish(false, 0), wish(false, RETURN_AFTER_MS), wish(true, RETURN_AFTER_MS)], [None; 3]);
+        assert_eq!(wish(true, RETURN_AFTER_MS + RETURN_SOON_MS), Some(Wish::ReturnAtOnce));
+    }
+
+    #[test]
+    fn a_node_is_cut_off_only_from_a_majority_that_is_taken_for_alive() {
+        let cut_off = |sidelined: &[usize], gone: &[usize]| {
+            is_cut_off(&three_with_sidelined(sidelined), &node(0), &all_but(gone))
+        };
+        assert!(!cut_off(&[], &[1]), "it still reaches a majority");
+        assert!(cut_off(&[], &[1, 2]));
+        assert!(cut_off(&[1], &[1, 2]));
+        assert!(!cut_off(&[1], &[2]), "a sidelined node still votes");
+        assert!(!cut_off(&[1, 2], &[1, 2]), "no other node could do better");
     }
 
     proptest! {

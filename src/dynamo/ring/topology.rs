@@ -222,6 +222,16 @@ impl Topology {
         true
     }
 
+    /// Whether every partition would still have a sequencer if this node were sidelined.
+    pub(crate) fn can_spare(&self, node: &NodeId) -> bool {
+        let has_another = |partition| {
+            let mut primaries = self.rings(partition).reading.primaries(partition, self.ring.n());
+            primaries.any(|other| other != node && !self.sidelined.contains(other))
+        };
+        let leads = |partition: &PartitionId| self.sequencer(*partition, self.ring.n()) == Some(node);
+        self.ring.partition_ids().filter(leads).all(has_another)
+    }
+
     /// Skips `steps` epochs, because steps may have been taken that no member remembers. Requests
     /// that assume one of those epochs are refused, and writes sequenced in them lose to new ones.
     pub fn leap(&mut self, steps: u64) {

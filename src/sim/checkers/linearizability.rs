@@ -3,8 +3,9 @@
 //!
 //! A write without an answer may take effect once, at any instant after its call, or never.
 //!
-//! Reads can see a write that is not committed yet, so [`check`] tolerates two anomalies. Both
-//! concern only a read that shows a write which was unacknowledged when the read began:
+//! On a leader table, [`check_strictly`] tolerates nothing else. On an `lww` table, reads can see a
+//! write that is not committed yet, so [`check`] tolerates two anomalies. Both concern only a read
+//! that shows a write which was unacknowledged when the read began:
 //!
 //! ```text
 //!   reads disagree      one read shows the write, and a later read does not show it yet
@@ -116,6 +117,11 @@ pub(crate) fn check(history: &[Operation], last_read: Operation) -> Result<(), N
     lasting.try_for_each(|read| linearize(&[writes.as_slice(), &[read, last_read]].concat()))
 }
 
+/// Like [`check`], but tolerates no anomaly of any read.
+pub(crate) fn check_strictly(history: &[Operation], last_read: Operation) -> Result<(), NotLinearizable> {
+    linearize(&[history, &[last_read]].concat())
+}
+
 /// Searches depth first for an order that has all operations whose outcome is known.
 fn linearize(history: &[Operation]) -> Result<(), NotLinearizable> {
     let mut longest = Prefix::default();
@@ -179,7 +185,10 @@ mod tests {
 
     use super::Effect::{Add, Delete, Keep, Put};
     use super::Precondition::{Any, Is};
-    use super::{Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State, Value, check, linearize};
+    use super::{
+        Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State, Value, check, check_strictly,
+        linearize,
+    };
 
     /// An operation's number is the instant of its call.
     fn operation(called: u64, returned: Option<u64>, precondition: Precondition, effect: Effect) -> Operation {
@@ -268,6 +277,17 @@ mod tests {
             let history = [done(0, 1, Any, Put), undone, read(3, 4, shown), done(5, 6, Is(put_by(0)), Put)];
             assert_eq!(blamed(&history, put_by(5)), None);
             assert_eq!(blamed(&history, shown), Some(LAST_READ), "it must not replace the acknowledged write");
+        }
+    }
+
+    #[test]
+    fn the_strict_check_tolerates_neither_anomaly() {
+        let disagreeing = [done(0, 1, Any, Put), done(2, 9, Any, Put), read(5, 6, put_by(2)), read(7, 8, put_by(0))];
+        let undone = [done(0, 1, Any, Put), unknown(2, Any, Put), read(3, 4, put_by(2)), read(7, 8, put_by(0))];
+        for (history, last) in [(disagreeing, put_by(2)), (undone, put_by(0))] {
+            assert_eq!(check(&history, read(10, 11, last)), Ok(()));
+            assert_eq!(check_strictly(&history, read(10, 11, last)), Err(NotLinearizable { stuck_at: 7 }));
+            assert_eq!(check_strictly(&history[..3], read(10, 11, put_by(2))), Ok(()));
         }
     }
 

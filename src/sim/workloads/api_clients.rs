@@ -1,7 +1,8 @@
 //! Clients of the DynamoDB API that race for a few items, through any node, while faults strike.
 //!
 //! They mix plain and conditional puts and deletes, additions, transactions and consistent reads.
-//! In the end the history of each item must be linearizable.
+//! In the end the history of each item must be linearizable. An item that begins on a leader table
+//! is checked strictly, and also gets puts and deletes of the native protocol.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,8 +14,10 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::api_request::{ItemRequest, RequestOutcome, TABLE, table_schema};
+use super::api_request::{ItemRequest, RequestOutcome, TABLE, native_delete, native_failure, native_put, table_schema};
 use super::stage::Stage;
+use crate::item::TableSchema;
+use crate::messages::TraceId;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
 use crate::sim::checkers::linearizability::{
@@ -55,6 +58,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 struct ItemHistory {
     id: String,
+    /// Whether the table had all the guarantees of a leader table when the item began.
+    is_strict: bool,
     /// How many requests were sent.
     requests: Cell<usize>,
     /// Counts calls and returns, which orders them also within one virtual millisecond.
@@ -91,6 +96,7 @@ impl ItemHistory {
 pub(crate) struct ApiClients {
     stage: Stage,
     ports: ApiPorts,
+    schema: Option<TableSchema>,
     workers: usize,
     /// The longest random delay before a request, which lets it interleave with any step of the
     /// others.
@@ -103,16 +109,17 @@ pub(crate) struct ApiClients {
 impl ApiClients {
     pub(crate) fn new(stage: Stage, ports: ApiPorts, plan: &Plan, rng: StdRng) -> Self {
         let delay_max_ms = plan.delay.max_ms + plan.disk.latency_max_ms;
-        Self { stage, ports, workers: plan.workers, delay_max_ms, rng, items: RefCell::default() }
+        let schema = table_schema().map(|schema| plan.in_table_mode(schema));
+        Self { stage, ports, schema, workers: plan.workers, delay_max_ms, rng, items: RefCell::default() }
     }
 
     /// Creates the table, and runs the clients until the run ends.
     pub(crate) async fn work(mut self) -> Self {
         let mut rng = fork_rng(&mut self.rng);
         // `CreateTable` would give the table a random UUID, and the run would not repeat.
-        let Some(schema) = table_schema() else { return self };
+        let Some(schema) = self.schema.take() else { return self };
         let create = ChangeTables { change: TableChange::Create(schema) };
-        while !self.has_table() {
+        while self.stage.table(TABLE).is_none() {
             if self.stage.over.get() {
                 return self;
             }
@@ -121,13 +128,14 @@ impl ApiClients {
             self.stage.ask("api-client", node, rng.random(), &create).await;
             sleep(RETRY_PAUSE).await;
         }
-        self.items.replace((0..SLOTS).map(new_item).collect());
+        self.items.replace((0..SLOTS).map(|number| self.new_item(number)).collect());
         join_all((0..CLIENTS).map(|_| self.run_client(fork_rng(&mut rng)))).await;
         self
     }
 
-    fn has_table(&self) -> bool {
-        self.stage.roster.newest().tables().iter().any(|table| table.name.as_str() == TABLE)
+    fn new_item(&self, number: usize) -> Rc<ItemHistory> {
+        let (id, is_strict) = (format!("item{number}"), self.stage.is_led(TABLE));
+        Rc::new(ItemHistory { id, is_strict, ..ItemHistory::default() })
     }
 
     async fn run_client(&self, mut rng: StdRng) {
@@ -140,8 +148,7 @@ impl ApiClients {
             let item = self.item_in((now_ms / ROUND_MS) as usize % SLOTS);
             for _ in 0..rng.random_range(1..=BURST_MAX) {
                 sleep(Duration::from_millis(rng.random_range(0..=self.delay_max_ms))).await;
-                let request =
-                    if is_served { draw_request(item.likely_state.get(), &mut rng) } else { ItemRequest::READ };
+                let request = if is_served { draw_request(&item, &mut rng) } else { ItemRequest::READ };
                 let Some(operation) = self.send(&item, request, &mut rng).await else { continue };
                 is_served = operation.returned.is_some();
                 if is_served || operation.effect != Effect::Keep {
@@ -154,9 +161,12 @@ impl ApiClients {
     /// The item that is in use in a slot.
     fn item_in(&self, slot: usize) -> Rc<ItemHistory> {
         let mut items = self.items.borrow_mut();
-        if items[slot].is_full() {
+        // After a conversion, the first slot keeps its item, which a late leaderless write might
+        // still change. The others get items that can be checked strictly.
+        let is_outdated = slot > 0 && !items[slot].is_strict && self.stage.is_led(TABLE);
+        if items[slot].is_full() || is_outdated {
             let last = items.len();
-            items.push(new_item(last));
+            items.push(self.new_item(last));
             items.swap(slot, last);
         }
         Rc::clone(&items[slot])
@@ -173,12 +183,12 @@ impl ApiClients {
         let (node, port) = self.connect(rng).filter(|(_, port)| port.knows(TABLE))?;
         let (number, called) = (item.requests.replace(item.requests.get() + 1), item.tick());
         self.stage.trace.tell(Some(&item.id), format!("#{number} {request} through n{node}"));
-        let body = request.body(&item.id, number).to_string();
-        let response = timeout(REQUEST_TIMEOUT, port.call(request.operation(), body)).await.ok().flatten();
-        let answer = response.as_ref().map_or(RequestOutcome::Unknown, |response| request.answer(response));
-        let error = response
-            .and_then(Result::err)
-            .filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
+        let (answer, error) = if request.is_native {
+            self.call_natively(node, request, &item.id, number, rng).await
+        } else {
+            call(&port, request, &item.id, number).await
+        };
+        let error = error.filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
         let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
         self.stage.trace.tell(Some(&item.id), format!("#{number}: {answer}{reason}"));
         let (returned, precondition, effect) = match answer {
@@ -194,6 +204,30 @@ impl ApiClients {
         Some(Operation { number, called, returned, precondition, effect })
     }
 
+    /// Like [`call`], for a put or a delete of the native protocol.
+    async fn call_natively(
+        &self,
+        node: usize,
+        request: ItemRequest,
+        id: &str,
+        number: usize,
+        rng: &mut StdRng,
+    ) -> (RequestOutcome, Option<String>) {
+        let (trace, nonce): (TraceId, [u8; 16]) = (TraceId(rng.random()), rng.random());
+        let asked = async {
+            match request.effect {
+                Effect::Put => self.stage.ask("api-client", node, nonce, &native_put(trace, id, number)).await,
+                _ => self.stage.ask("api-client", node, nonce, &native_delete(trace, id)).await,
+            }
+        };
+        match timeout(REQUEST_TIMEOUT, asked).await {
+            Ok(Some(Ok(_))) => (RequestOutcome::Done(Precondition::Any), None),
+            Ok(Some(Err(error))) => (native_failure(&error), Some(error.to_string())),
+            Ok(None) => (RequestOutcome::Refused, None),
+            Err(_) => (RequestOutcome::Unknown, None),
+        }
+    }
+
     /// After everything is healed: reads each item once more, and checks its history.
     pub(crate) async fn conclude(mut self) {
         let mut rng = fork_rng(&mut self.rng);
@@ -202,7 +236,8 @@ impl ApiClients {
                 return self.report(&item, None, "the item cannot be read after the healing".to_owned());
             };
             let history = item.operations.take();
-            match linearizability::check(&history, last_read) {
+            let check = if item.is_strict { linearizability::check_strictly } else { linearizability::check };
+            match check(&history, last_read) {
                 Ok(()) => self.stage.trace.tell(Some(&item.id), format!("linearizable operations: {}", history.len())),
                 Err(NotLinearizable { stuck_at }) => {
                     let what = format!("the history is not linearizable: no order explains #{stuck_at}");
@@ -230,16 +265,21 @@ impl ApiClients {
     }
 }
 
-fn new_item(number: usize) -> Rc<ItemHistory> {
-    Rc::new(ItemHistory { id: format!("item{number}"), ..ItemHistory::default() })
+/// Sends a request of the DynamoDB API. Returns its outcome, and the text of its error.
+async fn call(port: &ApiPort, request: ItemRequest, id: &str, number: usize) -> (RequestOutcome, Option<String>) {
+    let body = request.body(id, number).to_string();
+    let response = timeout(REQUEST_TIMEOUT, port.call(request.operation(), body)).await.ok().flatten();
+    let answer = response.as_ref().map_or(RequestOutcome::Unknown, |response| request.answer(response));
+    (answer, response.and_then(Result::err).map(|error| error.to_string()))
 }
 
-fn draw_request(likely_state: State, rng: &mut StdRng) -> ItemRequest {
+fn draw_request(item: &ItemHistory, rng: &mut StdRng) -> ItemRequest {
     const EFFECTS: [Effect; 7] =
         [Effect::Keep, Effect::Keep, Effect::Put, Effect::Put, Effect::Put, Effect::Delete, Effect::Add];
     let effect = EFFECTS.choose(rng).copied().unwrap_or(Effect::Keep);
     let in_transaction = rng.random_ratio(1, 5);
     let is_conditional = if effect == Effect::Keep { in_transaction } else { rng.random_bool(0.5) };
-    let condition = if is_conditional { Precondition::Is(likely_state) } else { Precondition::Any };
-    ItemRequest { effect, condition, in_transaction }
+    let condition = if is_conditional { Precondition::Is(item.likely_state.get()) } else { Precondition::Any };
+    let request = ItemRequest { effect, condition, in_transaction, is_native: false };
+    ItemRequest { is_native: item.is_strict && request.is_plain_write() && rng.random_ratio(1, 3), ..request }
 }

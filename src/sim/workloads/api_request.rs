@@ -7,8 +7,11 @@ use std::fmt;
 
 use serde_json::{Value as Json, json};
 
+use crate::client::CallError;
 use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::item::{Conflict, KeyAttribute, KeyKind, TableName, TableSchema};
+use crate::item::{AttributeValue, Conflict, Item, Key, KeyAttribute, KeyKind, KeyValue, TableName, TableSchema};
+use crate::messages::TraceId;
+use crate::messages::client::{Delete, Put, PutError, WriteOutcome};
 use crate::sim::checkers::linearizability::{Effect, Precondition, State, Value};
 
 /// The table of the items.
@@ -28,6 +31,8 @@ pub(crate) struct ItemRequest {
     /// Whether it is the only action of a `TransactWriteItems`. There, [`Effect::Keep`] is a
     /// `ConditionCheck`; elsewhere it is a consistent `GetItem`.
     pub(crate) in_transaction: bool,
+    /// Whether it is sent in the native protocol instead. Only a plain put or delete can be.
+    pub(crate) is_native: bool,
 }
 
 /// The meaning of a reply.
@@ -46,7 +51,15 @@ pub(crate) enum RequestOutcome {
 }
 
 impl ItemRequest {
-    pub(crate) const READ: Self = Self { effect: Effect::Keep, condition: Precondition::Any, in_transaction: false };
+    pub(crate) const READ: Self =
+        Self { effect: Effect::Keep, condition: Precondition::Any, in_transaction: false, is_native: false };
+
+    /// Whether this is a put or a delete without a condition, outside a transaction.
+    pub(crate) fn is_plain_write(self) -> bool {
+        matches!(self.effect, Effect::Put | Effect::Delete)
+            && self.condition == Precondition::Any
+            && !self.in_transaction
+    }
 
     pub(crate) fn operation(self) -> Operation {
         match self.effect {
@@ -134,6 +147,35 @@ impl ItemRequest {
     }
 }
 
+/// The put of the native protocol for the item `id`, as the operation with this number.
+pub(crate) fn native_put(trace: TraceId, id: &str, number: usize) -> Put {
+    let whole = |number: usize| AttributeValue::N((number as u64).into());
+    let id = AttributeValue::S(id.to_owned());
+    let item = Item::from_iter([("id", id), ("writer", whole(number)), ("additions", whole(0))]).to_bytes();
+    Put { trace, table: TABLE.to_owned(), item, context: None, ttl_ms: None, w: None, timeout_ms: None }
+}
+
+/// The delete of the native protocol for the item `id`.
+pub(crate) fn native_delete(trace: TraceId, id: &str) -> Delete {
+    let key = Key { partition: KeyValue::S(id.to_owned()), sort: None }.to_bytes();
+    Delete { trace, table: TABLE.to_owned(), key, context: None, w: None, timeout_ms: None }
+}
+
+/// The meaning of an error of a native put or delete.
+pub(crate) fn native_failure(error: &CallError<PutError>) -> RequestOutcome {
+    let CallError::Refused(refusal) = error else { return RequestOutcome::Unknown };
+    match refusal {
+        PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. } => RequestOutcome::Unknown,
+        PutError::QuorumNotReached { outcome: WriteOutcome::NotApplied, .. }
+        | PutError::NoSuchTable { .. }
+        | PutError::Overloaded(_)
+        | PutError::Refused(_)
+        | PutError::CannotReadFirst(_)
+        | PutError::RingMoved => RequestOutcome::Refused,
+        _ => RequestOutcome::Unexpected(refusal.to_string()),
+    }
+}
+
 fn add_condition(body: &mut Json, state: State) {
     body["ReturnValuesOnConditionCheckFailure"] = json!("ALL_OLD");
     let Some(Value { writer, count }) = state else {
@@ -165,6 +207,9 @@ fn describe(state: State) -> String {
 
 impl fmt::Display for ItemRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_native {
+            return write!(f, "native {}", self.action());
+        }
         f.write_str(self.operation().name())?;
         if self.in_transaction {
             write!(f, " {}", self.action())?;

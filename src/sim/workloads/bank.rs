@@ -3,11 +3,15 @@
 //!
 //! ```text
 //!   every read          the total is unchanged, unless a disk has lost writes
+//!   on a leader table   a transaction sees all transfers that were acknowledged or seen before it
+//!                       began, with the same exception
 //!   everything healed   the total can be read soon, and the table of transactions empties
 //! ```
 
+use std::cell::Cell;
 use std::time::Duration;
 
+use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
@@ -20,10 +24,11 @@ use crate::item::expression::{
 use crate::item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Put, Scan};
-use crate::messages::metadata::ChangeTables;
+use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite};
-use crate::metadata::TableChange;
-use crate::sim::world::swarm::Plan;
+use crate::metadata::{CommandError, TableChange};
+use crate::sim::world::cluster::fork_rng;
+use crate::sim::world::swarm::{Plan, TableMode};
 use crate::wire::operation::BridgeRequest;
 
 pub(crate) const TABLE: &str = "accounts";
@@ -34,6 +39,12 @@ pub(crate) const BALANCE: i64 = 100;
 /// this time. A transaction that no request runs into is aborted only by the recovery scan after
 /// its deadline.
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
+
+/// The attribute that counts the transfers from and to an account.
+const TRANSFERS: &str = "transfers";
+
+/// How many transfers each account is known to have had.
+type Counters = [i64; ACCOUNTS];
 
 /// The client that transfers money and checks the total.
 pub(crate) struct BankWorkload {
@@ -46,12 +57,30 @@ pub(crate) struct BankWorkload {
     are_compared: bool,
     /// Whether all accounts have been opened.
     is_open: bool,
+    schema: Option<TableSchema>,
+    /// Whether accounts count their transfers. Only a leader table makes promises about that.
+    has_counters: bool,
+    /// The highest counters that the finished transactions have shown.
+    shown: Cell<Counters>,
+    /// The longest pause before a read that runs beside a transfer: about as long as that takes.
+    audit_delay_max_ms: u64,
 }
 
 impl BankWorkload {
     pub(crate) fn new(stage: Stage, plan: &Plan, rng: StdRng) -> Self {
         let may_forget = plan.faults.iter().any(|fault| fault.makes_forget());
-        Self { stage, rng, may_forget, are_compared: plan.compared_every_s.is_some(), is_open: false }
+        let schema = |name| plan.in_table_mode(TableSchema { name, conflict: Conflict::Lww, ..TableSchema::kv() });
+        Self {
+            stage,
+            rng,
+            may_forget,
+            are_compared: plan.compared_every_s.is_some(),
+            is_open: false,
+            schema: TableName::new(TABLE).ok().map(schema),
+            has_counters: plan.table_mode != TableMode::Leaderless,
+            shown: Cell::default(),
+            audit_delay_max_ms: 8 * (plan.delay.max_ms + plan.disk.latency_max_ms),
+        }
     }
 
     /// Transfers money and checks the total until the run ends.
@@ -71,11 +100,18 @@ impl BankWorkload {
 
     /// Creates the table and the accounts. If that fails, the run has no bank workload.
     async fn open_accounts(&mut self) -> bool {
-        let Ok(name) = TableName::new(TABLE) else { return false };
-        let schema = TableSchema { name, conflict: Conflict::Lww, ..TableSchema::kv() };
+        let Some(schema) = self.schema.take() else { return false };
         let create = ChangeTables { change: TableChange::Create(schema) };
-        if !matches!(self.ask(0, &create).await, Some(Ok(_))) {
-            return false;
+        loop {
+            match self.ask(0, &create).await {
+                Some(Ok(_)) => break,
+                Some(Err(CallError::Refused(ChangeError::Refused(CommandError::LeaderTablesUnknown { .. }))))
+                    if !self.stage.over.get() =>
+                {
+                    sleep(Duration::from_millis(500)).await;
+                }
+                _ => return false,
+            }
         }
         for number in 0..ACCOUNTS {
             let (trace, table, item) = (TraceId(self.rng.random()), TABLE.to_owned(), account(number).to_bytes());
@@ -91,9 +127,21 @@ impl BankWorkload {
         let from = self.rng.random_range(0..ACCOUNTS);
         let to = (from + self.rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
         let amount = self.rng.random_range(1..60);
-        let writes = vec![add(from, -amount), add(to, amount)];
+        let writes = vec![add(from, -amount, self.has_counters), add(to, amount, self.has_counters)];
         let write = TransactWrite { trace: TraceId(self.rng.random()), writes, token: None, timeout_ms: None };
-        let outcome = self.ask(node, &write).await;
+        let (nonce, least): ([u8; 16], _) = (self.rng.random(), self.least());
+        let auditor = (least.is_some() && self.rng.random_ratio(1, 3)).then(|| fork_rng(&mut self.rng));
+        let transfer = async {
+            let outcome = self.stage.ask("teller", node, nonce, &write).await;
+            if let Some(Ok(transacted)) = &outcome {
+                for (number, (before, after)) in [from, to].into_iter().zip(&transacted.items) {
+                    self.see(number, before.as_ref(), least);
+                    self.see(number, after.as_ref(), least);
+                }
+            }
+            outcome
+        };
+        let (outcome, ()) = tokio::join!(transfer, self.audit(auditor));
         let said = match &outcome {
             Some(Ok(_)) => "done".to_owned(),
             Some(Err(error)) => error.to_string(),
@@ -105,11 +153,47 @@ impl BankWorkload {
         }
     }
 
-    /// Reads all balances and checks their total. Returns whether the read succeeded.
+    /// Returns the counters that a transaction which begins now must see, if that is promised.
+    fn least(&self) -> Option<Counters> {
+        (!self.may_forget && self.stage.is_led(TABLE)).then(|| self.shown.get())
+    }
+
+    /// Checks and records an account that a transaction has shown. `least` is from its beginning.
+    fn see(&self, number: usize, account: Option<&Bytes>, least: Option<Counters>) {
+        let Some(least) = least else { return };
+        let account = account.and_then(|bytes| Item::from_bytes(bytes).ok());
+        let transfers = account.and_then(|account| number_of(&account, TRANSFERS)).unwrap_or(0);
+        if transfers < least[number] {
+            let earlier = least[number];
+            self.stage.report(format!("account{number} shows {transfers} transfers after it has shown {earlier}"));
+        }
+        let mut shown = self.shown.get();
+        shown[number] = shown[number].max(transfers);
+        self.shown.set(shown);
+    }
+
+    /// Reads twice beside a transfer, so that the second read must show what the first has shown.
+    async fn audit(&self, rng: Option<StdRng>) {
+        let Some(mut rng) = rng else { return };
+        sleep(Duration::from_millis(rng.random_range(0..=self.audit_delay_max_ms))).await;
+        for _ in 0..2 {
+            let node = rng.random_range(0..self.stage.addresses.len());
+            self.read_all(node, TraceId(rng.random()), rng.random()).await;
+        }
+    }
+
     async fn count(&mut self, node: usize) -> bool {
+        let (trace, nonce) = (TraceId(self.rng.random()), self.rng.random());
+        self.read_all(node, trace, nonce).await
+    }
+
+    /// Reads all accounts, and checks their total and their counters. Returns whether the read
+    /// succeeded.
+    async fn read_all(&self, node: usize, trace: TraceId, nonce: [u8; 16]) -> bool {
         let keys = (0..ACCOUNTS).map(|number| (TABLE.to_owned(), key(number).to_bytes())).collect();
-        let get = TransactGet { trace: TraceId(self.rng.random()), keys, timeout_ms: None };
-        let Some(Ok(items)) = self.ask(node, &get).await else { return false };
+        let (get, least) = (TransactGet { trace, keys, timeout_ms: None }, self.least());
+        let Some(Ok(items)) = self.stage.ask("teller", node, nonce, &get).await else { return false };
+        items.iter().enumerate().for_each(|(number, account)| self.see(number, account.as_ref(), least));
         let balances: Vec<Option<i64>> =
             items.iter().map(|item| item.as_ref().and_then(|item| balance(item))).collect();
         self.stage.trace.tell(None, format!("bank: counted {balances:?} through n{node}"));
@@ -182,14 +266,18 @@ fn balance(bytes: &[u8]) -> Option<i64> {
 }
 
 pub(crate) fn balance_of(account: &Item) -> Option<i64> {
-    match account.get("balance") {
+    number_of(account, "balance")
+}
+
+fn number_of(account: &Item, attribute: &str) -> Option<i64> {
+    match account.get(attribute) {
         Some(AttributeValue::N(number)) => number.to_string().parse().ok(),
         _ => None,
     }
 }
 
-/// Adds to an account, which must not be overdrawn.
-fn add(number: usize, amount: i64) -> TransactedWrite {
+/// Adds to an account, which must not be overdrawn. With `counts`, it also counts the transfer.
+fn add(number: usize, amount: i64, counts: bool) -> TransactedWrite {
     let path = || DocumentPath::attribute("balance");
     let of = |source| Operand::Of(source);
     let least = Source::Value(AttributeValue::N((-amount).into()));
@@ -198,7 +286,14 @@ fn add(number: usize, amount: i64) -> TransactedWrite {
     let operand = |otherwise| SetOperand { first_of: Vec::new(), otherwise };
     let amount = Source::Value(AttributeValue::N(amount.into()));
     let sum = SetValue::Sum(operand(Source::Path(path())), operand(amount));
-    let update = Update { sets: vec![(path(), sum)], ..Update::nothing(UpdateStyle::Expression) };
+    let mut sets = vec![(path(), sum)];
+    if counts {
+        let (counter, whole) =
+            (|| DocumentPath::attribute(TRANSFERS), |n: i64| Source::Value(AttributeValue::N(n.into())));
+        let so_far = SetOperand { first_of: vec![counter()], otherwise: whole(0) };
+        sets.push((counter(), SetValue::Sum(so_far, operand(whole(1)))));
+    }
+    let update = Update { sets, ..Update::nothing(UpdateStyle::Expression) };
     let modification =
         Modification { condition: Some(Condition::Test(Box::new(enough))), action: Action::Update(update) };
     TransactedWrite { table: TABLE.to_owned(), key: key(number).to_bytes(), modification }

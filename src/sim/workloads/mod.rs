@@ -8,6 +8,7 @@ pub(super) mod bank;
 pub(super) mod index_changes;
 pub(super) mod key_value;
 pub(super) mod last_write_wins;
+pub(super) mod leader_tables;
 pub(super) mod membership_changes;
 pub(super) mod point_in_time;
 pub(super) mod session;

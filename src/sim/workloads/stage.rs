@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use crate::client::{CallError, Client, ConnectOptions};
 use crate::dynamo::ring::Ring;
+use crate::item::TableSchema;
 use crate::sim::history::operations::History;
 use crate::sim::world::network::Network;
 use crate::sim::world::roster::Roster;
@@ -58,6 +59,16 @@ impl Stage {
         };
         let client = timeout(REQUEST_TIMEOUT, dial).await.ok().flatten()?;
         Some(client.request(request).await)
+    }
+
+    /// Returns a table as the newest metadata has it.
+    pub(crate) fn table(&self, name: &str) -> Option<TableSchema> {
+        self.roster.newest().tables().iter().find(|table| table.name.as_str() == name).cloned()
+    }
+
+    /// Whether a table has all the guarantees of a leader table by now.
+    pub(crate) fn is_led(&self, name: &str) -> bool {
+        self.table(name).is_some_and(|table| table.leadership().is_some_and(|led| led.conversion.is_none()))
     }
 
     /// Reports a violation that concerns no particular key.

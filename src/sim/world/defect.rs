@@ -54,10 +54,18 @@ pub enum Defect {
     PlainPutBypassesSequencer,
     /// A node that has lost its disk counts in read quorums before it is filled again.
     EmptyReplicaVotes,
+    /// Replicas of a leader table answer consistent reads although their logs hold a newer write.
+    ReadWithoutConfirmation,
+    /// A restart loses the promised ballots, so a leader can take over with a used or lower one.
+    PromiseNotDurable,
+    /// Log entries are acknowledged before they are synced.
+    FollowerAcknowledgesBeforeItsDisk,
+    /// A deposed leader counts the replicas that refuse its old ballot as copies of its entries.
+    OldBallotCounted,
 }
 
 impl Defect {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 22] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -76,6 +84,10 @@ impl Defect {
         Self::PartitionsNotArchived,
         Self::PlainPutBypassesSequencer,
         Self::EmptyReplicaVotes,
+        Self::ReadWithoutConfirmation,
+        Self::PromiseNotDurable,
+        Self::FollowerAcknowledgesBeforeItsDisk,
+        Self::OldBallotCounted,
     ];
 
     /// Returns the defect's name on the command line.
@@ -100,6 +112,10 @@ impl Defect {
             Self::PartitionsNotArchived => "partitions-not-archived",
             Self::PlainPutBypassesSequencer => "plain-put-bypasses-sequencer",
             Self::EmptyReplicaVotes => "empty-replica-votes",
+            Self::ReadWithoutConfirmation => "read-without-confirmation",
+            Self::PromiseNotDurable => "promise-not-durable",
+            Self::FollowerAcknowledgesBeforeItsDisk => "follower-acknowledges-before-its-disk",
+            Self::OldBallotCounted => "old-ballot-counted",
         }
     }
 
@@ -111,7 +127,18 @@ impl Defect {
 
     /// Whether the defect shows in the histories of the DynamoDB API.
     pub(crate) const fn concerns_linearizability(self) -> bool {
-        matches!(self, Self::PlainPutBypassesSequencer | Self::EmptyReplicaVotes)
+        matches!(self, Self::PlainPutBypassesSequencer | Self::EmptyReplicaVotes) || self.concerns_leaders()
+    }
+
+    /// Whether the defect shows on leader tables.
+    pub(crate) const fn concerns_leaders(self) -> bool {
+        matches!(
+            self,
+            Self::ReadWithoutConfirmation
+                | Self::PromiseNotDurable
+                | Self::FollowerAcknowledgesBeforeItsDisk
+                | Self::OldBallotCounted
+        )
     }
 
     /// Whether the defect shows in restored data.
@@ -131,6 +158,8 @@ impl Defect {
             Self::OldOwnerAcknowledges => Some(Forger::Epoch),
             Self::OutrankedIsAcknowledged => Some(Forger::Insistence),
             Self::FutureIsRefused => Some(Forger::Future(Instant::now())),
+            Self::ReadWithoutConfirmation => Some(Forger::Impatience),
+            Self::OldBallotCounted => Some(Forger::Refusal),
             _ => None,
         }
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use super::defect::Defect;
+use super::log_keys;
 use crate::backup::archive::log_entry;
 use crate::storage::{
     Batch, CommitError, MemoryStorage, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage,
@@ -57,6 +58,9 @@ impl Storage for Device {
         }
         if self.defect == Some(Defect::ClockNotPersisted) && space == Space::Meta {
             page.entries.retain(|(key, _)| !key.starts_with(b"hlc_ceiling/"));
+        }
+        if self.defect == Some(Defect::PromiseNotDurable) && space == Space::Meta {
+            page.entries.retain(|(key, _)| !log_keys::is_of_a_promise(key));
         }
         Ok(page)
     }

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::defect::Defect;
 use super::device::{Device, DiskFaults};
+use super::log_keys;
 use crate::dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use crate::storage::{
     Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Space, Storage,
@@ -169,7 +170,7 @@ impl DiskWriter {
         while let Some(group) = self.next_group().await {
             let mut batch = Batch::default();
             group.iter().for_each(|one| batch.append(one.batch.clone()));
-            if self.defect == Some(Defect::AcknowledgedBeforeSync) {
+            if self.reports_early(&batch) {
                 let result = self.storage.commit(&batch, Persist::Buffer);
                 report(group, &result);
                 self.rest().await;
@@ -181,6 +182,15 @@ impl DiskWriter {
                 }
                 report(group, &result);
             }
+        }
+    }
+
+    /// Whether a defect has this batch reported before it is synced.
+    fn reports_early(&self, batch: &Batch) -> bool {
+        match self.defect {
+            Some(Defect::AcknowledgedBeforeSync) => true,
+            Some(Defect::FollowerAcknowledgesBeforeItsDisk) => batch.writes().iter().any(adds_a_log_entry),
+            _ => false,
         }
     }
 
@@ -247,6 +257,10 @@ impl DiskWriter {
 
 fn is_of_a_tree(write: &Write) -> bool {
     write.space() == Space::Meta && write.key().starts_with(TREE_PREFIX)
+}
+
+fn adds_a_log_entry(write: &Write) -> bool {
+    matches!(write, Write::Put { space: Space::Meta, key, .. } if log_keys::is_of_an_entry(key))
 }
 
 fn batch_of(writes: Vec<Write>) -> Batch {

@@ -11,6 +11,7 @@
 //! faults. The exceptions are the request to mint a dot and the request to a sequencer. A node
 //! retries those only if they certainly had no effect, so they are not duplicated here.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
@@ -19,9 +20,13 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::clock::true_ms;
+use crate::dynamo::leaders::log::Rejection;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::item::TableSchema;
+use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
+use crate::sim::workloads::api_request;
 use crate::wire::frame::{Frame, FrameKind, encode};
 use crate::wire::operation::{BridgeRequest, Operation};
 
@@ -59,6 +64,10 @@ pub(crate) enum Forger {
     Insistence,
     /// Writes with a future timestamp are dropped. The instant is the start of the run.
     Future(Instant),
+    /// Reads of the API clients' table do not bind, so replicas soon stop waiting for their log.
+    Impatience,
+    /// A replica's refusal of an old ballot becomes an acknowledgement of its entries.
+    Refusal,
 }
 
 enum Fate {
@@ -90,9 +99,18 @@ pub(crate) struct Framer {
     /// How many parts have passed. The first three are the preamble and the two handshake messages.
     parts: usize,
     late: Vec<(Instant, BytesMut)>,
+    /// For [`Forger::Refusal`]: the last index of each append that has passed, by the frame's id.
+    appends: BTreeMap<u64, u64>,
+    /// The appends of the opposite direction, whose replies will pass here.
+    unanswered: BTreeMap<u64, u64>,
 }
 
 impl Framer {
+    /// Takes over the requests that the opposite direction has noted.
+    pub(crate) fn expect_replies(&mut self, opposite: &mut Self) {
+        self.unanswered.append(&mut opposite.appends);
+    }
+
     /// Takes written bytes, and returns the bytes to send after faults are applied.
     pub(crate) fn pass(
         &mut self,
@@ -121,6 +139,11 @@ impl Framer {
                 Some(Forger::Insistence) => without_insistence(part),
                 Some(Forger::Future(began)) if is_from_the_future(&part, began) => continue,
                 Some(Forger::Future(_)) => part,
+                Some(Forger::Impatience) => without_binding(part),
+                Some(Forger::Refusal) => {
+                    self.note_append(&part);
+                    self.forged_acknowledgement(&part).unwrap_or(part)
+                }
                 None => part,
             };
             match faults.draw(rng) {
@@ -134,6 +157,32 @@ impl Framer {
             }
         }
         out
+    }
+
+    fn note_append(&mut self, frame: &BytesMut) {
+        if let Some((parsed, StepPartitionLog { step: LogStep::Append { append, .. }, .. })) =
+            request::<StepPartitionLog>(frame, Operation::StepPartitionLog)
+        {
+            self.appends.insert(parsed.id, append.previous.index + append.entries.len() as u64);
+        }
+    }
+
+    /// Injects a defect: if the frame refuses an append for its old ballot, returns a frame that
+    /// acknowledges the append.
+    fn forged_acknowledgement(&mut self, frame: &BytesMut) -> Option<BytesMut> {
+        if operation(frame) != (FrameKind::Reply as u8, Operation::StepPartitionLog.number()) {
+            return None;
+        }
+        let parsed = Frame::take(&mut frame.clone(), FRAME_MAX_BYTES).ok()??;
+        let matched = self.unanswered.remove(&parsed.id)?;
+        let reply: Result<LogReply, LogError> = parsed.decode().ok()?;
+        if !matches!(reply, Err(LogError::Stale(_) | LogError::Rejected(Rejection::Promised(_)))) {
+            return None;
+        }
+        let stored: Result<LogReply, LogError> = Ok(LogReply::Stored { matched, applied: 0 });
+        let mut changed = BytesMut::new();
+        encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &stored, FRAME_MAX_BYTES).ok()?;
+        Some(changed)
     }
 
     /// The next whole part, and whether it is a frame.
@@ -185,6 +234,13 @@ fn with_newest_epoch(frame: BytesMut) -> BytesMut {
 fn without_insistence(frame: BytesMut) -> BytesMut {
     forged(frame, Operation::WriteReplica, |write: &mut WriteReplica| {
         std::mem::take(&mut write.insists) != Insistence::Nothing
+    })
+}
+
+/// Injects a defect: replicas treat a consistent read like an eventually consistent one.
+fn without_binding(frame: BytesMut) -> BytesMut {
+    forged(frame, Operation::ReadReplica, |read: &mut ReadReplica| {
+        TableSchema::shown_name(read.key.table()) == api_request::TABLE && std::mem::take(&mut read.binds)
     })
 }
 

@@ -10,6 +10,7 @@ pub(super) mod device;
 pub(super) mod disk;
 pub(super) mod fault;
 pub(super) mod frames;
+pub(super) mod log_keys;
 pub(super) mod network;
 pub(super) mod process;
 pub(super) mod roster;

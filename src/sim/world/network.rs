@@ -367,7 +367,10 @@ impl State {
             return None;
         }
         let faults = self.links.get(&(from, to)).map(|link| link.frames).unwrap_or_default();
-        let framer = &mut connection.pipes[side].framer;
+        let [first, second] = &mut connection.pipes;
+        let (own, opposite) = if side == 0 { (first, second) } else { (second, first) };
+        let framer = &mut own.framer;
+        framer.expect_replies(&mut opposite.framer);
         Some(framer.pass(bytes, faults, self.forger, &mut self.rng).freeze())
     }
 

@@ -12,6 +12,7 @@ use super::defect::Defect;
 use super::delay::{Delay, Spread};
 use super::disk::DiskHabits;
 use super::fault::Fault;
+use crate::item::TableSchema;
 use crate::sim::history::writes::Promises;
 
 /// The ring has few partitions, so that a run touches all of them.
@@ -39,6 +40,16 @@ const MOVES_EVERY_MAX_MS: u64 = 10_000;
 
 /// The clock error for a defect that trusts clocks.
 const CLOCK_ERROR_MAX_MS: i64 = 150;
+
+/// A disk that widens the gaps between the steps of a log, and lets an entry wait for longer than
+/// an eventually consistent read does.
+const SLUGGISH_DISK: DiskHabits = DiskHabits { latency_min_ms: 60, latency_max_ms: 150, divides_instants: true };
+
+/// The longest time between two faults, for defects in the logs of leader tables.
+const LOG_STRIKE_INTERVAL_MAX_MS: u64 = 8_000;
+
+/// A node that restarts within this time usually stays the leader of its partitions.
+const QUICK_RESTART_MAX_MS: u64 = 100;
 
 /// Everything that is fixed for a run.
 #[derive(Clone, Debug, PartialEq)]
@@ -97,8 +108,26 @@ pub struct Plan {
     pub hints_max_age_s: u64,
     /// The age at which a tombstone may be collected.
     pub tombstones_min_age_s: u64,
+    /// The mode of the bank's table and of the table of the DynamoDB API's clients.
+    pub table_mode: TableMode,
+    /// The N that the table of the DynamoDB API's clients gets for a while, once it has leaders.
+    pub other_n: Option<u8>,
     /// The injected defect that the run should find.
     pub defect: Option<Defect>,
+}
+
+/// Whether a table has leaders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableMode {
+    /// It is an `lww` table for the whole run.
+    Leaderless,
+    /// It is a leader table from the start.
+    Leader,
+    /// It begins as an `lww` table, and is converted.
+    Converted {
+        /// How long after the beginning of the faults the conversion is first requested.
+        after_ms: u64,
+    },
 }
 
 impl Plan {
@@ -142,6 +171,8 @@ impl Plan {
             think_max_ms: 4_000 * clients / per_second,
             faulty_ms: FAULTY_MS,
             tombstones_min_age_s: TOMBSTONES_KEPT_S,
+            table_mode: TableMode::Leaderless,
+            other_n: None,
             defect: None,
         };
         // Tombstones are collected only after a period without faults, so some runs need long gaps.
@@ -163,7 +194,38 @@ impl Plan {
         if rng.random_bool(0.15) && w > 1 {
             plan.faults.push(Fault::LostDiskWhileBehind);
         }
+        plan.draw_table_mode(&mut StdRng::seed_from_u64(seed ^ 1 << 61));
         plan
+    }
+
+    /// Gives most runs leader tables. N changes only if no node is lost and none loses writes,
+    /// because the other N may not tolerate that.
+    fn draw_table_mode(&mut self, rng: &mut StdRng) {
+        self.table_mode = match rng.random_range(0..10) {
+            0..5 => TableMode::Leader,
+            5..8 => TableMode::Converted { after_ms: rng.random_range(0..self.faulty_ms * 2 / 3) },
+            _ => return,
+        };
+        if self.moves_every_max_ms.is_none() && !self.one_forgets() {
+            let others: Vec<u8> = (1..=5).filter(|n| *n != self.n && usize::from(*n) <= self.nodes).collect();
+            self.other_n = others.choose(rng).copied();
+        }
+    }
+
+    /// Returns this plan without leader tables.
+    #[must_use]
+    pub fn without_leaders(self) -> Self {
+        Self { table_mode: TableMode::Leaderless, other_n: None, ..self }
+    }
+
+    /// Returns an `lww` table as this plan creates it.
+    pub(crate) fn in_table_mode(&self, schema: TableSchema) -> TableSchema {
+        match self.table_mode {
+            TableMode::Leaderless => schema,
+            TableMode::Leader => schema.with_leader(),
+            // A table whose W is below a majority cannot be converted.
+            TableMode::Converted { .. } => TableSchema { w: Some(self.w.max(self.n / 2 + 1)), ..schema },
+        }
     }
 
     /// Enables membership changes in about half of the runs. They are rarer if a node may lose
@@ -197,15 +259,19 @@ impl Plan {
         self.faults.iter().any(|fault| fault.empties_a_disk())
     }
 
+    /// Whether a node may lose writes without knowing it.
+    pub(crate) fn forgets_unawares(&self) -> bool {
+        self.faults.iter().any(|fault| fault.makes_forget() && !fault.empties_a_disk())
+    }
+
     /// Whether the run has clients of the DynamoDB API and checks each item for linearizability.
     ///
     /// The check applies even with lost disks. It is always the same node that loses its disk, so
     /// another disk holds every acknowledged write. It does not apply with a corrupted or
     /// rolled-back disk, because that node still counts in quorums.
     pub(crate) fn checks_linearizability(&self) -> bool {
-        let forgets_unawares = self.faults.iter().any(|fault| fault.makes_forget() && !fault.empties_a_disk());
         // The clients would slow down the search for defects that do not concern them.
-        !forgets_unawares && self.defect.is_none_or(Defect::concerns_linearizability)
+        !self.forgets_unawares() && self.defect.is_none_or(Defect::concerns_linearizability)
     }
 
     /// Returns the guarantees that clients have under this plan.
@@ -317,6 +383,25 @@ impl Defect {
                 (plan.nodes, plan.n, plan.r, plan.w) = (3, 3, 2, 2);
                 plan.faults = vec![Fault::LostDiskWhileBehind];
             }
+            // Only a node that is no replica sends all of its reads over the network.
+            Self::ReadWithoutConfirmation => {
+                (plan.nodes, plan.disk, plan.faults) = (5, SLUGGISH_DISK, vec![Fault::SlowNode]);
+            }
+            // A leader that restarts alone takes a higher ballot under the same fence. After all
+            // replicas have restarted, it takes a lower one.
+            Self::PromiseNotDurable => {
+                (plan.nodes, plan.fault_max_ms) = (3, QUICK_RESTART_MAX_MS);
+                plan.faults = vec![Fault::Crash, Fault::Crash, Fault::Crash, Fault::RestartStorm];
+            }
+            // All replicas must lose the entry at once.
+            Self::FollowerAcknowledgesBeforeItsDisk => {
+                (plan.nodes, plan.disk, plan.faults) = (3, SLUGGISH_DISK, vec![Fault::RestartStorm]);
+            }
+            // Leaders must change often, and the old one must learn of it after its followers.
+            Self::OldBallotCounted => {
+                (plan.nodes, plan.disk, plan.fault_max_ms) = (5, SLUGGISH_DISK, LOG_STRIKE_INTERVAL_MAX_MS);
+                plan.faults = vec![Fault::Isolation, Fault::OneWay, Fault::SlowLink, Fault::SlowNode];
+            }
             _ => {}
         }
         if self.is_masked_by_anti_entropy() {
@@ -328,6 +413,11 @@ impl Defect {
         // A rolled-back disk does not know of the deletes that came after its copy was made.
         if plan.faults.contains(&Fault::StaleDisk) {
             plan.tombstones_min_age_s = TOMBSTONES_KEPT_S;
+        }
+        (plan.table_mode, plan.other_n) = (TableMode::Leaderless, None);
+        if self.concerns_leaders() {
+            (plan.n, plan.r, plan.w, plan.table_mode) = (3, 2, 2, TableMode::Leader);
+            plan.strike_interval_max_ms = plan.strike_interval_max_ms.min(LOG_STRIKE_INTERVAL_MAX_MS);
         }
         plan.defect = Some(self);
     }

@@ -44,7 +44,7 @@ const CORE: &[&str] = &["message_pack", "actors", "messages", "wire", "dynamo", 
 const PURE: &[&str] = &["message_pack", "dynamo", "item", "consensus", "metadata"];
 
 /// The only file that names all actors.
-const ASSEMBLY: &str = "src/actors/assembly.rs";
+const ASSEMBLY: &str = "src/actors/assembly/";
 
 /// A file with more lines, without its tests, gets a second look. If it tells one story, it stays
 /// whole and gets an exception.
@@ -201,7 +201,7 @@ fn violations(sources: &[Source]) -> Vec<Violation> {
             check(Rule::CoreIsRepeatable, &core_is_repeatable);
         }
         check(Rule::CoreIsRepeatable, &selects_are_biased);
-        if source.top() == "actors" && source.path != ASSEMBLY {
+        if source.top() == "actors" && !source.path.starts_with(ASSEMBLY) {
             check(Rule::ActorsKnowNoActors, &|source, report| actors_know_no_actors(source, &actors, report));
         }
     }
@@ -313,7 +313,7 @@ fn actors_know_no_actors(source: &Source, actors: &BTreeMap<String, Vec<String>>
     for (module, types) in actors.iter().filter(|(module, _)| *module != own) {
         let prefix = format!("::{module}::");
         for (at, name) in source.names_after(&prefix).into_iter().filter(|(_, name)| types.contains(name)) {
-            let remedy = "take a Recipient of the message in `new`; assembly.rs knows who receives it";
+            let remedy = "take a Recipient of the message in `new`; `assembly` knows who receives it";
             report.at(at, format!("the actor `{name}` of {module}.rs is named"), remedy);
         }
     }

@@ -7,6 +7,7 @@
 
 mod backups;
 mod indexes;
+mod leaders;
 mod modify;
 mod samples;
 
@@ -98,6 +99,10 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ListForeignBackups", 91),
     ("ListForeignArchives", 92),
     ("FindArchive", 100),
+    ("StepPartitionLog", 110),
+    ("CopyLogs", 111),
+    ("DescribeLeaders", 112),
+    ("DescribeTables", 113),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -150,6 +155,18 @@ impl Records {
         let name = format!("{:02}_{:?}.{what}", M::OPERATION.number(), M::OPERATION);
         let answer: Result<M::Reply, M::Error> = Ok(answer.clone());
         self.frame(name, FrameKind::Reply, M::OPERATION, &answer);
+    }
+
+    /// One more error of an operation that has a record.
+    fn another_error<M>(&mut self, _: &M, what: &str, error: M::Error)
+    where
+        M: BridgeRequest,
+        M::Reply: PartialEq,
+        M::Error: PartialEq,
+    {
+        let name = format!("{:02}_{:?}.{what}", M::OPERATION.number(), M::OPERATION);
+        let error: Result<M::Reply, M::Error> = Err(error);
+        self.frame(name, FrameKind::Reply, M::OPERATION, &error);
     }
 
     /// Encodes, and checks that what is recorded is read back as the same value.
@@ -233,6 +250,9 @@ fn record_operations() -> Records {
     backups::folder_operations(&mut records);
     samples::ring_operations(&mut records);
     samples::balancing_operations(&mut records);
+    leaders::log_operations(&mut records);
+    leaders::admin_operations(&mut records);
+    leaders::metadata_changes(&mut records);
     records
 }
 

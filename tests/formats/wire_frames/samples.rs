@@ -68,7 +68,7 @@ use super::Records;
 
 const TRACE: TraceId = TraceId(0xABCD);
 
-fn node(name: &str) -> NodeId {
+pub fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
 
@@ -97,7 +97,7 @@ fn context() -> Context {
     Context::new(b"the key", vector())
 }
 
-fn siblings() -> Siblings {
+pub fn siblings() -> Siblings {
     let mut siblings = Siblings::default();
     let mint =
         |directory, bits| Mint { dot: Dot { replica: replica(directory), time: time(bits) }, since: time(bits - 1) };
@@ -112,7 +112,7 @@ fn versions() -> Vec<Version> {
     siblings().versions().to_vec()
 }
 
-fn record_key() -> RecordKey {
+pub fn record_key() -> RecordKey {
     RecordKey::new(PartitionId(7), "kv", b"\x01the key")
 }
 
@@ -120,7 +120,7 @@ fn overloaded() -> Overloaded {
     Overloaded { limit: "limits.inflight_requests".to_owned(), max: 4096 }
 }
 
-fn disk_full() -> StorageRefusal {
+pub fn disk_full() -> StorageRefusal {
     StorageRefusal::DiskFull { free_bytes: 1000, reserve_bytes: 2000 }
 }
 
@@ -128,7 +128,7 @@ fn failed() -> StorageRefusal {
     StorageRefusal::Failed { reason: "no".to_owned() }
 }
 
-fn schema() -> TableSchema {
+pub fn schema() -> TableSchema {
     let attribute = |name: &str, kind| KeyAttribute { name: name.to_owned(), kind };
     TableSchema {
         name: TableName::new("orders").expect("a name"),
@@ -310,7 +310,7 @@ pub fn replica_operations(records: &mut Records) {
     let compare = CompareReplica { trace, epoch, key: key.clone(), slot: Slot::Own, known };
     records.operation(&compare, &Some(siblings()), &[ReadReplicaError::Corrupt]);
     let (partition, table, range) = (PartitionId(7), "kv".to_owned(), key_range());
-    let scan = ScanReplica { trace, epoch, partition, table, range, limit: 1000 };
+    let scan = ScanReplica { trace, epoch, partition, table, range, limit: 1000, is_consistent: false };
     let slice = ScanSlice { records: vec![(key.clone(), siblings())], covers_up_to: Some(key) };
     records.operation(&scan, &slice, &[ReadReplicaError::Corrupt]);
 }
@@ -428,7 +428,7 @@ pub fn hellos() -> Vec<(&'static str, Hello, bool)> {
 
 /// Which life a member is.
 pub fn claim() -> Claim {
-    Claim { generation: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1 }
+    Claim { generation: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1, knows_leader_tables: false }
 }
 
 pub fn welcome() -> Welcome {

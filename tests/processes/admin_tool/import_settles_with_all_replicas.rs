@@ -81,7 +81,7 @@ fn status() -> Status {
 fn answer(request: &Frame, seen: &mut Vec<Seen>) -> BytesMut {
     let context = Context::new(b"", Vec::new().into());
     match Operation::from_number(request.operation) {
-        Some(Operation::ListTables) => reply::<_, AdminError>(request, &Ok(vec![TableSchema::kv()])),
+        Some(Operation::DescribeTables) => reply::<_, AdminError>(request, &Ok(vec![TableSchema::kv()])),
         Some(Operation::DescribeStatus) => reply::<_, AdminError>(request, &Ok(status())),
         Some(Operation::Get) => {
             let get: Get = request.decode().expect("a get");

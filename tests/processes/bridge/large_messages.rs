@@ -74,11 +74,14 @@ async fn count_by_scanning(client: &Client, table: &str) -> usize {
 async fn scans_queries_and_backups_get_all_large_items_through_the_smallest_frames() {
     let folder = tempfile::tempdir().expect("a folder");
     let backups = format!("{:?}", folder.path().join("backups"));
-    // Writes wait for all replicas, because a query by index reads any one of them.
-    let cluster = Cluster::start_with(3, &[SMALLEST_FRAME, ("replication.w", "3"), ("backup.directory", &backups)]);
+    let cluster = Cluster::start_with(3, &[SMALLEST_FRAME, ("backup.directory", &backups)]);
     let connection = &mut Connection::open(&cluster.nodes[0].http).expect("a connection");
     fill_table(&cluster, connection);
     let ascending: Vec<usize> = (0..ITEMS).collect();
+    // A global index is read from one replica, which may lag behind the leader.
+    cluster.nodes[0].wait_until("has all items in its global index", || {
+        sort_keys(connection, "Scan", json!({"IndexName": "global"})) == ascending
+    });
     for (index, forward) in [(None, true), (None, false), (Some("local"), true), (Some("global"), false)] {
         let query = json!({
             "KeyConditionExpression": "pk = :pk", "ExpressionAttributeValues": {":pk": {"N": "1"}},
@@ -91,7 +94,6 @@ async fn scans_queries_and_backups_get_all_large_items_through_the_smallest_fram
         assert_eq!(found, ascending, "{index:?}");
     }
     assert_eq!(sort_keys(connection, "Scan", json!({"ConsistentRead": true})), ascending);
-    assert_eq!(sort_keys(connection, "Scan", json!({"IndexName": "global"})), ascending);
     let client = cluster.nodes[0].client().await;
     assert_eq!(count_by_scanning(&client, "large").await, ITEMS);
     // These items lie in many partitions, so one reply gathers several slices.

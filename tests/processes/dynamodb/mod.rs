@@ -9,7 +9,7 @@ use std::time::Duration;
 use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 
-use crate::cluster::wait_until;
+use crate::cluster::{Node, ask, wait_until};
 use crate::http_client;
 pub use crate::http_client::RawAnswer as Answer;
 
@@ -77,7 +77,7 @@ pub fn headers(operation: &str) -> String {
     format!("Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n")
 }
 
-/// Creates a table with a text `id` as its key; all nodes know it.
+/// Creates a leader table with a text `id` as its key; all nodes know it.
 pub fn create_table(address: &str, name: &str) {
     let definition = json!({
         "TableName": name,
@@ -95,6 +95,11 @@ pub fn create_table(address: &str, name: &str) {
             _ => panic!("{name}: {}", String::from_utf8_lossy(&answer.body)),
         }
     });
+}
+
+/// Like [`create_table`], for a leaderless table, which `CreateTable` does not make.
+pub fn create_lww_table(node: &Node, name: &str) {
+    ask(node, &["create", name, "--key", "id", "--conflict", "lww"]);
 }
 
 /// The item as all acknowledged writes have left it; null where there is none.

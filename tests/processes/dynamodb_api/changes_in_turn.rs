@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::cluster::{Cluster, Node, fresh_seed};
 use crate::dynamodb::writers::{Client, Outcome, Run, Running};
-use crate::dynamodb::{create_table, item};
+use crate::dynamodb::{create_lww_table, create_table, item};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
@@ -30,9 +30,13 @@ fn settings(kills: u64) -> (u64, u64) {
 }
 
 fn started() -> (Cluster, Vec<String>) {
+    started_with(|node, table| create_table(&node.http, table))
+}
+
+fn started_with(create: fn(&Node, &str)) -> (Cluster, Vec<String>) {
     let cluster = Cluster::start_with(3, &[("storage.durability", "\"always\"")]);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
-    create_table(&addresses[0], TABLE);
+    create(&cluster.nodes[0], TABLE);
     (cluster, addresses)
 }
 
@@ -132,8 +136,16 @@ fn change_on(number: u64, mut client: Client, run: &Run) -> Account {
 
 #[test]
 fn what_was_acknowledged_is_counted_while_nodes_are_killed() {
+    counts_while_nodes_are_killed(started());
+}
+
+#[test]
+fn an_lww_table_counts_what_was_acknowledged_while_nodes_are_killed() {
+    counts_while_nodes_are_killed(started_with(create_lww_table));
+}
+
+fn counts_while_nodes_are_killed((mut cluster, addresses): (Cluster, Vec<String>)) {
     let (seed, kills) = settings(8);
-    let (mut cluster, addresses) = started();
     let running = Running::start(32, &addresses, seed, change_on);
     kill_in_turn(&mut cluster, &[0, 1, 2], &running, kills, seed);
     let accounts = running.stop();

@@ -73,10 +73,23 @@ fn ids(items: &[Value]) -> Vec<String> {
     ids
 }
 
+/// A query by index reads one replica, which may lag behind the leader.
+fn wait_until_every_index_is_current(cluster: &Cluster, connections: &mut [Connection]) {
+    let sorted = |mut items: Vec<Value>| {
+        items.sort_by_key(|item| item["id"].to_string());
+        items
+    };
+    let with_age = json!({"TableName": "people", "FilterExpression": "attribute_exists(age)", "ConsistentRead": true});
+    let expected = sorted(all(connections, "Scan", &with_age));
+    let of_index = json!({"TableName": "people", "IndexName": "by-city"});
+    for (node, connection) in cluster.nodes.iter().zip(connections.chunks_mut(1)) {
+        node.wait_until("has all writes in its index", || sorted(all(connection, "Scan", &of_index)) == expected);
+    }
+}
+
 #[test]
 fn an_index_finds_what_a_scan_finds() {
-    // Writes wait for all replicas, because a query by index reads any one of them.
-    let cluster = Cluster::start_with(3, &[("replication.w", "3")]);
+    let cluster = Cluster::start(3);
     let mut connections: Vec<Connection> =
         cluster.nodes.iter().map(|node| Connection::open(&node.http).expect("the node takes connections")).collect();
     create_table(&cluster.nodes[0].http, "people");
@@ -96,6 +109,7 @@ fn an_index_finds_what_a_scan_finds() {
             _ => {}
         }
     }
+    wait_until_every_index_is_current(&cluster, &mut connections);
     // Those without an age are in no index that is sorted by it.
     for city in CITIES {
         let values = json!({":c": {"S": city}, ":a": {"N": "6"}});

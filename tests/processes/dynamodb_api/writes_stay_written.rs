@@ -8,14 +8,18 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Node, ask, http_get};
-use crate::dynamodb::{Answer, Connection, create_table, item};
+use crate::dynamodb::{Answer, Connection, create_lww_table, create_table, item};
 use crate::fault_proxy::FaultProxy;
 
 const TABLE: &str = "items";
 
-fn started(nodes: usize) -> Cluster {
+fn create_leader_table(node: &Node, name: &str) {
+    create_table(&node.http, name);
+}
+
+fn started(nodes: usize, create: fn(&Node, &str)) -> Cluster {
     let cluster = Cluster::start_with(nodes, &[("ring.partitions", "16")]);
-    create_table(&cluster.nodes[0].http, TABLE);
+    create(&cluster.nodes[0], TABLE);
     cluster
 }
 
@@ -46,9 +50,10 @@ fn put(id: &str, n: usize) -> Value {
     json!({"TableName": TABLE, "Item": {"id": {"S": id}, "n": {"N": n.to_string()}, "city": {"S": "Oslo"}}})
 }
 
+/// Only on an `lww` table does a plain put bypass the sequencer.
 #[test]
 fn an_update_does_not_undo_a_plain_put() {
-    let cluster = started(3);
+    let cluster = started(3, create_lww_table);
     let mut touch = of_item("a");
     touch["UpdateExpression"] = "REMOVE unused".into();
     let is_over = AtomicBool::new(false);
@@ -78,12 +83,12 @@ fn an_update_does_not_undo_a_plain_put() {
 }
 
 /// Terraform releases its lock with a plain delete. If that took effect a second time, it would
-/// release the lock of the next holder.
+/// release the lock of the next holder. The coordinator repeats it only on an `lww` table.
 #[test]
 fn a_delete_through_a_slow_node_takes_effect_once() {
     let (proxy, cluster) = FaultProxy::start_cluster(3, &[("limits.request_timeout_ms", "20000")]);
     let [slow, fast, third] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];
-    create_table(&fast.http, TABLE);
+    create_lww_table(fast, TABLE);
     insist(fast, "PutItem", &put("lock", 1));
     let own_copy = || http_get(&slow.http, &format!("/kv/{TABLE}/lock?r=1")).map(|(status, _)| status);
     slow.wait_until("holds the lock", || own_copy() == Some(200));
@@ -98,7 +103,15 @@ fn a_delete_through_a_slow_node_takes_effect_once() {
 
 #[test]
 fn stand_ins_neither_acknowledge_nor_answer() {
-    let mut cluster = started(5);
+    serves_nothing_with_one_replica(started(5, create_lww_table));
+}
+
+#[test]
+fn stand_ins_neither_acknowledge_nor_answer_for_a_leader_table() {
+    serves_nothing_with_one_replica(started(5, create_leader_table));
+}
+
+fn serves_nothing_with_one_replica(mut cluster: Cluster) {
     insist(&cluster.nodes[0], "PutItem", &put("a", 1));
     let place = ask(&cluster.nodes[0], &["where", TABLE, "a"]);
     let replicas = place["replicas"].as_array().expect("replicas");
@@ -121,17 +134,24 @@ fn stand_ins_neither_acknowledge_nor_answer() {
 
 #[test]
 fn a_replica_without_its_disk_has_no_vote_until_it_is_refilled() {
-    has_no_vote_until_it_is_refilled(Node::lose_disk);
+    has_no_vote_until_it_is_refilled(create_lww_table, Node::lose_disk);
+}
+
+#[test]
+fn a_follower_without_its_disk_has_no_vote_until_it_is_refilled() {
+    has_no_vote_until_it_is_refilled(create_leader_table, Node::lose_disk);
 }
 
 #[test]
 fn a_replica_without_its_engine_has_no_vote_until_it_is_refilled() {
-    has_no_vote_until_it_is_refilled(|node| std::fs::remove_dir_all(node.data_dir.join("engine")).expect("it is gone"));
+    has_no_vote_until_it_is_refilled(create_leader_table, |node| {
+        std::fs::remove_dir_all(node.data_dir.join("engine")).expect("it is gone")
+    });
 }
 
 /// The first node holds the write, the second one misses it, and the third one loses it.
-fn has_no_vote_until_it_is_refilled(lose: fn(&Node)) {
-    let mut cluster = started(3);
+fn has_no_vote_until_it_is_refilled(create: fn(&Node, &str), lose: fn(&Node)) {
+    let mut cluster = started(3, create);
     cluster.kill(&[1]);
     insist(&cluster.nodes[0], "PutItem", &put("a", 100));
     cluster.kill(&[0, 2]);

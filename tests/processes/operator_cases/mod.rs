@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cluster::{Cluster, Node, admin, ask, refusal};
-use crate::dynamodb::{Answer, Connection, create_table};
+use crate::dynamodb::{Answer, Connection, create_lww_table, create_table};
 
 fn call(node: &Node, operation: &str, parameters: &Value) -> Answer {
     Connection::open(&node.http).and_then(|mut open| open.ask(operation, parameters)).expect("an answer")
@@ -32,7 +32,7 @@ fn a_lower_read_quorum_misses_no_write_that_a_smaller_w_acknowledged() {
     const ITEMS: usize = 60;
     let slow_hints = [("hinted_handoff.rate_min", "1"), ("hinted_handoff.rate_max", "1"), ("ring.partitions", "16")];
     let mut cluster = Cluster::start_with(3, &slow_hints);
-    create_table(&cluster.nodes[0].http, "orders");
+    create_lww_table(&cluster.nodes[0], "orders");
     cluster.kill(&[2]);
     (0..ITEMS).for_each(|id| put(&cluster.nodes[0], id, 100));
 

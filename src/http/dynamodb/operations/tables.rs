@@ -176,7 +176,7 @@ impl Store {
             settings,
         };
         schema.validate().map_err(|error| ApiError::validation(error.to_string()))?;
-        Ok(schema)
+        Ok(schema.with_leader())
     }
 }
 

@@ -1,0 +1,127 @@
+//! Anti-entropy's services for leader tables. It completes the records of a leader or of a
+//! conversion, and copies the logs that this node has lost.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use actix::Recipient;
+use futures_util::future::{join, join_all};
+use tracing::debug;
+
+use super::ComparisonState;
+use super::exchange_range::{fetch_partition, fetch_record};
+use crate::actors::bridge::peer_register::PeerRegister;
+use crate::actors::coordinator::coordination::ask;
+use crate::dynamo::anti_entropy::refill::sources;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::leaders::voters::Voters;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
+use crate::item::TableSchema;
+use crate::messages::leaders::{CopyLogs, FetchRecords, LogCopy, LogError, RestoreLog};
+use crate::messages::repair::{ReadRoot, RepairError};
+use crate::messages::together::Together;
+
+/// Where logs are copied from and to.
+#[derive(Default)]
+pub(super) struct LogSources {
+    /// This node's shards, in order.
+    pub(super) shards: Vec<Recipient<RestoreLog>>,
+    pub(super) peers: BTreeMap<NodeId, Recipient<Together<CopyLogs>>>,
+    /// Knows which peers run a version that has logs.
+    pub(super) register: Arc<PeerRegister>,
+}
+
+/// Returns the sources whose records this node now has. Fetches run one at a time.
+pub(super) async fn fetch_records(state: &ComparisonState, fetch: FetchRecords) -> Vec<NodeId> {
+    let _one_at_a_time = state.fetching.lock().await;
+    let mut fetched = Vec::new();
+    for source in &fetch.sources {
+        if fetch_from(state, source, &fetch).await {
+            fetched.push(source.clone());
+        }
+    }
+    fetched
+}
+
+async fn fetch_from(state: &ComparisonState, source: &NodeId, fetch: &FetchRecords) -> bool {
+    let (partition, root) = (fetch.partition, ReadRoot { partition: fetch.partition });
+    let is_due = state.works() && state.view.borrow().reachable.contains(source);
+    let Some(peer) = state.peers.borrow().get(source).cloned().filter(|_| is_due) else { return false };
+    match join(ask(Some(&state.shard(partition).root), root.clone()), ask(Some(&peer.root), root)).await {
+        (Ok(ours), Ok(theirs)) if ours.trusted && theirs.trusted && ours.root == theirs.root => return true,
+        (_, Ok(_) | Err(RepairError::Disabled)) => {}
+        // Above all, an unfilled replica is no source.
+        (_, Err(_)) => return false,
+    }
+    let is_wanted = |key: &RecordKey| TableSchema::stored_id(key.table()).is_some_and(|id| fetch.tables.contains(&id));
+    let fetched = fetch_partition(state, source, &peer, partition, is_wanted).await;
+    fetched.inspect_err(|error| debug!(%source, %partition, %error, "records could not be fetched")).is_ok()
+}
+
+/// Fetches a record from its reachable replicas. Returns whether these and this node are a
+/// majority.
+pub(super) async fn fetch_from_majority(state: &ComparisonState, key: &RecordKey) -> bool {
+    let view = Arc::clone(&state.view.borrow());
+    let voters = Voters::of(&view.topology, key.partition(), view.quorums(key.table(), None, None));
+    let mut fetched = Vec::new();
+    for node in voters.nodes() {
+        let peer = state.peers.borrow().get(node).cloned().filter(|_| view.reachable.contains(node));
+        fetched.push(match peer {
+            Some(peer) => fetch_record(state, node, &peer, key).await.is_ok(),
+            None => *node == view.local,
+        });
+    }
+    voters.is_majority(|voter| fetched[voter])
+}
+
+/// Replaces the lost logs of a partition with the most recent ones of all other replicas. Returns
+/// whether this node may vote in them again.
+///
+/// All replicas are needed, because any of them may be a leader that still counts a vote of the
+/// lost disk.
+pub(super) async fn restore_logs(state: &ComparisonState, partition: PartitionId) -> bool {
+    let view = Arc::clone(&state.view.borrow());
+    let sources = sources(&view.topology, &view.local, partition, view.widest());
+    if !sources.iter().all(|source| view.reachable.contains(*source)) {
+        return false;
+    }
+    let mut best = BTreeMap::new();
+    for source in sources {
+        if let Err(error) = copy_logs(state, source, partition, &mut best).await {
+            debug!(%source, %partition, %error, "logs could not be copied");
+            return false;
+        }
+    }
+    let shards = state.logs.borrow().shards.clone();
+    let restore = |copy| shards[partition.shard_of(shards.len())].send(RestoreLog(copy));
+    let restored = join_all(best.into_values().map(restore)).await;
+    let has_same_replicas = state.view.borrow().topology.fence(partition) == view.topology.fence(partition);
+    has_same_replicas && restored.iter().all(|restored| matches!(restored, Ok(Ok(()))))
+}
+
+/// Merges the source's logs into `best`.
+async fn copy_logs(
+    state: &ComparisonState,
+    source: &NodeId,
+    partition: PartitionId,
+    best: &mut BTreeMap<LogId, LogCopy>,
+) -> Result<(), LogError> {
+    if !state.logs.borrow().register.knows_leader_tables(source) {
+        return Ok(());
+    }
+    let (peer, mut after) = (state.logs.borrow().peers.get(source).cloned(), None);
+    loop {
+        let page = ask(peer.as_ref(), CopyLogs { epoch: state.epoch(), partition, after }).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after = Some(last.log.table);
+        for copy in page {
+            let known = best.entry(copy.log).or_insert_with(|| copy.clone());
+            known.promised = known.promised.max(copy.promised);
+            if copy.tail.last() > known.tail.last() {
+                known.tail = copy.tail;
+            }
+        }
+    }
+}

@@ -1,0 +1,433 @@
+//! Starts the actors that exist once per node, on the control thread.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, Addr, AsyncContext as _, Context, Recipient};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::{Shard, link, start_links};
+use crate::actors::admin_session::{AdminParts, AdminSession};
+use crate::actors::anti_entropy::repair_marks::MarksWritten;
+use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
+use crate::actors::anti_entropy::{AntiEntropy, AntiEntropyParts};
+use crate::actors::backup::backup_manager::{BackupManager, BackupParts, BackupPeer};
+use crate::actors::blueprint::Blueprint;
+use crate::actors::bridge::links::{FollowLinks, Links};
+use crate::actors::cluster_time::ClusterTime;
+use crate::actors::failure_detector::{DetectorParts, FailureDetector};
+use crate::actors::hints::hand_over::HintShard;
+use crate::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
+use crate::actors::indexes::gsi_indexer::{GsiIndexer, IndexPeer, IndexShard, IndexerParts};
+use crate::actors::indexes::index_lag::IndexLag;
+use crate::actors::leaders::converter::{Converter, ConverterParts};
+use crate::actors::leaders::leader_monitor::LeaderMonitor;
+use crate::actors::load::load_balancer::{BalancerParts, LoadBalancer};
+use crate::actors::load::load_monitor::{LoadMonitor, LoadParts};
+use crate::actors::membership::belonging::{Belonging, BelongingParts};
+use crate::actors::membership::life_watch::LifeWatch;
+use crate::actors::membership::partition_transfer::{PartitionTransfer, TransferParts};
+use crate::actors::membership::planner::{Planner, PlannerParts};
+use crate::actors::membership::ring_manager::RingManager;
+use crate::actors::metadata_log::log_on_disk::LogWritten;
+use crate::actors::metadata_log::log_recipients::LogRecipients;
+use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
+use crate::actors::sequencer::sideliner::Sideliner;
+use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
+use crate::config::Durability;
+use crate::dynamo::failure_detection::swim::Life;
+use crate::dynamo::hints::handoff_rate::RateBounds;
+use crate::dynamo::load::work::LoadWeights;
+use crate::dynamo::tombstones::collection::settling_time;
+use crate::messages::cluster::{Subscribe, View};
+use crate::messages::hints::HintedPartitions;
+use crate::messages::leaders::{CopyLogs, HandOverLeadership};
+use crate::messages::metadata::{AwaitViewOf, FollowMetadata, MetadataChanged};
+use crate::storage::ReadError;
+use crate::wire::transport::Connector;
+
+/// The actors that exist once per node.
+#[derive(Clone)]
+pub struct Control {
+    pub(super) ring: Addr<RingManager>,
+    pub(super) handoff: Addr<HintedHandoff>,
+    pub(super) detector: Addr<FailureDetector>,
+    pub(super) admin: Addr<AdminSession>,
+    pub(super) repair: Addr<AntiEntropy>,
+    pub(super) garbage: Addr<GarbageCollector>,
+    pub(super) indexer: Addr<GsiIndexer>,
+    pub(super) backups: Addr<BackupManager>,
+    pub(super) log: Addr<MetadataLog>,
+    pub(super) load: Addr<LoadMonitor>,
+    pub(super) transfer: Addr<PartitionTransfer>,
+    pub(super) planner: Addr<Planner>,
+    pub(super) balancer: Addr<LoadBalancer>,
+    pub(super) lives: Addr<LifeWatch>,
+    pub(super) sideliner: Addr<Sideliner>,
+    pub(super) leaders: Addr<LeaderMonitor>,
+    pub(super) time: Arc<ClusterTime>,
+}
+
+impl Control {
+    /// Subscribes `follower` to the cluster's metadata. It receives the current state at once.
+    pub fn follow_metadata(&self, follower: Recipient<MetadataChanged>) {
+        self.log.do_send(FollowMetadata(follower));
+    }
+
+    /// Returns the actor that hands this node's leaderships over before a stop.
+    pub fn hand_over(&self) -> Recipient<HandOverLeadership> {
+        self.sideliner.clone().recipient()
+    }
+}
+
+/// Starts the control actors on the current thread. Hints and repair travel over links of their
+/// own.
+pub fn start_control(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    connector: &Rc<dyn Connector>,
+    rng: &mut StdRng,
+) -> Result<Control, ReadError> {
+    let metrics = blueprint.metrics.clone();
+    let port = blueprint.config.bridge.listen.port();
+    let others = view.members.iter().map(|known| known.member.id.clone()).filter(|node| *node != view.local);
+    blueprint.connected.introduce(blueprint.replica.epoch, port, others.collect(), blueprint.twice.clone());
+    let ring = RingManager::new(Arc::clone(view), blueprint.left.clone(), metrics.clone()).start();
+    let detector = start_detector(blueprint, view, &ring, rng.random());
+    // Subscribe the detector before any `Links`. It would ignore a link to a new member that comes
+    // up before it knows the member.
+    ring.do_send(Subscribe(detector.clone().recipient()));
+    // The control thread takes the number after the last worker's.
+    let links = start_links(blueprint, view, blueprint.workers, &detector, connector, rng.random());
+    links.do_send(FollowLinks::new(detector.clone().recipient(), |peer| peer.clone().recipient()));
+    let lives = LifeWatch::new(view.local.clone(), Arc::clone(&blueprint.connected), metrics.clone()).start();
+    links.do_send(FollowLinks::new(lives.clone().recipient(), |peer| peer.clone().recipient()));
+    let log = start_metadata_log(blueprint, view, rng.random())?;
+    links.do_send(FollowLinks::new(log.clone().recipient(), LogRecipients::of));
+    ring.do_send(Subscribe(log.clone().recipient()));
+    log.do_send(FollowMetadata(ring.clone().recipient()));
+    log.do_send(AwaitViewOf(ring.clone().recipient()));
+    shards.iter().for_each(|shard| log.do_send(FollowMetadata(shard.clone().recipient())));
+    let belonging = start_belonging(blueprint, view, &log, connector, rng.random());
+    log.do_send(FollowMetadata(belonging.clone().recipient()));
+    ring.do_send(Subscribe(belonging.recipient()));
+    let planner = start_planner(blueprint, &log, connector, rng.random());
+    log.do_send(FollowMetadata(planner.clone().recipient()));
+    let handoff_context = Context::<HintedHandoff>::new();
+    let handoff_address = handoff_context.address();
+    let repair_context = Context::<AntiEntropy>::new();
+    let parts = TransferParts {
+        view: Arc::clone(view),
+        log: log.clone().recipient(),
+        hints: handoff_address.clone().recipient(),
+        tries: repair_context.address().recipient(),
+        metrics: metrics.clone(),
+    };
+    let transfer = PartitionTransfer::new(parts).start();
+    links.do_send(FollowLinks::new(transfer.clone().recipient(), |peer| peer.clone().recipient()));
+    ring.do_send(Subscribe(transfer.clone().recipient()));
+    let sideliner = start_sideliner(blueprint, view, &log, &links);
+    ring.do_send(Subscribe(sideliner.clone().recipient()));
+    let seed = rng.random();
+    let repair = start_anti_entropy(blueprint, view, shards, &handoff_address, &transfer, (repair_context, seed))?;
+    links.do_send(FollowLinks::new(repair.clone().recipient(), RepairPeer::of));
+    links.do_send(FollowLinks::new(repair.clone().recipient(), link::<CopyLogs>));
+    ring.do_send(Subscribe(repair.clone().recipient()));
+    let garbage = start_garbage_collector(blueprint, view, shards);
+    links.do_send(FollowLinks::new(garbage.clone().recipient(), GarbageRecipients::of));
+    ring.do_send(Subscribe(garbage.clone().recipient()));
+    let indexer = start_indexer(blueprint, view, shards);
+    links.do_send(FollowLinks::new(indexer.clone().recipient(), IndexPeer::of));
+    ring.do_send(Subscribe(indexer.clone().recipient()));
+    let backups = BackupManager::new(BackupParts::of(blueprint, view, shards, log.clone().recipient())).start();
+    links.do_send(FollowLinks::new(backups.clone().recipient(), BackupPeer::of));
+    ring.do_send(Subscribe(backups.clone().recipient()));
+    let load = start_load_monitor(blueprint, view, shards);
+    links.do_send(FollowLinks::new(load.clone().recipient(), |peer| peer.clone().recipient()));
+    ring.do_send(Subscribe(load.clone().recipient()));
+    let balancer = start_load_balancer(blueprint, view, &load, &log, &planner);
+    log.do_send(FollowMetadata(balancer.clone().recipient()));
+    let handoff = handoff_context.run(handoff(blueprint, view, shards, &repair));
+    links.do_send(FollowLinks::new(handoff.clone().recipient(), |peer| peer.clone().recipient()));
+    ring.do_send(Subscribe(handoff.clone().recipient()));
+    ring.do_send(Subscribe(links.recipient()));
+    let leaders = start_leader_tables(blueprint, view, shards, (&ring, &log), (&handoff, &repair));
+    let admin = AdminSession::new(AdminParts {
+        view: ring.clone().recipient(),
+        hints: handoff.clone().recipient(),
+        lost_hints: handoff.clone().recipient(),
+        repair: repair.clone().recipient(),
+        metadata: log.clone().recipient(),
+        imbalance: load.clone().recipient(),
+        register: Arc::clone(&blueprint.connected),
+        time: Arc::clone(&blueprint.time),
+        storage: Arc::clone(&blueprint.storage),
+        cluster_name: blueprint.founded.identity.name.clone(),
+        cluster_uuid: blueprint.founded.identity.uuid,
+        durability: match blueprint.config.storage.durability {
+            Durability::Always => "always".to_owned(),
+            Durability::Interval => format!("interval ({} ms)", blueprint.config.storage.sync_interval_ms),
+        },
+        metrics,
+    });
+    Ok(Control {
+        ring,
+        detector,
+        handoff,
+        admin: admin.start(),
+        repair,
+        garbage,
+        indexer,
+        backups,
+        load,
+        log,
+        transfer,
+        planner,
+        balancer,
+        lives,
+        sideliner,
+        leaders,
+        time: Arc::clone(&blueprint.time),
+    })
+}
+
+fn start_sideliner(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    log: &Addr<MetadataLog>,
+    links: &Addr<Links>,
+) -> Addr<Sideliner> {
+    let sideliner =
+        Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
+    let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled)).start();
+    links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
+    sideliner
+}
+
+/// Starts the converter and the monitor of leader tables.
+fn start_leader_tables(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    (ring, log): (&Addr<RingManager>, &Addr<MetadataLog>),
+    (handoff, repair): (&Addr<HintedHandoff>, &Addr<AntiEntropy>),
+) -> Addr<LeaderMonitor> {
+    let parts = ConverterParts {
+        request_timeout: blueprint.request_timeout(),
+        hints: handoff.clone().recipient(),
+        fetch: repair.clone().recipient(),
+        log: log.clone().recipient(),
+        unfilled: Arc::clone(&blueprint.unfilled),
+    };
+    ring.do_send(Subscribe(Converter::new(Arc::clone(view), parts).start().recipient()));
+    let shards = shards.iter().map(|shard| shard.clone().recipient()).collect();
+    let monitor = LeaderMonitor::new(Arc::clone(view), shards, blueprint.metrics.clone()).start();
+    ring.do_send(Subscribe(monitor.clone().recipient()));
+    monitor
+}
+
+fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &Addr<AntiEntropy>) -> HintedHandoff {
+    let hint_shard = |shard: &Shard| HintShard {
+        next: shard.clone().recipient(),
+        settle: shard.clone().recipient(),
+        count: shard.clone().recipient(),
+        survey: shard.clone().recipient(),
+        forget: shard.clone().recipient(),
+        write: shard.clone().recipient(),
+    };
+    let config = &blueprint.config.hinted_handoff;
+    let parts = HandoffParts {
+        shards: shards.iter().map(hint_shard).collect(),
+        peers: BTreeMap::new(),
+        view: Arc::clone(view),
+        wall: Arc::clone(&blueprint.wall),
+        bounds: blueprint.hint_bounds(),
+        rate: RateBounds::new(config.rate_min, config.rate_max),
+        // With anti-entropy off, hinted handoff keeps the dirty ranges.
+        repair: blueprint.config.anti_entropy.enabled.then(|| repair.clone().recipient()),
+        metrics: blueprint.metrics.clone(),
+        lag: IndexLag::new(Arc::clone(&blueprint.indexes), blueprint.metrics.indexes.clone()),
+    };
+    HintedHandoff::new(parts)
+}
+
+fn start_garbage_collector(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<GarbageCollector> {
+    let config = &blueprint.config.garbage;
+    let parts = GarbageParts {
+        view: Arc::clone(view),
+        walkers: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        sweepers: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        shards: shards.iter().map(GarbageRecipients::of).collect(),
+        peers: BTreeMap::new(),
+        walk_interval: Duration::from_secs(config.walk_interval_s),
+        tombstones_min_age: Duration::from_secs(config.tombstones_min_age_s),
+        settling_time: settling_time(blueprint.request_timeout()),
+        storage: Arc::clone(&blueprint.storage),
+        wall: Arc::clone(&blueprint.wall),
+        metrics: blueprint.metrics.clone(),
+    };
+    GarbageCollector::new(parts).start()
+}
+
+fn start_indexer(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<GsiIndexer> {
+    let shard = |shard: &Shard| IndexShard {
+        build: shard.clone().recipient(),
+        sweep: shard.clone().recipient(),
+        check: shard.clone().recipient(),
+    };
+    let parts = IndexerParts {
+        view: Arc::clone(view),
+        shards: shards.iter().map(shard).collect(),
+        peers: BTreeMap::new(),
+        register: Arc::clone(&blueprint.indexes),
+        metrics: blueprint.metrics.clone(),
+    };
+    GsiIndexer::new(parts).start()
+}
+
+fn start_load_monitor(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<LoadMonitor> {
+    let config = &blueprint.config.balancing;
+    let parts = LoadParts {
+        view: Arc::clone(view),
+        shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        peers: BTreeMap::new(),
+        cpu: Arc::clone(&blueprint.cpu),
+        weights: LoadWeights { requests: config.requests_weight, bytes: config.bytes_weight, cpu: config.cpu_weight },
+        patience: Duration::from_secs(config.patience_s),
+        metrics: blueprint.metrics.clone(),
+    };
+    LoadMonitor::new(parts).start()
+}
+
+fn start_load_balancer(
+    blueprint: &Blueprint,
+    view: &View,
+    load: &Addr<LoadMonitor>,
+    log: &Addr<MetadataLog>,
+    planner: &Addr<Planner>,
+) -> Addr<LoadBalancer> {
+    let config = &blueprint.config.balancing;
+    let parts = BalancerParts {
+        local: view.local.clone(),
+        placement: config.placement,
+        patience: Duration::from_secs(config.patience_s),
+        load: load.clone().recipient(),
+        metadata: log.clone().recipient(),
+        log: log.clone().recipient(),
+        plan: planner.clone().recipient(),
+        commit: planner.clone().recipient(),
+        metrics: blueprint.metrics.clone(),
+    };
+    LoadBalancer::new(parts).start()
+}
+
+/// Starts the failure detector. The links report to it and carry its gossip.
+fn start_detector(blueprint: &Blueprint, view: &View, ring: &Addr<RingManager>, seed: u64) -> Addr<FailureDetector> {
+    let detector = FailureDetector::new(DetectorParts {
+        own: Life { node: view.local.clone(), generation: blueprint.replica.epoch },
+        members: view.members.iter().map(|known| known.member.id.clone()).collect(),
+        speed: blueprint.detection_speed(),
+        peers: BTreeMap::new(),
+        control_thread: blueprint.workers,
+        standing: ring.clone().recipient(),
+        seed,
+        metrics: blueprint.metrics.clone(),
+    });
+    detector.start()
+}
+
+fn start_planner(
+    blueprint: &Blueprint,
+    log: &Addr<MetadataLog>,
+    connector: &Rc<dyn Connector>,
+    seed: u64,
+) -> Addr<Planner> {
+    let parts = PlannerParts {
+        local: blueprint.local.clone(),
+        cluster: blueprint.founded.identity.clone(),
+        secret: blueprint.secret.clone(),
+        connector: Rc::clone(connector),
+        log: log.clone().recipient(),
+        storage: Arc::clone(&blueprint.storage),
+        bytes_per_s: blueprint.config.anti_entropy.bytes_per_s,
+        seed,
+    };
+    Planner::new(parts).start()
+}
+
+fn start_metadata_log(blueprint: &Blueprint, view: &Arc<View>, seed: u64) -> Result<Addr<MetadataLog>, ReadError> {
+    let context = Context::<MetadataLog>::new();
+    let written: Recipient<LogWritten> = context.address().recipient();
+    let log = MetadataLog::open(MetadataLogParts {
+        view: Arc::clone(view),
+        founded: blueprint.founded.clone(),
+        directory: blueprint.local.directory,
+        peers: BTreeMap::new(),
+        storage: Arc::clone(&blueprint.storage),
+        committer: blueprint.commit.committer(Box::new(move |outcome| written.do_send(LogWritten(outcome)))),
+        storage_failed: blueprint.storage_failed.clone(),
+        seed,
+        metrics: blueprint.metrics.clone(),
+    })?;
+    Ok(context.run(log.with_register(Arc::clone(&blueprint.connected))))
+}
+
+fn start_anti_entropy(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    handoff: &Addr<HintedHandoff>,
+    transfer: &Addr<PartitionTransfer>,
+    (context, seed): (Context<AntiEntropy>, u64),
+) -> Result<Addr<AntiEntropy>, ReadError> {
+    let written: Recipient<MarksWritten> = context.address().recipient();
+    let settings = &blueprint.config.anti_entropy;
+    let repair = AntiEntropy::open(AntiEntropyParts {
+        view: Arc::clone(view),
+        shards: shards.iter().map(RepairRecipients::of).collect(),
+        auditors: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        peers: BTreeMap::new(),
+        hint_keepers: [(view.local.clone(), handoff.clone().recipient())].into(),
+        transfer: transfer.clone().recipient(),
+        enabled: settings.enabled,
+        interval_s: settings.interval_s,
+        audit_interval_s: settings.audit_interval_s,
+        rates: [settings.records_per_s, settings.bytes_per_s],
+        storage: Arc::clone(&blueprint.storage),
+        committer: blueprint.commit.committer(Box::new(move |outcome| written.do_send(MarksWritten(outcome)))),
+        wall: Arc::clone(&blueprint.wall),
+        seed,
+        metrics: blueprint.metrics.clone(),
+    })?;
+    repair.restore_logs_to(
+        shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        Arc::clone(&blueprint.connected),
+    );
+    repair.refill(Arc::clone(&blueprint.unfilled), blueprint.storage.as_ref(), blueprint.founded.replaces_lost_disk)?;
+    Ok(context.run(repair))
+}
+
+/// Starts the actor that checks whether this node still belongs to the cluster.
+fn start_belonging(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    log: &Addr<MetadataLog>,
+    connector: &Rc<dyn Connector>,
+    seed: u64,
+) -> Addr<Belonging> {
+    let watch = Belonging::new(BelongingParts {
+        view: Arc::clone(view),
+        cluster: blueprint.founded.identity.clone(),
+        secret: blueprint.secret.clone(),
+        connector: Rc::clone(connector),
+        rng: StdRng::seed_from_u64(seed),
+        left: blueprint.left.clone(),
+        address: blueprint.local.member.address.clone(),
+        log: log.clone().recipient(),
+    });
+    watch.start()
+}

@@ -1,0 +1,152 @@
+//! Maps each operation of clients, admins and peers to the actor that serves it.
+
+use actix::dev::ToEnvelope;
+use actix::{Actor, Addr, Handler, Message, Recipient};
+
+use super::Foundation;
+use super::control::Control;
+use crate::actors::bridge::routes::Routes;
+use crate::actors::client_recipients::ClientRecipients;
+use crate::actors::coordinator::coordination::any_shard;
+use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
+use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
+use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
+use crate::messages::backup::{
+    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld,
+    ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
+};
+use crate::messages::balancing::Rebalance;
+use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
+use crate::messages::detection::{DescribeLinks, Gossip};
+use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
+use crate::messages::hints::HintedPartitions;
+use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
+use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
+use crate::messages::lives::ReadLives;
+use crate::messages::load::{DescribeLoad, ReadLoad};
+use crate::messages::metadata::{
+    ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, RecoverMetadata, StepLog,
+};
+use crate::messages::modify::{Modify, SequenceModify};
+use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
+use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
+use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use crate::messages::together::Together;
+use crate::messages::transaction::{TransactGet, TransactWrite};
+
+pub(super) fn routes(
+    foundation: &Foundation,
+    clients: &ClientRecipients,
+    coordinator: &Addr<ReplicationCoordinator>,
+) -> Routes {
+    let Foundation { shards, sequencers, control, .. } = foundation;
+    let Control {
+        admin,
+        backups,
+        balancer,
+        detector,
+        garbage,
+        handoff,
+        indexer,
+        lives,
+        load,
+        log,
+        planner,
+        repair,
+        ring,
+        transfer,
+        ..
+    } = control;
+    let routes = Routes::default()
+        .together::<Put>(clients.put.clone())
+        .together::<Get>(clients.get.clone())
+        .each::<Delete>(clients.delete.clone())
+        .each::<Scan>(clients.scan.clone())
+        .each::<Query>(clients.query.clone())
+        .each::<QueryIndex>(clients.query_index.clone())
+        .each::<Modify>(clients.modify.clone())
+        .each::<TransactWrite>(clients.transact_write.clone())
+        .each::<TransactGet>(clients.transact_get.clone())
+        .each::<Where>(coordinator.clone())
+        .each::<ListTables>(coordinator.clone())
+        .each::<DescribeTables>(coordinator.clone())
+        .writes::<CoordinateWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
+        .writes::<WriteReplica>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
+        .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
+        .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
+        .by_partition::<ScanReplica>(all(shards), |request| request.partition)
+        .by_partition::<ReadIndex>(all(shards), |request| any_shard(request.trace))
+        .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
+        .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)
+        .by_partition::<CopyLogs>(all(shards), |request| request.partition)
+        .by_partition::<ReadRoot>(all(shards), |request| request.partition)
+        .by_partition::<ReadLeaves>(all(shards), |request| request.partition)
+        .by_partition::<ListBuckets>(all(shards), |request| request.partition)
+        .by_partition::<DistrustTree>(all(shards), |request| request.partition)
+        .by_partition::<ProbeTombstones>(all(shards), |request| request.partition)
+        .by_partition::<CollectTombstones>(all(shards), |request| request.partition)
+        .from_sender::<Gossip>(detector.clone(), |gossip| &gossip.0.from)
+        .from_sender::<StepLog>(log.clone(), |step| &step.from)
+        .from_sender::<EnrolLog>(log.clone(), |enrol| &enrol.from)
+        .together::<Propose>(log.clone())
+        .together::<ReadEpoch>(log.clone())
+        .together::<FetchMetadata>(log.clone())
+        .together::<HintedPartitions>(handoff.clone())
+        .together::<TendMove>(transfer.clone())
+        .together::<ReadIndexStates>(indexer.clone())
+        .together::<CheckOwnIndex>(indexer.clone())
+        .together::<PauseWrites>(backups.clone())
+        .together::<HoldInstant>(backups.clone())
+        .together::<ResumeWrites>(backups.clone())
+        .together::<ReadHeld>(backups.clone())
+        .together::<ReleaseHeld>(backups.clone())
+        .together::<ReadBackupWork>(backups.clone())
+        .together::<ReadChanges>(backups.clone())
+        .together::<ForgetChanges>(backups.clone())
+        .together::<ReadBase>(backups.clone())
+        .together::<FindArchive>(backups.clone())
+        .each::<ListArchives>(backups.clone())
+        .each::<StartBackupTask>(backups.clone())
+        .each::<DescribeBackupTask>(backups.clone())
+        .each::<ListBackups>(backups.clone())
+        .each::<ListForeignArchives>(backups.clone())
+        .each::<ListForeignBackups>(backups.clone())
+        .together::<ShareBackupFolder>(backups.clone())
+        .together::<ReadLoad>(load.clone())
+        .each::<ReadLives>(lives.clone())
+        .each::<DescribeStatus>(admin.clone())
+        .each::<ReadMetrics>(admin.clone())
+        .each::<DescribeNodes>(ring.clone())
+        .each::<DescribeRing>(ring.clone())
+        .each::<DescribeHints>(handoff.clone())
+        .each::<DescribeLinks>(detector.clone())
+        .each::<DescribeRepair>(repair.clone())
+        .each::<ControlRepair>(repair.clone())
+        .each::<DescribeTombstones>(garbage.clone())
+        .each::<DescribeLeaders>(control.leaders.clone())
+        .each::<DescribeIndexes>(indexer.clone())
+        .each::<CheckIndex>(indexer.clone())
+        .each::<DescribeLoad>(load.clone())
+        .each::<Rebalance>(balancer.clone())
+        .each::<DescribeMetadata>(log.clone())
+        .each::<RecoverMetadata>(log.clone())
+        .each::<ChangeTables>(clients.change_tables.clone())
+        .each::<ChangeRing>(log.clone())
+        .each::<StageNode>(planner.clone())
+        .each::<DescribePlan>(planner.clone())
+        .each::<CommitPlan>(planner.clone())
+        .each::<DescribeTasks>(transfer.clone());
+    debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
+    routes
+}
+
+/// The actors as receivers of one message.
+fn all<A, M>(actors: &[Addr<A>]) -> impl Iterator<Item = Recipient<Together<M>>>
+where
+    A: Actor + Handler<Together<M>>,
+    A::Context: ToEnvelope<A, Together<M>>,
+    M: Message + Send + 'static,
+    M::Result: Send,
+{
+    actors.iter().map(|actor| actor.clone().recipient())
+}

@@ -1,0 +1,216 @@
+//! Starts the actors of one worker, and connects them with the shards and the control actors.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, Addr};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::sync::watch;
+
+use super::control::Control;
+use super::routes::routes;
+use super::{Foundation, Sequencer, link, start_links};
+use crate::actors::backup::backup_manager::{AttachClients, RestoreClients};
+use crate::actors::backup::location::BackupLocation;
+use crate::actors::blueprint::Blueprint;
+use crate::actors::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
+use crate::actors::bridge::bridge_session::Surroundings;
+use crate::actors::bridge::links::{FollowLinks, Links};
+use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
+use crate::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
+use crate::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
+use crate::actors::expiry::item_expirer::{ExpirerParts, ItemExpirer};
+use crate::actors::node::AttachLogs;
+use crate::actors::sequencer::leader_log::AttachLeader;
+use crate::actors::sequencer::write_sequencer::Attach;
+use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
+use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
+use crate::messages::backup::BackupRecipients;
+use crate::messages::cluster::{Subscribe, View};
+use crate::messages::leaders::StepPartitionLog;
+use crate::messages::load::Enlist;
+use crate::messages::metadata::{AwaitViewOf, FollowMetadata};
+use crate::wire::transport::{Acceptor, Connector};
+
+/// Starts the rest of a worker on the current thread, and begins to accept connections.
+pub fn start_worker(
+    foundation: &Foundation,
+    worker: usize,
+    acceptor: Box<dyn Acceptor>,
+    connector: &Rc<dyn Connector>,
+    rng: &mut StdRng,
+) -> WorkerDoors {
+    let Foundation { blueprint, view, shards, sequencers, control } = foundation;
+    let links = start_links(blueprint, view, worker, &control.detector, connector, rng.random());
+    let coordinator = ReplicationCoordinator::new(CoordinatorParts {
+        view: Arc::clone(view),
+        replicas: Replicas {
+            local: view.local.clone(),
+            shards: shards.iter().map(ReplicaRecipients::of).collect(),
+            peers: BTreeMap::new(),
+        },
+        wall: Arc::clone(&blueprint.wall),
+        request_timeout: blueprint.request_timeout(),
+        inflight_max: blueprint.config.limits.inflight_requests,
+        gate: Arc::clone(&blueprint.gate),
+        reads: blueprint.config.routing.reads,
+        rings: control.log.clone().recipient(),
+        seed: rng.random(),
+        metrics: blueprint.metrics.clone(),
+    });
+    let views = coordinator.views();
+    let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes);
+    let coordinator = coordinator.with_sequencer(sequencers[worker].clone().recipient());
+    let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
+    links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
+    control.ring.do_send(Subscribe(coordinator.clone().recipient()));
+    control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));
+    let sequencer = &sequencers[worker];
+    sequencer.do_send(Attach {
+        read: coordinator.clone().recipient(),
+        write: coordinator.clone().recipient(),
+        sequencers: sequencers.iter().map(|sequencer| sequencer.clone().recipient()).collect(),
+        rings: control.log.clone().recipient(),
+    });
+    links.do_send(FollowLinks::new(sequencer.clone().recipient(), |peer| peer.clone().recipient()));
+    attach_logs(foundation, worker, &coordinator, &links);
+    control.ring.do_send(Subscribe(sequencer.clone().recipient()));
+    control.ring.do_send(Subscribe(links.recipient()));
+    control.load.do_send(Enlist(coordinator.clone().recipient()));
+    let transactions = start_transactions(blueprint, &coordinator, sequencer, rng.random());
+    let clients = ClientRecipients {
+        put: coordinator.clone().recipient(),
+        get: coordinator.clone().recipient(),
+        delete: coordinator.clone().recipient(),
+        scan: coordinator.clone().recipient(),
+        query: coordinator.clone().recipient(),
+        query_index: coordinator.clone().recipient(),
+        modify: sequencer.clone().recipient(),
+        transact_write: transactions.clone().recipient(),
+        transact_get: transactions.recipient(),
+        change_tables: control.log.clone().recipient(),
+    };
+    if worker == 0 {
+        start_recovery(blueprint, &coordinator, sequencer, &views);
+        start_expiry(blueprint, &coordinator, &clients, &views);
+        let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
+        control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
+    }
+    let surroundings = Surroundings {
+        time: Arc::clone(&control.time),
+        routes: routes(foundation, &clients, &coordinator),
+        refused: blueprint.metrics.refused_connections.clone(),
+    };
+    let parts = ListenerParts {
+        local: blueprint.local.clone(),
+        moved: control.ring.clone().recipient(),
+        founded: blueprint.founded.clone(),
+        view: Arc::clone(view),
+        secret: blueprint.secret.clone(),
+        surroundings: Rc::new(surroundings),
+        frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
+        connections_max: blueprint.config.limits.connections,
+        connections: Arc::clone(&blueprint.connections),
+        connected: Arc::clone(&blueprint.connected),
+        nonces: Nonces::drawn_from(rng),
+        metrics: blueprint.metrics.clone(),
+    };
+    let listener = BridgeListener::new(parts, acceptor).start();
+    control.ring.do_send(Subscribe(listener.clone().recipient()));
+    control.log.do_send(FollowMetadata(listener.clone().recipient()));
+    let indexes = control.indexer.clone().recipient();
+    let backups = BackupRecipients {
+        is_ready: BackupLocation::configured(&blueprint.config).is_some(),
+        start: control.backups.clone().recipient(),
+        describe: control.backups.clone().recipient(),
+        list: control.backups.clone().recipient(),
+        show: control.backups.clone().recipient(),
+        archives: control.backups.clone().recipient(),
+        transfers: control.backups.clone().recipient(),
+    };
+    let get_from_primaries = coordinator.clone().recipient();
+    WorkerDoors {
+        clients,
+        get_from_primaries,
+        surely: coordinator.recipient(),
+        indexes,
+        backups,
+        views,
+        leave: listener.recipient(),
+    }
+}
+
+/// Connects a worker's shard with what its logs of leader tables need.
+fn attach_logs(
+    foundation: &Foundation,
+    worker: usize,
+    coordinator: &Addr<ReplicationCoordinator>,
+    links: &Addr<Links>,
+) {
+    let (shard, Control { log, repair, .. }) = (&foundation.shards[worker], &foundation.control);
+    shard.do_send(AttachLogs { rings: log.clone().recipient(), fetch: repair.clone().recipient() });
+    links.do_send(FollowLinks::new(shard.clone().recipient(), link::<StepPartitionLog>));
+    foundation.sequencers[worker].do_send(AttachLeader {
+        read: shard.clone().recipient(),
+        propose: shard.clone().recipient(),
+        count: coordinator.clone().recipient(),
+    });
+}
+
+fn start_transactions(
+    blueprint: &Blueprint,
+    coordinator: &Addr<ReplicationCoordinator>,
+    sequencer: &Sequencer,
+    seed: u64,
+) -> Addr<TransactionCoordinator> {
+    let parts = TransactionParts {
+        modify: sequencer.clone().recipient(),
+        read: coordinator.clone().recipient(),
+        wall: Arc::clone(&blueprint.wall),
+        request_timeout: blueprint.request_timeout(),
+        inflight_max: blueprint.config.limits.inflight_requests,
+        seed,
+        metrics: blueprint.metrics.clone(),
+    };
+    TransactionCoordinator::new(parts).start()
+}
+
+/// Starts the recovery of transactions whose coordinators are gone. One worker does this for the
+/// whole node.
+fn start_recovery(
+    blueprint: &Blueprint,
+    coordinator: &Addr<ReplicationCoordinator>,
+    sequencer: &Sequencer,
+    views: &watch::Receiver<Arc<View>>,
+) {
+    let parts = RecoveryParts {
+        modify: sequencer.clone().recipient(),
+        records: coordinator.clone().recipient(),
+        views: views.clone(),
+        wall: Arc::clone(&blueprint.wall),
+        request_timeout: blueprint.request_timeout(),
+        metrics: blueprint.metrics.clone(),
+    };
+    TransactionRecovery::new(parts).start();
+}
+
+/// Starts the deletion of expired items. One worker does this for the whole node.
+fn start_expiry(
+    blueprint: &Blueprint,
+    coordinator: &Addr<ReplicationCoordinator>,
+    clients: &ClientRecipients,
+    views: &watch::Receiver<Arc<View>>,
+) {
+    let parts = ExpirerParts {
+        records: coordinator.clone().recipient(),
+        modify: clients.modify.clone(),
+        views: views.clone(),
+        wall: Arc::clone(&blueprint.wall),
+        walk_interval: Duration::from_secs(blueprint.config.garbage.walk_interval_s),
+        metrics: blueprint.metrics.clone(),
+    };
+    ItemExpirer::new(parts).start();
+}

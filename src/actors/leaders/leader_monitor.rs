@@ -1,0 +1,129 @@
+//! Shows the leaders of the leader tables, to operators and in the metrics.
+//!
+//! The view says which node leads a partition, and this node's shards know the state of the logs
+//! that it leads. It decides nothing, and nothing is lost if it dies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, AsyncContext as _, Context, Handler, Recipient, ResponseFuture};
+use futures_util::future::join_all;
+
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
+use crate::item::{TableId, TableSchema};
+use crate::messages::admin::AdminError;
+use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
+use crate::metrics::Metrics;
+
+/// How often the gauges of the logs are set.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// This node's monitor of leaders.
+pub(crate) struct LeaderMonitor {
+    view: Arc<View>,
+    shards: Vec<Recipient<SurveyLogs>>,
+    metrics: Metrics,
+}
+
+/// For each leader, the number of its partitions and the highest fence among them.
+type Appointments = BTreeMap<Option<NodeId>, (u32, u64)>;
+
+impl LeaderMonitor {
+    pub(crate) fn new(view: Arc<View>, shards: Vec<Recipient<SurveyLogs>>, metrics: Metrics) -> Self {
+        Self { view, shards, metrics }
+    }
+
+    fn survey(&self, with_idle: bool) -> impl Future<Output = Vec<LedLog>> + use<> {
+        let surveys = join_all(self.shards.iter().map(|shard| shard.send(SurveyLogs { with_idle })));
+        async move { surveys.await.into_iter().flatten().flatten().collect() }
+    }
+
+    fn set_gauges(&self) {
+        if !self.view.has_leader_tables() {
+            return;
+        }
+        let (survey, view, metrics) = (self.survey(false), Arc::clone(&self.view), self.metrics.clone());
+        actix::spawn(async move {
+            let LogsSummary { uncommitted, lags, .. } = summary(&survey.await);
+            let others = view.members.iter().map(|known| &known.member.id).filter(|node| **node != view.local);
+            metrics.leaders.set_lags(&others.map(|node| (node.clone(), 0)).chain(lags).collect());
+            metrics.leaders.uncommitted.set(uncommitted.cast_signed());
+        });
+    }
+}
+
+fn appointments(view: &View, n: usize, only: Option<PartitionId>) -> Appointments {
+    let mut appointments = Appointments::new();
+    for partition in view.ring().partition_ids().filter(|partition| only.is_none_or(|only| only == *partition)) {
+        let (count, term) = appointments.entry(view.topology.sequencer(partition, n).cloned()).or_default();
+        (*count, *term) = (*count + 1, view.topology.fence(partition).max(*term));
+    }
+    appointments
+}
+
+fn summary(logs: &[LedLog]) -> LogsSummary {
+    let mut lags: BTreeMap<NodeId, u64> = BTreeMap::new();
+    for (follower, lag) in logs.iter().flat_map(|log| &log.lags) {
+        *lags.entry(follower.clone()).or_default() += lag;
+    }
+    LogsSummary {
+        taken_over: u32::try_from(logs.len()).unwrap_or(u32::MAX),
+        ballot: logs.iter().map(|log| log.ballot).max(),
+        uncommitted: logs.iter().map(|log| log.uncommitted).sum(),
+        lags: lags.into_iter().collect(),
+    }
+}
+
+fn rows(view: &View, asked: &DescribeLeaders, led: Vec<LedLog>) -> Vec<LeaderRow> {
+    let mut by_table: BTreeMap<TableId, Vec<LedLog>> = BTreeMap::new();
+    for log in led.into_iter().filter(|led| asked.partition.is_none_or(|only| only == led.log.partition)) {
+        by_table.entry(log.log.table).or_default().push(log);
+    }
+    let is_asked = |table: &&TableSchema| asked.table.as_deref().is_none_or(|name| name == table.name.as_str());
+    let (mut rows, mut by_n) = (Vec::new(), BTreeMap::new());
+    for table in view.tables.iter().filter(|table| table.has_leader()).filter(is_asked) {
+        let n = view.quorum_for(Some(table)).n();
+        for (leader, &(partitions, term)) in &*by_n.entry(n).or_insert_with(|| appointments(view, n, asked.partition)) {
+            let is_here = leader.as_ref() == Some(&view.local);
+            let logs = is_here.then(|| summary(by_table.get(&table.id).map_or(&[], Vec::as_slice)));
+            rows.push(LeaderRow { table: table.name.to_string(), leader: leader.clone(), partitions, term, logs });
+        }
+    }
+    rows
+}
+
+impl Actor for LeaderMonitor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        ctx.run_interval(GAUGE_INTERVAL, |monitor, _| monitor.set_gauges());
+    }
+}
+
+impl Handler<ViewChanged> for LeaderMonitor {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        let all = view.has_leader_tables().then(|| appointments(&view, view.quorum_for(None).n(), None));
+        let (partitions, term) = all.and_then(|mut all| all.remove(&Some(view.local.clone()))).unwrap_or_default();
+        let conversions = view.tables.iter().filter_map(TableSchema::leadership).filter(|it| it.conversion.is_some());
+        let gauges = &self.metrics.leaders;
+        gauges.partitions.set(partitions.into());
+        gauges.term.set(term.cast_signed());
+        gauges.conversions.set(i64::try_from(conversions.count()).unwrap_or(i64::MAX));
+        self.view = view;
+    }
+}
+
+impl Handler<DescribeLeaders> for LeaderMonitor {
+    type Result = ResponseFuture<Result<Vec<LeaderRow>, AdminError>>;
+
+    fn handle(&mut self, asked: DescribeLeaders, _: &mut Self::Context) -> Self::Result {
+        let (survey, view) = (self.survey(true), Arc::clone(&self.view));
+        Box::pin(async move { Ok(rows(&view, &asked, survey.await)) })
+    }
+}

@@ -1,0 +1,190 @@
+//! Writes the changes of all logs as one batch, together with the records of their committed
+//! entries, and acts on the disk's answer.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Node;
+use super::disk;
+use super::replica::{Log, Reply, Role};
+use crate::actors::node::WriteBase;
+use crate::actors::node::node_parts::StorageKey;
+use crate::dynamo::leaders::log::{Ballot, Entry, LogId, Position};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::precedence::Insistence;
+use crate::dynamo::versions::siblings::Siblings;
+use crate::item::Conflict;
+use crate::messages::TraceId;
+use crate::messages::leaders::LeadError;
+use crate::messages::replica::{Slot, StorageRefusal, StoredRecord, WriteReplica};
+use crate::messages::storage::StorageFailed;
+
+/// After a full disk has refused a batch, new writes are turned away for this long. The batches
+/// without them may use the reserve, so that the entries in flight still become readable.
+const FULL_DISK_PAUSE: Duration = Duration::from_millis(500);
+
+/// A batch of logs that the disk is writing.
+pub(super) struct Flush {
+    ticket: u64,
+    logs: Vec<Flushed>,
+}
+
+/// One log as it will be on disk.
+struct Flushed {
+    id: LogId,
+    promised: Ballot,
+    last: Position,
+    applied: Position,
+    replies: Vec<Reply>,
+    /// Whether the batch stores a write that was not on this disk in any form.
+    has_new_writes: bool,
+}
+
+impl Flush {
+    /// Ignores the outcome for a log that has been deleted. Returns the replies that waited for it.
+    pub(super) fn forget(&mut self, id: LogId) -> Vec<Reply> {
+        self.logs.extract_if(.., |flushed| flushed.id == id).flat_map(|flushed| flushed.replies).collect()
+    }
+}
+
+impl Node {
+    /// The most bytes of entries in one log. All of them must fit into one frame.
+    pub(super) fn log_max_bytes(&self) -> usize {
+        usize::try_from(self.limits.siblings_max_bytes / 2).unwrap_or(usize::MAX)
+    }
+
+    /// Submits the unsaved logs, unless the previous batch is still being written.
+    pub(super) fn flush_logs(&mut self) {
+        if self.logs.flush.is_some() || self.logs.unsaved.is_empty() {
+            return;
+        }
+        self.send_off();
+        let unsaved = std::mem::take(&mut self.logs.unsaved);
+        let logs: Vec<Flushed> = unsaved.into_iter().filter_map(|id| self.gather_log(id)).collect();
+        if self.gathered.is_empty() {
+            return logs.into_iter().for_each(|flushed| self.log_written(flushed));
+        }
+        if !logs.iter().any(|flushed| flushed.has_new_writes) {
+            self.gathered.allow_reserve();
+        }
+        self.logs.flush = Some(Flush { ticket: self.pending.add(disk::any_key(), None), logs });
+        self.send_off();
+    }
+
+    /// Applies and trims a log, and adds its changes to the current batch.
+    fn gather_log(&mut self, id: LogId) -> Option<Flushed> {
+        let crowded_bytes = self.log_max_bytes() / 2;
+        let Log { state, role, replies, is_damaged, .. } = self.logs.all.get_mut(&id)?;
+        if *is_damaged {
+            disk::delete(self.storage.as_ref(), id, state, &mut self.gathered);
+        }
+        let (mut is_alone, mut followers) = (false, Vec::new());
+        if let Role::Leader(leader) = role {
+            is_alone = leader.is_alone();
+            if is_alone {
+                // This batch alone decides the entries, so only their records need to be in it.
+                leader.stored(state, state.last(), state.last().index);
+            }
+            let trimmable = leader.trimmable(state.bytes() > crowded_bytes);
+            state.release(trimmable);
+            let behind = leader.followers().filter(|(_, stored)| *stored < trimmable);
+            followers.extend(behind.map(|(node, stored)| (node.clone(), stored)));
+        }
+        let (writes, trimmed, changes) = (state.apply(), state.trim(), state.take_changes());
+        let has_new_writes = is_alone || changes.added.iter().any(|(_, entry)| entry.write.is_some());
+        let (promised, last, applied) = (state.promised(), state.last(), state.applied());
+        let flushed = Flushed { id, promised, last, applied, replies: std::mem::take(replies), has_new_writes };
+        disk::write(id, &changes, &mut self.gathered);
+        writes.into_iter().for_each(|(key, siblings)| self.apply_write(&key, &siblings));
+        followers.into_iter().for_each(|(follower, stored)| self.keep_hints(follower, stored, &trimmed));
+        Some(flushed)
+    }
+
+    fn apply_write(&mut self, key: &RecordKey, written: &Siblings) {
+        self.count_write(key.partition(), written);
+        self.metrics.leaders.applied_writes.inc();
+        written.latest().into_iter().for_each(|latest| self.minter.hear(latest, (self.wall)()));
+        let at = StorageKey::of(key, &Slot::Own);
+        // The log cannot go on without this entry, so an unreadable copy is replaced.
+        let WriteBase { record: base, is_damaged } = self.write_base(&at).unwrap_or_else(|_| {
+            self.trees.distrust(&at);
+            let record = StoredRecord { born: self.minter.born((self.wall)()), siblings: Siblings::default() };
+            WriteBase { record: Rc::new(record), is_damaged: true }
+        });
+        if is_damaged {
+            self.withhold_vote(key, &Slot::Own);
+        }
+        let mut siblings = base.siblings.clone();
+        siblings.merge(written);
+        siblings.keep_latest();
+        // An equal copy that is still pending may yet be refused.
+        if siblings != base.siblings || self.pending.contains(&at) {
+            self.store(at, &Slot::Own, &base.siblings, Rc::new(StoredRecord { born: base.born, siblings }));
+        }
+    }
+
+    /// Turns the trimmed entries that a follower has not stored into hints.
+    fn keep_hints(&mut self, follower: NodeId, stored: u64, trimmed: &[(u64, Entry)]) {
+        let missed = trimmed.iter().filter(|(index, _)| *index > stored).filter_map(|(_, entry)| entry.write.clone());
+        let (trace, slot, epoch) = (TraceId::default(), Slot::HintFor(follower), 0);
+        for (key, siblings) in missed {
+            let (slot, conflict, insists) = (slot.clone(), Conflict::Lww, Insistence::Nothing);
+            // Anti-entropy brings a write for which there is no room.
+            if self.merge(WriteReplica { trace, epoch, key, slot, siblings, conflict, insists }).is_ok() {
+                self.metrics.hints_kept.inc();
+            }
+        }
+    }
+
+    /// Handles the commit or refusal of all writes up to ticket `last`.
+    pub(in crate::actors::node) fn logs_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
+        let Some(flush) = self.logs.flush.take_if(|flush| flush.ticket <= last) else { return };
+        if let Some(refusal @ StorageRefusal::DiskFull { .. }) = refused {
+            self.logs.full_disk = Some((refusal.clone(), Instant::now() + FULL_DISK_PAUSE));
+        }
+        for flushed in flush.logs {
+            match refused {
+                None => self.log_written(flushed),
+                Some(refusal) => self.log_refused(flushed, refusal),
+            }
+        }
+        self.logs.advance_soon();
+    }
+
+    fn log_written(&mut self, Flushed { id, promised, last, applied, replies, .. }: Flushed) {
+        replies.into_iter().for_each(|reply| reply(Ok(applied.index)));
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        (log.readable, log.is_damaged) = (applied, false);
+        match &mut log.role {
+            Role::Leader(leader) => leader.stored(&mut log.state, last, applied.index),
+            Role::Candidate(candidate) => candidate.stored(promised),
+            Role::Follower => {}
+        }
+        self.progressed(id);
+    }
+
+    /// Goes back to what the disk holds. No reply has depended on anything newer.
+    fn log_refused(&mut self, Flushed { id, replies, .. }: Flushed, refusal: &StorageRefusal) {
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        let refused = std::mem::replace(log, Log::loaded(disk::load(self.storage.as_ref(), id)));
+        replies.into_iter().chain(refused.replies).for_each(|reply| reply(Err(refusal.clone())));
+        // Promises to the refused ballot may still arrive, and were given to a longer log.
+        log.state.observe(refused.state.promised());
+        if log.is_damaged && !refused.is_damaged {
+            // Its votes are lost, and the next start fetches them from the other replicas.
+            self.storage_failed.do_send(StorageFailed { reason: refusal.to_string() });
+        }
+        if matches!(&refused.role, Role::Leader(leader) if leader.is_alone()) {
+            let is_full = matches!(refusal, StorageRefusal::DiskFull { .. });
+            let failed = if is_full { LeadError::Refused(refusal.clone()) } else { LeadError::Unknown };
+            refused.waiters.into_iter().for_each(|waiter| waiter.go_on(self, Err(failed.clone())));
+        } else {
+            // The followers may have the entries, and commit them.
+            log.waiters = refused.waiters;
+        }
+        self.logs.touch(id);
+    }
+}

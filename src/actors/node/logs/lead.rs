@@ -1,0 +1,371 @@
+//! A leader's side of a log: it takes the log over, appends the sequencer's writes, and exchanges
+//! messages with the followers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use actix::{Handler, Message, MessageResult, ResponseFuture};
+use tokio::time::Instant;
+
+use super::Node;
+use super::replica::{Fetch, Log, Role, Until, Waiter};
+use crate::actors::node::node_parts::StorageKey;
+use crate::dynamo::leaders::candidate::Candidate;
+use crate::dynamo::leaders::leader::{Leader, Link, Receipt};
+use crate::dynamo::leaders::log::{Ballot, Entry, LogId, Rejection};
+use crate::dynamo::leaders::voters::Voters;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::hlc::HlcTime;
+use crate::dynamo::versions::minter::Ground;
+use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
+use crate::dynamo::versions::version::VersionVector;
+use crate::messages::LinkError;
+use crate::messages::leaders::{
+    FetchRecords, LeadError, LeaderRead, LedLog, LogError, LogReply, LogStep, ProposeWrite, ReadAsLeader,
+    StepPartitionLog, SurveyLogs,
+};
+use crate::messages::replica::Slot;
+use crate::messages::together::{Answers, Together};
+
+/// The pause before a leader tries again to complete its records.
+const FETCH_PAUSE: Duration = Duration::from_secs(5);
+
+/// A follower's reply to a step.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Replied {
+    sent: Sent,
+    reply: Result<LogReply, LogError>,
+}
+
+/// What a reply answers.
+#[derive(Clone, Copy)]
+struct Sent {
+    id: LogId,
+    ballot: Ballot,
+    request: Request,
+}
+
+#[derive(Clone, Copy)]
+enum Request {
+    Promise { voter: usize },
+    Append(Receipt),
+}
+
+/// The leader of this ballot has fetched the records of these replicas.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Fetched {
+    id: LogId,
+    ballot: Ballot,
+    sources: Vec<NodeId>,
+}
+
+impl Node {
+    /// Returns the node that the metadata appoints as the log's leader, and the partition's fence.
+    pub(super) fn appointed(&self, id: LogId) -> Option<(NodeId, u64)> {
+        let (topology, table) = (self.ring.up_to_date()?, self.logs.tables.get(&id.table)?);
+        let n = table.quorums.now.in_cluster_of(topology.ring().owners()).n();
+        Some((topology.sequencer(id.partition, n)?.clone(), topology.fence(id.partition)))
+    }
+
+    pub(super) fn voters(&self, id: LogId) -> Option<Voters> {
+        Some(Voters::of(self.ring.up_to_date()?, id.partition, self.logs.tables.get(&id.table)?.quorums))
+    }
+
+    /// Begins a takeover, if this node is appointed and has no ballot yet.
+    pub(super) fn take_over(&mut self, id: LogId) {
+        if self.logs.all.get(&id).is_some_and(|log| log.role.ballot().is_some()) || self.logs.attached.is_none() {
+            return;
+        }
+        let Some((_, fence)) = self.appointed(id).filter(|(leader, _)| leader == self.ring.local()) else { return };
+        let Some(voters) = self.voters(id) else { return };
+        let Some(local) = voters.number(self.ring.local()).filter(|_| self.check_fence(id, fence).is_ok()) else {
+            return;
+        };
+        let log = self.logs.all.entry(id).or_default();
+        if log.state.promised().fence > fence {
+            let newer = log.state.promised().fence;
+            return self.logs.heard_of(newer);
+        }
+        log.role = Role::Candidate(Box::new(Candidate::begin(&mut log.state, fence, voters, local)));
+        self.logs.save(id);
+    }
+
+    /// Acts on new promises, acknowledgements or demands.
+    pub(super) fn progressed(&mut self, id: LogId) {
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        let needs_all = || self.logs.tables.get(&id.table).is_some_and(|table| table.is_asynchronous);
+        log.role = match std::mem::take(&mut log.role) {
+            Role::Candidate(candidate) if candidate.has_won() && (candidate.has_heard_all() || !needs_all()) => {
+                self.metrics.leaders.takeovers.inc();
+                self.logs.unsaved.insert(id);
+                Role::Leader(Box::new(Leader::elected(*candidate, &mut log.state)))
+            }
+            role => role,
+        };
+        if matches!(&log.role, Role::Leader(leader) if leader.must_apply(&log.state)) {
+            self.logs.unsaved.insert(id);
+        }
+        self.logs.touch(id);
+    }
+
+    /// Sends what these logs have for their followers, as one message for each peer.
+    pub(super) fn send_steps(&mut self, ids: &BTreeSet<LogId>) {
+        let mut by_peer: BTreeMap<NodeId, (Vec<Sent>, Vec<StepPartitionLog>)> = BTreeMap::new();
+        for &id in ids {
+            let Some(Log { state, role, .. }) = self.logs.all.get_mut(&id) else { continue };
+            let mut add = |peer, ballot, request, step| {
+                let (sent, steps) = by_peer.entry(peer).or_default();
+                sent.push(Sent { id, ballot, request });
+                steps.push(StepPartitionLog { log: id, step });
+            };
+            match role {
+                Role::Follower => {}
+                Role::Candidate(candidate) => {
+                    let (ballot, last) = (candidate.ballot(), state.last());
+                    for (voter, peer) in candidate.ask() {
+                        add(peer, ballot, Request::Promise { voter }, LogStep::Promise { ballot, last });
+                    }
+                }
+                Role::Leader(leader) => {
+                    for (peer, receipt, append) in leader.appends(state) {
+                        let step = LogStep::Append { append, is_paused: self.keeps_all };
+                        add(peer, leader.ballot(), Request::Append(receipt), step);
+                    }
+                }
+            }
+        }
+        by_peer.into_iter().for_each(|(peer, (sent, steps))| self.send_to(&peer, sent, steps));
+    }
+
+    fn send_to(&self, peer: &NodeId, sent: Vec<Sent>, requests: Vec<StepPartitionLog>) {
+        let Some(address) = self.logs.address.clone() else { return };
+        self.metrics.leaders.messages.inc_by(requests.len() as u64);
+        let answers = Answers::new(move |at: usize, reply| {
+            if let Some(node) = address.upgrade() {
+                node.do_send(Replied { sent: sent[at], reply });
+            }
+        });
+        match self.logs.peers.get(peer) {
+            Some(peer) => peer.do_send(Together { requests, answers }),
+            None => (0..requests.len()).for_each(|at| answers.give(at, Err(LinkError::Unreachable.into()))),
+        }
+    }
+
+    fn read_as_leader(&mut self, id: LogId, key: &RecordKey) -> Result<LeaderRead, LeadError> {
+        let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get(&id) else {
+            return Err(LeadError::Retry);
+        };
+        let ballot = leader.ballot();
+        if let Some((_, written)) = state.last_write(0, |written| written == key) {
+            return Ok(LeaderRead { ballot, latest: Some(written.clone()) });
+        }
+        let is_converting = self.logs.tables.get(&id.table).is_none_or(|table| table.is_converting);
+        let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
+        let latest = match (is_converting || is_unfilled, state.is_complete()) {
+            (false, true) => self.latest(&StorageKey::of(key, &Slot::Own)).ok(),
+            (false, false) => {
+                self.complete_records(id);
+                None
+            }
+            (true, _) => None,
+        };
+        self.metrics.leaders.majority_reads.inc_by(u64::from(latest.is_none()));
+        let latest = latest.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default());
+        Ok(LeaderRead { ballot, latest })
+    }
+
+    /// Fetches the records of the entries that this leader has skipped, in the background.
+    fn complete_records(&mut self, id: LogId) {
+        let (Some(attached), Some(address)) = (&self.logs.attached, self.logs.address.clone()) else { return };
+        let Some(Log { role: Role::Leader(leader), fetch, .. }) = self.logs.all.get_mut(&id) else { return };
+        match *fetch {
+            Fetch::Running => return,
+            Fetch::FailedAt(failed) if failed.elapsed() < FETCH_PAUSE => return,
+            Fetch::Idle | Fetch::FailedAt(_) => *fetch = Fetch::Running,
+        }
+        let (ballot, sources) = (leader.ballot(), leader.followers().map(|(node, _)| node.clone()).collect());
+        let fetched = attached.fetch.send(FetchRecords { partition: id.partition, tables: vec![id.table], sources });
+        actix::spawn(async move {
+            let sources = fetched.await.unwrap_or_default();
+            address.upgrade().inspect(|node| node.do_send(Fetched { id, ballot, sources }));
+        });
+    }
+
+    /// Appends a write, and returns what its acknowledgement has to wait for.
+    fn propose(&mut self, propose: ProposeWrite) -> Result<Until, LeadError> {
+        let ProposeWrite { log: id, key, ballot, seen, change, may_be_asynchronous, .. } = propose;
+        if change.is_some() {
+            self.logs.check_room().map_err(LeadError::Refused)?;
+        }
+        let tenure = self.ring.up_to_date().ok_or(LeadError::Retry)?.tenure(id.partition);
+        let entry =
+            Entry { ballot, write: change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change }))) };
+        let (max_bytes, table) = (self.log_max_bytes(), *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?);
+        let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get_mut(&id) else {
+            return Err(LeadError::Retry);
+        };
+        if leader.ballot() != ballot || self.keeps_all {
+            return Err(LeadError::Retry);
+        }
+        if state.bytes() + entry.bytes() > max_bytes / 2 {
+            leader.hurry(state.last().index + 1);
+            self.logs.unsaved.insert(id);
+        }
+        if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
+            self.logs.touch(id);
+            return Err(LeadError::Retry);
+        }
+        let awaits_records = table.awaits_records && entry.write.is_some();
+        let position = leader.propose(state, entry.write);
+        let is_asynchronous = table.is_asynchronous && may_be_asynchronous;
+        let until = if leader.is_alone() || (awaits_records && !is_asynchronous) {
+            leader.hurry(position.index);
+            Until::Applied { position, is_committed: false }
+        } else if is_asynchronous {
+            Until::Stored(position)
+        } else {
+            Until::Committed(position)
+        };
+        self.logs.save(id);
+        Ok(until)
+    }
+
+    /// Returns a version that supersedes all that the leader has read.
+    fn mint_above(&mut self, seen: &VersionVector, change: Change) -> Siblings {
+        let ground = Ground { born: HlcTime::default(), above: seen.latest(), stands_in_for: None, is_sequenced: true };
+        // Every earlier dot of this node for the key is superseded or discarded, so one span will
+        // do.
+        let mint = Mint { since: HlcTime::default(), ..self.minter.mint(ground, (self.wall)()) };
+        let mut siblings = Siblings::default();
+        siblings.write(seen, mint, change);
+        siblings.keep_latest();
+        siblings
+    }
+
+    fn wait(&mut self, id: LogId, waiter: Waiter) {
+        match self.logs.all.get_mut(&id) {
+            Some(log) => log.waiters.push(waiter),
+            None => return waiter.give_up(self),
+        }
+        self.logs.touch(id);
+    }
+}
+
+/// Returns how soon a follower may take entries after this error.
+fn link_after(error: &LogError) -> Link {
+    match error {
+        LogError::Rejected(_) => Link::Open,
+        LogError::NotReady | LogError::Stale(_) | LogError::Link(LinkError::Overloaded(_)) => Link::Busy,
+        LogError::Unfilled | LogError::Storage(_) | LogError::Link(_) => Link::Down,
+    }
+}
+
+impl Handler<Replied> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Replied { sent: Sent { id, ballot, request }, reply }: Replied, _: &mut Self::Context) {
+        if let Err(LogError::Stale(stale)) = &reply {
+            self.logs.heard_of(stale.epoch);
+        }
+        let Some(log) = self.logs.all.get_mut(&id).filter(|log| log.role.ballot() == Some(ballot)) else { return };
+        match (&mut log.role, request, reply) {
+            // A replica may refuse a ballot that the others have granted, because it has just
+            // accepted entries of that very ballot.
+            (Role::Leader(_), Request::Promise { .. }, _) => return,
+            (_, _, Err(LogError::Stale(_))) => log.role = Role::Follower,
+            (_, _, Err(LogError::Rejected(Rejection::Promised(promised)))) => {
+                log.state.observe(promised);
+                log.role = Role::Follower;
+                self.take_over(id);
+            }
+            (Role::Candidate(candidate), Request::Promise { voter }, Ok(LogReply::Promised(tail))) => {
+                let accepted = candidate.granted(&mut log.state, voter, tail);
+                self.after_splice(accepted);
+            }
+            (Role::Candidate(candidate), Request::Promise { voter }, _) => candidate.failed(voter),
+            (Role::Leader(leader), Request::Append(receipt), Ok(LogReply::Stored { matched, applied })) => {
+                leader.acknowledged(&mut log.state, receipt, matched, applied);
+            }
+            (Role::Leader(leader), Request::Append(receipt), reply) => {
+                leader.failed(receipt, reply.as_ref().err().map_or(Link::Down, link_after));
+            }
+            (Role::Follower | Role::Candidate(_), ..) => {}
+        }
+        self.progressed(id);
+    }
+}
+
+impl Handler<Fetched> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Fetched { id, ballot, sources }: Fetched, _: &mut Self::Context) {
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        log.fetch = Fetch::FailedAt(Instant::now());
+        // A leader skips nothing within one ballot, and all that it skipped before is in the
+        // records of a majority.
+        let Role::Leader(leader) = &log.role else { return };
+        let (voters, local) = (leader.voters(), self.ring.local());
+        let is_fetched = |voter: usize| voters.nodes()[voter] == *local || sources.contains(&voters.nodes()[voter]);
+        if leader.ballot() == ballot && voters.is_majority(is_fetched) {
+            log.fetch = Fetch::Idle;
+            log.state.set_complete(true);
+            self.logs.save(id);
+        }
+    }
+}
+
+impl Handler<ReadAsLeader> for Node {
+    type Result = ResponseFuture<Result<LeaderRead, LeadError>>;
+
+    fn handle(&mut self, ReadAsLeader { log: id, key, timeout }: ReadAsLeader, _: &mut Self::Context) -> Self::Result {
+        if let Ok(read) = self.read_as_leader(id, &key) {
+            return Box::pin(std::future::ready(Ok(read)));
+        }
+        self.take_over(id);
+        let (answers, answer) = Answers::to_one();
+        let read = move |node: &mut Self, led: Result<(), _>| {
+            answers.give(0, led.and_then(|()| node.read_as_leader(id, &key)))
+        };
+        self.wait(id, Waiter::new(Until::Leading, Instant::now() + timeout, read));
+        Box::pin(async move { answer.await.unwrap_or(Err(LeadError::Retry)) })
+    }
+}
+
+impl Handler<ProposeWrite> for Node {
+    type Result = ResponseFuture<Result<(), LeadError>>;
+
+    fn handle(&mut self, propose: ProposeWrite, _: &mut Self::Context) -> Self::Result {
+        let (id, deadline) = (propose.log, Instant::now() + propose.timeout);
+        let (answers, answer) = Answers::to_one();
+        match self.propose(propose) {
+            Ok(until) => self.wait(id, Waiter::new(until, deadline, move |_, outcome| answers.give(0, outcome))),
+            Err(refused) => answers.give(0, Err(refused)),
+        }
+        Box::pin(async move { answer.await.unwrap_or(Err(LeadError::Unknown)) })
+    }
+}
+
+impl Handler<SurveyLogs> for Node {
+    type Result = MessageResult<SurveyLogs>;
+
+    fn handle(&mut self, SurveyLogs { with_idle }: SurveyLogs, _: &mut Self::Context) -> Self::Result {
+        let led = |id: &LogId| {
+            let Log { role: Role::Leader(leader), state, .. } = self.logs.all.get(id)? else { return None };
+            let (base, last) = (state.base().index, state.last().index);
+            let lags = leader.followers().map(|(node, stored)| (node.clone(), last.saturating_sub(stored.max(base))));
+            Some(LedLog {
+                log: *id,
+                ballot: leader.ballot(),
+                uncommitted: last - state.committed(),
+                lags: lags.collect(),
+            })
+        };
+        MessageResult(match with_idle {
+            true => self.logs.all.keys().filter_map(led).collect(),
+            false => self.logs.active.iter().filter_map(led).collect(),
+        })
+    }
+}

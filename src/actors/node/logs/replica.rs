@@ -1,0 +1,183 @@
+//! One log in memory: its entries, this node's role in it, and the requests that wait for it.
+
+use tokio::time::Instant;
+
+use super::Node;
+use crate::dynamo::leaders::candidate::Candidate;
+use crate::dynamo::leaders::leader::Leader;
+use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position};
+use crate::messages::leaders::LeadError;
+use crate::messages::replica::StorageRefusal;
+
+/// This node's replica of one log.
+#[derive(Default)]
+pub(super) struct Log {
+    pub(super) state: PartitionLog,
+    pub(super) role: Role,
+    /// The last entry that is in the records on disk.
+    pub(super) readable: Position,
+    /// The replies that go out once the changes so far are on disk.
+    pub(super) replies: Vec<Reply>,
+    pub(super) waiters: Vec<Waiter>,
+    /// The ticks since the last message from the leader, or the last prod.
+    pub(super) quiet_ticks: u32,
+    /// Whether the leader has been prodded since the last tick.
+    pub(super) has_prodded: bool,
+    /// Whether the disk holds an unreadable copy, which the next write replaces.
+    pub(super) is_damaged: bool,
+    pub(super) fetch: Fetch,
+}
+
+#[derive(Default)]
+pub(super) enum Role {
+    #[default]
+    Follower,
+    Candidate(Box<Candidate>),
+    Leader(Box<Leader>),
+}
+
+impl Role {
+    /// Returns the ballot with which this node leads, or tries to.
+    pub(super) fn ballot(&self) -> Option<Ballot> {
+        match self {
+            Self::Follower => None,
+            Self::Candidate(candidate) => Some(candidate.ballot()),
+            Self::Leader(leader) => Some(leader.ballot()),
+        }
+    }
+}
+
+/// A leader's attempts to complete its records.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Fetch {
+    #[default]
+    Idle,
+    Running,
+    FailedAt(Instant),
+}
+
+/// Takes the applied index once the log is on disk, or else the disk's refusal.
+pub(super) type Reply = Box<dyn FnOnce(Result<u64, StorageRefusal>)>;
+
+/// The rest of a request that has waited.
+type Continuation = Box<dyn FnOnce(&mut Node, Result<(), LeadError>)>;
+
+/// A request that waits for a log.
+pub(super) struct Waiter {
+    until: Until,
+    deadline: Instant,
+    then: Continuation,
+}
+
+/// What a request waits for.
+#[derive(Clone, Copy)]
+pub(super) enum Until {
+    /// This node has taken the log over.
+    Leading,
+    /// The entry is in the records on disk, or discarded.
+    Readable(Position),
+    /// A proposed entry is on the leader's disk, or committed.
+    Stored(Position),
+    /// A proposed entry is committed.
+    Committed(Position),
+    /// A proposed entry is in the records of this node and of a majority.
+    Applied { position: Position, is_committed: bool },
+}
+
+impl Waiter {
+    pub(super) fn new(
+        until: Until,
+        deadline: Instant,
+        then: impl FnOnce(&mut Node, Result<(), LeadError>) + 'static,
+    ) -> Self {
+        Self { until, deadline, then: Box::new(then) }
+    }
+
+    pub(super) fn go_on(self, node: &mut Node, outcome: Result<(), LeadError>) {
+        (self.then)(node, outcome);
+    }
+
+    pub(super) fn give_up(self, node: &mut Node) {
+        let failed = self.failure();
+        self.go_on(node, Err(failed));
+    }
+
+    fn failure(&self) -> LeadError {
+        match self.until {
+            Until::Leading | Until::Readable(_) => LeadError::Retry,
+            Until::Stored(_) | Until::Committed(_) | Until::Applied { .. } => LeadError::Unknown,
+        }
+    }
+}
+
+impl Log {
+    /// `stored` is `None` for a damaged log.
+    pub(super) fn loaded(stored: Option<PartitionLog>) -> Self {
+        let is_damaged = stored.is_none();
+        let mut state = stored.unwrap_or_default();
+        state.set_complete(state.is_complete() && !is_damaged);
+        Self { readable: state.applied(), state, is_damaged, ..Self::default() }
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        !self.state.is_empty() || !self.waiters.is_empty()
+    }
+
+    /// Becomes a follower if the replica has promised a higher ballot than its own.
+    pub(super) fn yield_if_outvoted(&mut self) {
+        if self.role.ballot().is_some_and(|ballot| ballot < self.state.promised()) {
+            self.role = Role::Follower;
+        }
+    }
+
+    /// Removes the waiters that have their outcome or have run out of time.
+    pub(super) fn take_due(&mut self, now: Instant) -> Vec<(Waiter, Result<(), LeadError>)> {
+        let mut due = Vec::new();
+        for mut waiter in std::mem::take(&mut self.waiters) {
+            let overdue = (now >= waiter.deadline).then(|| Err(waiter.failure()));
+            match self.outcome(&mut waiter.until).or(overdue) {
+                Some(outcome) => due.push((waiter, outcome)),
+                None => self.waiters.push(waiter),
+            }
+        }
+        due
+    }
+
+    /// A proposal outlives its leader's ballot. As a follower, this node still learns its fate.
+    fn outcome(&self, until: &mut Until) -> Option<Result<(), LeadError>> {
+        let leader = if let Role::Leader(leader) = &self.role { Some(leader) } else { None };
+        match until {
+            Until::Leading => match self.role {
+                Role::Leader(_) => Some(Ok(())),
+                Role::Candidate(_) => None,
+                Role::Follower => Some(Err(LeadError::Retry)),
+            },
+            Until::Readable(position) => {
+                (self.readable.index >= position.index || self.readable.ballot > position.ballot).then_some(Ok(()))
+            }
+            Until::Stored(position) => {
+                let own = leader.filter(|leader| leader.ballot() == position.ballot && !leader.is_stalled(&self.state));
+                let is_stored = own.is_some_and(|leader| leader.stored_here() >= position.index);
+                is_stored.then_some(Ok(())).or_else(|| self.decision(*position))
+            }
+            Until::Committed(position) => self.decision(*position),
+            Until::Applied { position, is_committed } => {
+                if !*is_committed && let Err(failed) = self.decision(*position)? {
+                    return Some(Err(failed));
+                }
+                *is_committed = true;
+                let by_majority = leader.map_or(0, |leader| leader.applied_by_majority()).max(self.state.base().index);
+                (by_majority.min(self.readable.index) >= position.index).then_some(Ok(()))
+            }
+        }
+    }
+
+    fn decision(&self, position: Position) -> Option<Result<(), LeadError>> {
+        match self.state.fate(position) {
+            Fate::Undecided => None,
+            Fate::Committed => Some(Ok(())),
+            Fate::Discarded => Some(Err(LeadError::Retry)),
+            Fate::Unknown => Some(Err(LeadError::Unknown)),
+        }
+    }
+}

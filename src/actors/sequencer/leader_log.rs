@@ -1,0 +1,107 @@
+//! The read and the write of a turn on a leader table. Both go to the local `Node`, which leads the
+//! partition's log.
+
+use std::time::Duration;
+
+use actix::{Message, Recipient};
+
+use crate::dynamo::leaders::log::{Ballot, LogId};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::preference_list::replicas_of;
+use crate::dynamo::versions::siblings::Change;
+use crate::dynamo::versions::version::VersionVector;
+use crate::item::TableSchema;
+use crate::messages::LinkError;
+use crate::messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutcome};
+use crate::messages::cluster::View;
+use crate::messages::leaders::{CountKey, LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
+use crate::messages::modify::ModifyError;
+
+/// Connects a sequencer to the logs of its shard. Until then, it refuses changes of leader tables.
+#[derive(Clone, Message)]
+#[rtype(result = "()")]
+pub(crate) struct AttachLeader {
+    pub(crate) read: Recipient<ReadAsLeader>,
+    pub(crate) propose: Recipient<ProposeWrite>,
+    /// Counts hot keys.
+    pub(crate) count: Recipient<CountKey>,
+}
+
+/// One key of a leader table, for the length of a turn.
+pub(super) struct LeaderLog<'a> {
+    pub(super) node: &'a AttachLeader,
+    pub(super) view: &'a View,
+    pub(super) table: &'a TableSchema,
+    pub(super) key: &'a RecordKey,
+}
+
+/// What a turn has read, and may build on.
+pub(super) struct Basis {
+    pub(super) ballot: Ballot,
+    pub(super) seen: VersionVector,
+}
+
+impl LeaderLog<'_> {
+    fn id(&self) -> LogId {
+        LogId { partition: self.key.partition(), table: self.table.id }
+    }
+
+    pub(super) async fn read(&self, timeout: Duration) -> Result<LeaderRead, ModifyError> {
+        self.check_majority()?;
+        let read = self.node.read.send(ReadAsLeader { log: self.id(), key: self.key.clone(), timeout }).await;
+        read.map_err(|_| LinkError::Stopped)?.map_err(|error| self.failure(error))
+    }
+
+    /// Commits the result of a turn. Without a change, it confirms what the turn has read.
+    pub(super) async fn write(
+        &self,
+        Basis { ballot, seen }: Basis,
+        change: Option<Change>,
+        may_be_asynchronous: bool,
+        timeout: Duration,
+    ) -> Result<(), ModifyError> {
+        self.node.count.do_send(CountKey(self.key.clone()));
+        let (log, key) = (self.id(), self.key.clone());
+        let propose = ProposeWrite { log, key, ballot, seen, change, may_be_asynchronous, timeout };
+        self.node.propose.send(propose).await.map_err(|_| LinkError::Stopped)?.map_err(|error| self.failure(error))
+    }
+
+    /// Refuses a turn that cannot be committed, while it is still certain that nothing is written.
+    fn check_majority(&self) -> Result<(), ModifyError> {
+        let view = self.view;
+        if view.members.iter().all(|known| view.reachable.contains(&known.member.id)) {
+            return Ok(());
+        }
+        let quorums = view.quorums(self.key.table(), None, None);
+        let is_reachable = |node: &NodeId| view.reachable.contains(node);
+        let (list, quorum) = replicas_of(&view.topology, self.key.partition(), quorums, false, is_reachable);
+        let is_lost = |node: &&NodeId| view.topology.transition().is_some_and(|moving| moving.lost().contains(*node));
+        if list.reading().len()
+            >= quorum.w().min(list.primaries().len() - list.primaries().iter().filter(is_lost).count())
+        {
+            return Ok(());
+        }
+        let down = |node: &NodeId| ReplicaFailure { node: node.clone(), reason: FailureReason::Down };
+        Err(self.no_majority(list.absent().iter().map(down).collect(), WriteOutcome::NotApplied))
+    }
+
+    fn failure(&self, error: LeadError) -> ModifyError {
+        match error {
+            LeadError::Retry => ModifyError::NotFirst,
+            LeadError::Refused(refusal) => {
+                let reason = FailureReason::Write(refusal.into());
+                self.no_majority(
+                    vec![ReplicaFailure { node: self.view.local.clone(), reason }],
+                    WriteOutcome::NotApplied,
+                )
+            }
+            LeadError::Unknown => self.no_majority(Vec::new(), WriteOutcome::Unknown),
+        }
+    }
+
+    fn no_majority(&self, failures: Vec<ReplicaFailure>, outcome: WriteOutcome) -> ModifyError {
+        let needed = u32::try_from(self.view.quorum_for(Some(self.table)).w()).unwrap_or(u32::MAX);
+        ModifyError::Write(PutError::QuorumNotReached { needed, got: 0, failures, outcome })
+    }
+}

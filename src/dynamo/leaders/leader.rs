@@ -1,0 +1,215 @@
+//! A leader's knowledge of its followers: what to send them, what is committed, and what may be
+//! trimmed.
+//!
+//! Entries go out at once. News of a commit or a trim travels with the next entries, or after a
+//! quiet tick, unless a request is waiting for it. A log without entries sends nothing.
+
+use std::collections::VecDeque;
+
+use super::candidate::Candidate;
+use super::log::{Append, Ballot, Entry, PartitionLog, Position};
+use super::voters::Voters;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::siblings::Siblings;
+
+/// An entry is *overdue* after this many ticks. It is then trimmed without waiting for slow
+/// followers. If it is still uncommitted, writes are no longer acknowledged asynchronously.
+const OVERDUE_TICKS: usize = 20;
+
+/// The leader of one log for one ballot.
+#[derive(Clone, Debug)]
+pub(crate) struct Leader {
+    ballot: Ballot,
+    voters: Voters,
+    /// This node's number among the voters.
+    local: usize,
+    replicas: Vec<Progress>,
+    /// The last index at each recent tick, the oldest first.
+    marks: VecDeque<u64>,
+    /// Requests wait until the replicas have applied the log up to this index.
+    awaited: u64,
+}
+
+/// What the leader knows of one replica.
+#[derive(Clone, Debug, Default)]
+struct Progress {
+    link: Link,
+    /// Counts the restarts of the stream, so that a burst of failures causes only one.
+    round: u64,
+    sent: u64,
+    /// The commit index and the base that were last sent. `None` if a message is due anyway.
+    told: Option<(u64, u64)>,
+    stored: u64,
+    applied: u64,
+}
+
+/// Whether a follower is taking entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Link {
+    #[default]
+    Open,
+    /// It will probably take them after the next tick, so they are kept for it.
+    Busy,
+    /// It is tried again after the next tick, but entries are trimmed without it.
+    Down,
+}
+
+/// Identifies an [`Append`] when its reply arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Receipt {
+    voter: usize,
+    round: u64,
+}
+
+impl Leader {
+    /// Ends a successful takeover, and appends the empty entry that will commit the adopted ones.
+    pub(crate) fn elected(candidate: Candidate, log: &mut PartitionLog) -> Self {
+        let (ballot, (voters, local)) = (candidate.ballot(), candidate.into_voters());
+        let awaited = log.push(Entry { ballot, write: None }).index;
+        let replicas = vec![Progress::default(); voters.nodes().len()];
+        Self { ballot, voters, local, replicas, marks: VecDeque::new(), awaited }
+    }
+
+    pub(crate) fn ballot(&self) -> Ballot {
+        self.ballot
+    }
+
+    pub(crate) fn voters(&self) -> &Voters {
+        &self.voters
+    }
+
+    /// Whether this node is the only replica.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.replicas.len() == 1
+    }
+
+    pub(crate) fn propose(&self, log: &mut PartitionLog, write: Option<(RecordKey, Siblings)>) -> Position {
+        log.push(Entry { ballot: self.ballot, write })
+    }
+
+    /// Has the entries up to `index` applied everywhere as soon as they are committed.
+    pub(crate) fn hurry(&mut self, index: u64) {
+        self.awaited = self.awaited.max(index);
+    }
+
+    /// Whether a request waits for a committed entry that this node has not applied yet.
+    pub(crate) fn must_apply(&self, log: &PartitionLog) -> bool {
+        log.applied().index < log.committed().min(self.awaited)
+    }
+
+    /// Answers a follower that is waiting for news.
+    pub(crate) fn prodded(&mut self, log: &PartitionLog, node: &NodeId) {
+        self.hurry(log.last().index);
+        if let Some(voter) = self.voters.number(node) {
+            (self.replicas[voter].link, self.replicas[voter].told) = (Link::Open, None);
+        }
+    }
+
+    /// Returns the messages that are due now.
+    pub(crate) fn appends(&mut self, log: &PartitionLog) -> Vec<(NodeId, Receipt, Append)> {
+        let (committed, base, last) = (log.committed(), log.base(), log.last().index);
+        let mut appends = Vec::new();
+        for (voter, replica) in self.replicas.iter_mut().enumerate().filter(|(voter, _)| *voter != self.local) {
+            let has_news = replica.told.is_none_or(|(told, _)| told < committed.min(self.awaited));
+            let previous = log.position(replica.sent).unwrap_or(base);
+            if replica.link != Link::Open || (previous.index == last && !has_news) {
+                continue;
+            }
+            (replica.sent, replica.told) = (last, Some((committed, base.index)));
+            let entries = log.after(previous.index).map(|(_, entry)| entry.clone()).collect();
+            let append = Append { ballot: self.ballot, previous, entries, committed, trimmed: base.index };
+            appends.push((self.voters.nodes()[voter].clone(), Receipt { voter, round: replica.round }, append));
+        }
+        appends
+    }
+
+    /// Counts a follower's reply.
+    pub(crate) fn acknowledged(&mut self, log: &mut PartitionLog, receipt: Receipt, stored: u64, applied: u64) {
+        self.count(log, receipt.voter, stored, applied);
+    }
+
+    /// Counts this node's own disk, which holds the log up to `last`.
+    pub(crate) fn stored(&mut self, log: &mut PartitionLog, last: Position, applied: u64) {
+        if last.ballot == self.ballot {
+            self.count(log, self.local, last.index, applied);
+        }
+    }
+
+    fn count(&mut self, log: &mut PartitionLog, voter: usize, stored: u64, applied: u64) {
+        let replica = &mut self.replicas[voter];
+        (replica.stored, replica.applied) = (replica.stored.max(stored), replica.applied.max(applied));
+        if let Some(held) = log.position(self.stored_by_majority()).filter(|held| held.ballot == self.ballot) {
+            log.commit(held.index);
+        }
+    }
+
+    /// Sends the log to a follower again, from the base, as soon as `link` allows.
+    pub(crate) fn failed(&mut self, Receipt { voter, round }: Receipt, link: Link) {
+        let replica = &mut self.replicas[voter];
+        if replica.round == round {
+            *replica = Progress { link, round: round + 1, sent: 0, told: None, ..*replica };
+        }
+    }
+
+    /// Returns the last index that is on this node's disk.
+    pub(crate) fn stored_here(&self) -> u64 {
+        self.replicas[self.local].stored
+    }
+
+    pub(super) fn stored_by_majority(&self) -> u64 {
+        self.voters.agreed(|voter| self.replicas[voter].stored)
+    }
+
+    /// Returns the last index that is in the records of a majority.
+    pub(crate) fn applied_by_majority(&self) -> u64 {
+        self.voters.agreed(|voter| self.replicas[voter].applied)
+    }
+
+    fn overdue(&self) -> u64 {
+        self.marks.front().copied().filter(|_| self.marks.len() >= OVERDUE_TICKS).unwrap_or(0)
+    }
+
+    /// Whether the followers are so far behind that an asynchronous write must wait for them.
+    pub(crate) fn is_stalled(&self, log: &PartitionLog) -> bool {
+        log.committed() < self.overdue()
+    }
+
+    /// Returns the last index that may be trimmed. With `is_crowded`, no follower is waited for.
+    pub(crate) fn trimmable(&self, is_crowded: bool) -> u64 {
+        let expected = self.replicas.iter().filter(|replica| replica.link != Link::Down && !is_crowded);
+        let everywhere = expected.map(|replica| replica.stored).min().unwrap_or(u64::MAX);
+        self.applied_by_majority().min(everywhere.max(self.overdue()))
+    }
+
+    /// Returns each follower with the last index that it has stored.
+    pub(crate) fn followers(&self) -> impl Iterator<Item = (&NodeId, u64)> {
+        let all = self.voters.nodes().iter().zip(&self.replicas).enumerate();
+        all.filter(|(voter, _)| *voter != self.local).map(|(_, (node, replica))| (node, replica.stored))
+    }
+
+    /// Lets time pass. Returns whether anything remains to be done.
+    pub(crate) fn tick(&mut self, log: &PartitionLog) -> bool {
+        let (news, last) = (Some((log.committed(), log.base().index)), log.last().index);
+        let is_quiet = self.marks.back() == Some(&last);
+        let mut is_busy = !log.is_empty();
+        for (_, replica) in self.replicas.iter_mut().enumerate().filter(|(voter, _)| *voter != self.local) {
+            if std::mem::take(&mut replica.link) != Link::Open && log.is_empty() {
+                // It has hints by now, and asks by itself if it still holds entries.
+                replica.told = news;
+            }
+            is_busy |= replica.told != news;
+            if is_quiet && replica.told != news {
+                replica.told = None;
+            }
+        }
+        self.marks.push_back(last);
+        if self.marks.len() > OVERDUE_TICKS {
+            self.marks.pop_front();
+        }
+        if !is_busy {
+            self.marks = VecDeque::new();
+        }
+        is_busy
+    }
+}

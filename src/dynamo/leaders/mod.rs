@@ -1,0 +1,56 @@
+//! The replicated log of a leader table. Each partition of each such table has one.
+//!
+//! ```text
+//!   records ◀── applied ──┐
+//!            base       applied   committed      last
+//!   ──────────┼─────────────┼─────────┼────────────┤
+//!    trimmed     a majority may still     undecided
+//!                have to apply these
+//! ```
+//!
+//! The metadata log appoints the leader: it is the partition's sequencer. An entry holds a key and
+//! its whole new version, so applying it is the ordinary merge, and applying it twice does no harm.
+//! Only committed entries become records. So hints, read repair, anti-entropy, moves and backups
+//! may copy any record, and the log needs no snapshots of its own.
+//!
+//! # The rules
+//!
+//! 1. **Takeover.** The leader asks the replicas to promise a *ballot* above all earlier ones. A
+//!    replica grants a ballot once, on disk, and refuses lower ones from then on. The leader adopts
+//!    the most recent log of a majority, and appends an empty entry.
+//! 2. **Append.** A follower accepts entries only behind a matching predecessor, cuts off what
+//!    conflicts with them, and acknowledges once they are on its disk.
+//! 3. **Commit.** An entry of the leader's own ballot is committed once a majority has stored it,
+//!    and with it all earlier ones. Copies of entries of older ballots are never counted.
+//! 4. **Trim.** An entry is deleted once a majority has applied it. A follower that still lacks it
+//!    gets a hint, and skips ahead to the base. Its records are then *incomplete*, so as a leader
+//!    it reads items from a majority until it has fetched what it missed.
+//! 5. **Read.** A consistent read asks a majority. Each replica first waits until the entries for
+//!    that key that it holds are applied or discarded. A change that writes nothing, such as a
+//!    failed condition, is confirmed by committing an empty entry.
+//!
+//! # Why this is linearizable
+//!
+//! A ballot has one writer, who writes each index once. The majority that committed an entry shares
+//! a replica with every later majority of promises. That replica accepted before it promised, so
+//! every later leader has the entry, or a base beyond it. A leader therefore decides on top of all
+//! committed writes, and a deposed leader commits nothing, not even an empty entry.
+//!
+//! The same majority shares a replica with every read, and that replica waits for the entry. So a
+//! read sees every write that was acknowledged, or read, before it began. It sees only records, so
+//! nothing that it returns is ever undone. No step reads a clock.
+//!
+//! # When the replicas change
+//!
+//! A ballot begins with the partition's fence, so each step of a move takes a new one. While the
+//! partition moves, every majority is one of the old replicas and one of the new ones. The copying
+//! ends only after such a majority has committed an entry, which carries the log to the new
+//! replicas. A replica that has lost its disk votes again once it has copied the most recent log,
+//! and the highest promise, of all the others.
+
+pub mod candidate;
+pub mod leader;
+pub mod log;
+#[cfg(test)]
+mod tests;
+pub mod voters;

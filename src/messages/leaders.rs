@@ -1,0 +1,246 @@
+//! The logs of leader tables.
+//!
+//! ```text
+//!   WriteSequencer ── ReadAsLeader, ProposeWrite ──▶ Node of the leader
+//!                                                      │ StepPartitionLog
+//!                                                      ▼
+//!                                                    Node of each follower
+//! ```
+
+use std::time::Duration;
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::LinkError;
+use super::admin::AdminError;
+use super::replica::{StaleEpoch, StorageRefusal};
+use crate::dynamo::leaders::log::{Append, Ballot, LogId, Position, Rejection, Tail};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::versions::siblings::{Change, Siblings};
+use crate::dynamo::versions::version::VersionVector;
+use crate::item::TableId;
+
+/// A message between two replicas of a log.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<LogReply, LogError>")]
+pub struct StepPartitionLog {
+    pub log: LogId,
+    pub step: LogStep,
+}
+
+/// What one replica of a log asks of another.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum LogStep {
+    /// A new leader asks for a promise.
+    Promise {
+        ballot: Ballot,
+        /// The end of the leader's own log.
+        last: Position,
+    },
+    /// The leader sends entries or news.
+    Append {
+        append: Append,
+        /// Whether the leader has paused its writes for a backup. A paused follower takes entries
+        /// only from a paused leader, because another one may not be part of the backup.
+        is_paused: bool,
+    },
+    /// A follower asks the leader to decide the entries that it holds.
+    Prod {
+        /// The fence that the follower knows.
+        fence: u64,
+        from: NodeId,
+    },
+}
+
+/// The reply to a [`LogStep`]. All that it states is on the replica's disk.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum LogReply {
+    /// The ballot is granted. The replica's log comes along if it is more recent than the leader's.
+    Promised(Option<Tail>),
+    /// The entries are accepted.
+    Stored {
+        /// The replica's log equals the leader's up to this index.
+        matched: u64,
+        applied: u64,
+    },
+    /// The prod was received.
+    Noted,
+}
+
+/// Why a replica did not take a [`LogStep`].
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+pub enum LogError {
+    /// The rules of the log forbid the step.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    /// The sender's ring is too old.
+    #[error(transparent)]
+    Stale(#[from] StaleEpoch),
+    /// The replica does not know the sender's ring or table yet, or is paused for a backup.
+    #[error("the replica is not ready")]
+    NotReady,
+    /// The replica has lost its log, and has not copied it from the others yet.
+    #[error("the replica has lost its log and is being refilled")]
+    Unfilled,
+    /// The replica's storage refused.
+    #[error(transparent)]
+    Storage(#[from] StorageRefusal),
+    /// The replica was not reached.
+    #[error(transparent)]
+    Link(#[from] LinkError),
+}
+
+/// Reads a page of a replica's logs of one partition, for a replica that has lost its own.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<LogCopy>, LogError>")]
+pub struct CopyLogs {
+    /// The ring epoch that the sender knows.
+    pub epoch: u64,
+    pub partition: PartitionId,
+    /// The last table of the previous page. An empty page is the last one.
+    pub after: Option<TableId>,
+}
+
+/// All that a replica knows of one log.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LogCopy {
+    pub log: LogId,
+    pub promised: Ballot,
+    pub tail: Tail,
+}
+
+/// Replaces a lost log. The reply comes once it is on disk.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<(), LogError>")]
+pub(crate) struct RestoreLog(pub(crate) LogCopy);
+
+/// Reads the version on which the next write of a key builds. It takes the log over if necessary.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<LeaderRead, LeadError>")]
+pub(crate) struct ReadAsLeader {
+    pub(crate) log: LogId,
+    pub(crate) key: RecordKey,
+    pub(crate) timeout: Duration,
+}
+
+/// The reply to [`ReadAsLeader`]. It may not be shown to a client before a proposal with its ballot
+/// has succeeded.
+#[derive(Clone, Debug)]
+pub(crate) struct LeaderRead {
+    pub(crate) ballot: Ballot,
+    /// `None` if this node's copy may be behind, so that a majority must be read instead.
+    pub(crate) latest: Option<Siblings>,
+}
+
+/// Appends a write to a log, and replies when the write may be acknowledged.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<(), LeadError>")]
+pub(crate) struct ProposeWrite {
+    pub(crate) log: LogId,
+    pub(crate) key: RecordKey,
+    /// The ballot of the read that the write builds on.
+    pub(crate) ballot: Ballot,
+    /// The versions that the read found.
+    pub(crate) seen: VersionVector,
+    /// `None` only confirms the read.
+    pub(crate) change: Option<Change>,
+    /// Whether a table with asynchronous followers may acknowledge the write before its commit.
+    pub(crate) may_be_asynchronous: bool,
+    pub(crate) timeout: Duration,
+}
+
+/// Why a leader did not serve a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LeadError {
+    /// This node does not lead the log, or cannot take the write now. Nothing was written.
+    Retry,
+    /// The disk is full. Nothing was written.
+    Refused(StorageRefusal),
+    /// The write may or may not be committed.
+    Unknown,
+}
+
+/// Counts a write of a leader table toward the hot keys.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct CountKey(pub(crate) RecordKey);
+
+/// Replies once all entries that a shard holds now are applied or discarded. The reply is `false`
+/// if that takes longer than the given time.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct DrainLogs(pub(crate) Duration);
+
+/// Fetches the records of some tables that other replicas of a partition hold and this node lacks.
+/// The reply lists the sources whose records this node now has.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Vec<NodeId>")]
+pub(crate) struct FetchRecords {
+    pub(crate) partition: PartitionId,
+    pub(crate) tables: Vec<TableId>,
+    pub(crate) sources: Vec<NodeId>,
+}
+
+/// Makes this node give up its leaderships before it stops. The reply comes once other nodes lead,
+/// or when it is clear that none will soon.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct HandOverLeadership;
+
+/// Lists the logs that a shard leads.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<LedLog>")]
+pub(crate) struct SurveyLogs {
+    /// Whether to include the logs without entries.
+    pub(crate) with_idle: bool,
+}
+
+/// The state of one log at its leader.
+#[derive(Clone, Debug)]
+pub(crate) struct LedLog {
+    pub(crate) log: LogId,
+    pub(crate) ballot: Ballot,
+    pub(crate) uncommitted: u64,
+    /// How many entries of the log each follower lacks.
+    pub(crate) lags: Vec<(NodeId, u64)>,
+}
+
+/// Describes the leaders of the leader tables, with one row for each table and leader.
+#[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<LeaderRow>, AdminError>")]
+pub struct DescribeLeaders {
+    /// Only this table.
+    pub table: Option<String>,
+    /// Only this partition.
+    pub partition: Option<PartitionId>,
+}
+
+/// The partitions of one table that one node leads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaderRow {
+    pub table: String,
+    /// `None` for the partitions whose replicas are all sidelined.
+    pub leader: Option<NodeId>,
+    pub partitions: u32,
+    /// The highest fence among these partitions, which is the first part of a ballot.
+    pub term: u64,
+    /// Known only to the leader itself, so `None` in the rows of other nodes.
+    pub logs: Option<LogsSummary>,
+}
+
+/// The state of some logs at their leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogsSummary {
+    /// How many logs the leader has taken over. It takes over the others at their next write.
+    pub taken_over: u32,
+    /// The highest ballot among them.
+    pub ballot: Option<Ballot>,
+    /// The entries that no majority has stored yet.
+    pub uncommitted: u64,
+    /// How many entries each follower lacks, sorted by name. Older writes wait for it as hints.
+    pub lags: Vec<(NodeId, u64)>,
+}

@@ -1,0 +1,67 @@
+//! Metrics of leader tables.
+
+use std::collections::BTreeMap;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::registry::Registry;
+use crate::dynamo::node_id::NodeId;
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct FollowerLabel {
+    follower: String,
+}
+
+/// The logs of leader tables on this node.
+#[derive(Clone, Default)]
+pub(crate) struct LeaderMetrics {
+    pub(crate) takeovers: Counter,
+    pub(crate) messages: Counter,
+    pub(crate) applied_writes: Counter,
+    pub(crate) undecided_writes: Counter,
+    pub(crate) skips: Counter,
+    pub(crate) majority_reads: Counter,
+    pub(crate) waiting_reads: Counter,
+    pub(crate) partitions: Gauge,
+    pub(crate) term: Gauge,
+    pub(crate) uncommitted: Gauge,
+    pub(crate) conversions: Gauge,
+    follower_lag: Family<FollowerLabel, Gauge>,
+}
+
+impl LeaderMetrics {
+    pub(super) fn new(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        let counters = [
+            ("leader_takeovers", "Logs of leader tables that this node has taken over", &metrics.takeovers),
+            ("leader_messages", "Messages that this node has sent for the logs of leader tables", &metrics.messages),
+            ("leader_applied_writes", "Committed writes that this node has applied", &metrics.applied_writes),
+            ("leader_undecided_writes", "Writes whose outcome this leader could not tell", &metrics.undecided_writes),
+            ("leader_skips", "Times that this node fell so far behind a log that it skipped entries", &metrics.skips),
+            ("leader_majority_reads", "Writes for which this leader had to read a majority", &metrics.majority_reads),
+            ("leader_waiting_reads", "Reads that waited for a write in flight", &metrics.waiting_reads),
+        ];
+        counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        let gauges = [
+            ("leader_partitions", "Partitions that this node leads; 0 without leader tables", &metrics.partitions),
+            ("leader_term", "The highest term among the partitions that this node leads", &metrics.term),
+            ("leader_uncommitted_entries", "Entries that no majority has stored yet", &metrics.uncommitted),
+            ("leader_conversions", "Tables that are being converted to leader tables", &metrics.conversions),
+        ];
+        gauges.into_iter().for_each(|(name, help, gauge)| registry.register(name, help, gauge.clone()));
+        let help = "Entries of this leader's logs that a follower has not stored yet";
+        registry.register("leader_follower_lag_entries", help, metrics.follower_lag.clone());
+        metrics
+    }
+
+    /// Replaces the lags of all followers.
+    pub(crate) fn set_lags(&self, lags: &BTreeMap<NodeId, u64>) {
+        self.follower_lag.clear();
+        for (follower, lag) in lags {
+            self.follower_lag.get_or_create(&FollowerLabel { follower: follower.to_string() }).set(lag.cast_signed());
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Checks the disks of an idle cluster that has leader tables.
+//!
+//! ```text
+//!   logs      no entry is left
+//!   records   all replicas hold the same item, unless a disk has lost writes unawares
+//! ```
+//!
+//! Neither holds while the cluster works, because an acknowledged write may be only in the logs.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::sleep;
+
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::TableSchema;
+use crate::messages::replica::StoredRecord;
+use crate::sim::workloads::stage::Stage;
+use crate::sim::world::cluster::Cluster;
+use crate::sim::world::fault::Fault;
+use crate::sim::world::log_keys;
+use crate::sim::world::swarm::Plan;
+use crate::storage::{ScanRange, Space, Storage as _};
+
+/// A write that an idle cluster makes by itself, such as the cleanup of a transaction, has reached
+/// all replicas and left their logs within this time.
+const PASSING: Duration = Duration::from_secs(15);
+
+/// Reports what is wrong, and stays wrong.
+pub(crate) async fn check(plan: &Plan, cluster: &Cluster, stage: &Stage) {
+    // After a disk is rolled back, the nodes need not even agree on the leaders.
+    if plan.faults.contains(&Fault::StaleDisk) {
+        return;
+    }
+    let look = || {
+        let mut wrong = left_entries(cluster);
+        if !plan.forgets_unawares() {
+            wrong.extend(differences(plan, cluster));
+        }
+        wrong
+    };
+    let first = look();
+    if !first.is_empty() {
+        sleep(PASSING).await;
+        first.intersection(&look()).for_each(|what| stage.report(what.clone()));
+    }
+}
+
+fn keys(cluster: &Cluster, at: usize, space: Space, range: ScanRange<'_>) -> Vec<Bytes> {
+    let page = cluster.disk(at).storage.scan(space, range, usize::MAX);
+    page.map(|page| page.entries).unwrap_or_default().into_iter().map(|(key, _)| key).collect()
+}
+
+fn left_entries(cluster: &Cluster) -> BTreeSet<String> {
+    let mut left = BTreeSet::new();
+    for at in cluster.roster().serving() {
+        let keys = keys(cluster, at, Space::Meta, ScanRange::prefix(log_keys::PREFIX));
+        let entries = keys.iter().filter(|key| log_keys::is_of_an_entry(key));
+        left.extend(entries.map(|key| format!("n{at} still keeps the log entry {}", key.escape_ascii())));
+    }
+    left
+}
+
+/// Describes the items on which the replicas disagree. A tombstone equals a missing record, because
+/// replicas drop it one after another.
+fn differences(plan: &Plan, cluster: &Cluster) -> Vec<String> {
+    let (roster, known) = (cluster.roster(), cluster.roster().newest());
+    let stored: BTreeSet<Bytes> =
+        roster.serving().into_iter().flat_map(|at| keys(cluster, at, Space::Records, ScanRange::all())).collect();
+    let difference = |key: RecordKey| {
+        let id = TableSchema::stored_id(key.table())?;
+        let table = known.tables().iter().find(|table| table.id == id && table.has_leader())?;
+        let (partition, n) = (key.partition(), table.n.unwrap_or(plan.n));
+        let primaries = known.topology().rings(partition).reading.primaries(partition, n.into());
+        let serving = primaries.filter_map(|node| roster.place(node)).filter(|at| roster.serves(*at));
+        let copies: Vec<(usize, Option<Bytes>)> = serving.map(|at| (at, item(cluster, at, &key))).collect();
+        let differ = copies.windows(2).any(|pair| pair[0].1 != pair[1].1);
+        differ.then(|| format!("the replicas of {key:?} differ: {copies:?}"))
+    };
+    stored.into_iter().filter_map(|key| RecordKey::try_from(key).ok()).filter_map(difference).collect()
+}
+
+fn item(cluster: &Cluster, at: usize, key: &RecordKey) -> Option<Bytes> {
+    let bytes = cluster.disk(at).storage.get(Space::Records, key.as_bytes()).ok().flatten()?;
+    let record = StoredRecord::from_bytes(&bytes)?;
+    record.siblings.versions().iter().cloned().max_by_key(Version::rank)?.value
+}

@@ -1,0 +1,315 @@
+//! A counter in a leader table stays exact while links break, nodes die and N changes. Simulated
+//! clusters, real actors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use slipring::dynamo::leaders::log::{Ballot, LogId, Position};
+use slipring::item::expression::{Placeholders, Update};
+use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema};
+use slipring::messages::TraceId;
+use slipring::messages::client::{Get, Where};
+use slipring::messages::leaders::{LogError, LogStep, StepPartitionLog};
+use slipring::messages::metadata::{ChangeTables, DescribeMetadata, MetadataChanged};
+use slipring::messages::modify::Modify;
+use slipring::messages::ring::DescribeTasks;
+use slipring::messages::together::Together;
+use slipring::metadata::{Alteration, Command, QuorumChoice, TableChange};
+use slipring::sim::{Plan, Scene, play};
+
+use crate::virtual_cluster::{VirtualCluster, on_one_thread};
+
+const TABLE: &str = "counters";
+const KEY: &str = "visits";
+
+/// How often a script looks for an event, a second apart, before it gives up.
+const LOOKS_MAX: usize = 120;
+
+fn plan(nodes: usize) -> Plan {
+    Plan {
+        nodes,
+        workers: 1,
+        n: 3,
+        r: 2,
+        w: 2,
+        faults: Vec::new(),
+        clock_error_max_ms: 0,
+        hints_max_age_s: 3_600,
+        ..Plan::drawn_from(0).without_moves()
+    }
+}
+
+/// Plays a script on a cluster that has [`TABLE`], and asserts that no invariant is broken.
+fn holds(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) {
+    let ending = play(plan, async |scene: &mut Scene| {
+        change_tables(scene, create(TABLE)).await;
+        scene.settle().await;
+        script(scene).await;
+    });
+    let ending = ending.expect("a run");
+    let lines: Vec<String> = ending.lines.iter().map(ToString::to_string).collect();
+    assert_eq!(ending.violations, [], "{}", lines.join("\n"));
+}
+
+fn create(name: &str) -> TableChange {
+    let name = TableName::new(name).expect("a name");
+    TableChange::Create(TableSchema { name, ..TableSchema::kv() }.with_leader())
+}
+
+fn alter(n: QuorumChoice, w: QuorumChoice) -> TableChange {
+    TableChange::Alter(Alteration { table: TableName::new(TABLE).expect("a name"), n, r: QuorumChoice::Keep, w })
+}
+
+async fn change_tables(scene: &mut Scene, change: TableChange) {
+    scene.client("operator", 0).ask(&ChangeTables { change }).await.expect("it is sent").expect("it is agreed on");
+}
+
+fn key(name: &str) -> Key {
+    Key { partition: KeyValue::S(name.to_owned()), sort: None }
+}
+
+fn count_in(item: &[u8]) -> i64 {
+    let item = Item::from_bytes(item).expect("an item");
+    let Some(AttributeValue::N(number)) = item.get("n") else { panic!("a number: {item:?}") };
+    number.to_string().parse().expect("a whole number")
+}
+
+/// Increments a counter through a node. Returns the new count, or why there is none.
+async fn increment(scene: &mut Scene, node: usize, table: &str, name: &str) -> Result<i64, String> {
+    let values = [(":one".to_owned(), AttributeValue::N(1_i64.into()))].into();
+    let mut placeholders = Placeholders::new(None, Some(values)).expect("placeholders");
+    let action = Action::Update(Update::parse("ADD n :one", &mut placeholders).expect("an update"));
+    let step = Step::Change(Modification { condition: None, action });
+    let (trace, table, key) = (TraceId(1), table.to_owned(), key(name).to_bytes());
+    let modify = Modify { trace, table, key, step, timeout_ms: None };
+    let answer = scene.client("counter", node).ask(&modify).await.ok_or("nothing was sent")?;
+    Ok(count_in(&answer.map_err(|error| error.to_string())?.new.expect("an item")))
+}
+
+/// Increments a counter of [`TABLE`], and asserts that it takes these values.
+async fn count_up(scene: &mut Scene, node: usize, name: &str, counts: impl IntoIterator<Item = i64>) {
+    for count in counts {
+        assert_eq!(increment(scene, node, TABLE, name).await, Ok(count));
+    }
+}
+
+/// Reads the counter [`KEY`] consistently. Returns `None` if the read fails.
+async fn counted(scene: &mut Scene, node: usize) -> Option<i64> {
+    let get = Get { trace: TraceId(2), table: TABLE.to_owned(), key: key(KEY).to_bytes(), r: None, timeout_ms: None };
+    let reply = scene.client("reader", node).ask(&get).await?.ok()?;
+    Some(reply.versions.first().and_then(|version| version.value.as_deref()).map_or(0, count_in))
+}
+
+async fn wait_until(scene: &mut Scene, what: &str, has_happened: impl AsyncFn(&mut Scene) -> bool) {
+    for _ in 0..LOOKS_MAX {
+        if has_happened(scene).await {
+            return;
+        }
+        scene.wait(Duration::from_secs(1)).await;
+    }
+    panic!("it never happens that {what}");
+}
+
+fn number_of(node: &str) -> usize {
+    node[1..].parse().expect("a number")
+}
+
+/// The replicas of [`KEY`], in the order in which they lead.
+async fn replicas(scene: &mut Scene) -> [usize; 3] {
+    let place = Where { trace: TraceId(3), table: TABLE.to_owned(), key: key(KEY).to_bytes() };
+    let reply = scene.client("onlooker", 0).ask(&place).await.expect("it is sent").expect("an answer");
+    [0, 1, 2].map(|at| number_of(reply.replicas[at].node.as_str()))
+}
+
+/// A key in a cluster of five nodes. The leader of the metadata log is none of its replicas.
+struct Placed {
+    name: String,
+    leader: usize,
+    followers: Vec<usize>,
+    /// The node that is neither a replica nor the leader of the metadata log.
+    outsider: usize,
+}
+
+async fn apart_from_the_metadata(scene: &mut Scene) -> Placed {
+    let status = scene.client("onlooker", 0).ask(&DescribeMetadata).await.expect("it is sent").expect("an answer");
+    let arbiter = number_of(status.leader.expect("a leader of the metadata log").as_str());
+    let mut names = (0..100).map(|number| format!("{KEY}{number}"));
+    let name = names.find(|name| scene.primaries_and_others(name).1.contains(&arbiter)).expect("such a key");
+    let (leader, (mut followers, others)) =
+        (scene.sequencer(&name).expect("a leader"), scene.primaries_and_others(&name));
+    followers.retain(|node| *node != leader);
+    let outsider = others.into_iter().find(|node| *node != arbiter).expect("a fifth node");
+    Placed { name, leader, followers, outsider }
+}
+
+#[test]
+fn a_node_that_cannot_reach_the_leader_forwards_through_one_that_can() {
+    holds(&plan(5), async |scene: &mut Scene| {
+        let Placed { name, leader, outsider, .. } = apart_from_the_metadata(scene).await;
+        scene.part(&[outsider], &[leader]);
+        scene.settle().await;
+        count_up(scene, outsider, &name, 1..=5).await;
+        assert_eq!(scene.sequencer(&name), Some(leader), "no other node has taken over");
+    });
+}
+
+/// The leader of the metadata log reaches all nodes, so it sees no reason to sideline one.
+#[test]
+fn a_leader_that_is_cut_from_its_followers_resigns() {
+    holds(&plan(5), async |scene: &mut Scene| {
+        let Placed { name, leader, followers, outsider } = apart_from_the_metadata(scene).await;
+        count_up(scene, outsider, &name, 1..=3).await;
+        scene.part(&[leader], &followers);
+        let follower_leads = async |scene: &mut Scene| scene.sequencer(&name).is_some_and(|node| node != leader);
+        wait_until(scene, "a follower leads", follower_leads).await;
+        scene.settle().await;
+        count_up(scene, outsider, &name, 4..=6).await;
+    });
+}
+
+/// Nothing brings the follower the writes that it has missed: their hints are on the dead leader,
+/// and anti-entropy is off.
+#[test]
+fn a_follower_that_was_away_and_then_leads_loses_no_increment() {
+    holds(&Plan { compared_every_s: None, ..plan(3) }, async |scene: &mut Scene| {
+        let [leader, away, third] = replicas(scene).await;
+        count_up(scene, third, KEY, 1..=2).await;
+        scene.settle().await;
+        scene.crash(away).await;
+        scene.settle().await;
+        count_up(scene, third, KEY, 3..=6).await;
+        scene.settle().await;
+        scene.crash(leader).await;
+        scene.start(away);
+        wait_until(scene, "the follower leads", async |scene: &mut Scene| scene.sequencer(KEY) == Some(away)).await;
+        scene.settle().await;
+        count_up(scene, away, KEY, 7..=9).await;
+        assert_eq!(counted(scene, third).await, Some(9));
+    });
+}
+
+#[test]
+fn a_follower_that_is_behind_and_a_replica_without_its_disk_are_no_majority() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let [leader, behind, witness] = replicas(scene).await;
+        count_up(scene, leader, KEY, 1..=2).await;
+        scene.settle().await;
+        scene.part(&[behind], &[leader, witness]);
+        scene.settle().await;
+        count_up(scene, leader, KEY, 3..=6).await;
+        scene.crash(leader).await;
+        scene.lose_disk(leader);
+        scene.heal();
+        scene.part(&[witness], &[leader, behind]);
+        scene.start(leader);
+        scene.settle().await;
+        for node in [leader, behind] {
+            assert_eq!(counted(scene, node).await, None, "only the witness knows the count");
+            assert_eq!(increment(scene, node, TABLE, KEY).await.ok(), None);
+        }
+        scene.heal();
+        wait_until(scene, "the empty node serves", async |scene: &mut Scene| counted(scene, leader).await.is_some())
+            .await;
+        assert_eq!(counted(scene, behind).await, Some(6));
+        wait_until(scene, "it leads again", async |scene: &mut Scene| scene.sequencer(KEY) == Some(leader)).await;
+        scene.settle().await;
+        count_up(scene, leader, KEY, 7..=9).await;
+    });
+}
+
+#[test]
+fn a_thousand_idle_tables_send_nothing() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let names: Vec<String> = (0..1_000).map(|number| format!("idle{number}")).collect();
+        for some in names.chunks(100) {
+            let changes = some.iter().map(|name| create(name)).collect();
+            change_tables(scene, TableChange::Guarded { bindings: Vec::new(), changes }).await;
+        }
+        scene.settle().await;
+        assert_eq!(scene.leader_messages(), 0, "no log is taken over before its first write");
+        for name in names.iter().step_by(50) {
+            assert_eq!(increment(scene, 0, name, name).await, Ok(1));
+        }
+        scene.settle().await;
+        let sent = scene.leader_messages();
+        assert!(sent > 0, "the writes are counted");
+        scene.wait(Duration::from_secs(30)).await;
+        assert_eq!(scene.leader_messages(), sent);
+    });
+}
+
+#[test]
+fn a_leader_goes_on_without_its_asynchronous_followers_until_their_lag_reaches_its_bound() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        change_tables(scene, alter(QuorumChoice::Keep, QuorumChoice::Exactly(1))).await;
+        scene.settle().await;
+        let [leader, followers @ ..] = replicas(scene).await;
+        count_up(scene, leader, KEY, [1]).await;
+        scene.settle().await;
+        followers.iter().for_each(|node| scene.pause(*node, true));
+        count_up(scene, leader, KEY, [2]).await;
+        let mut acknowledged = 2;
+        while let Ok(count) = increment(scene, leader, TABLE, KEY).await {
+            assert_eq!(count, acknowledged + 1);
+            assert!(count < 1_000, "the lag has no bound");
+            acknowledged = count;
+            scene.wait(Duration::from_millis(20)).await;
+        }
+        followers.iter().for_each(|node| scene.pause(*node, false));
+        scene.settle().await;
+        // The last increment was not turned away for lack of a majority. It waited in the log.
+        assert_eq!(counted(scene, followers[0]).await, Some(acknowledged + 1));
+    });
+}
+
+async fn partitions_move(scene: &mut Scene) -> bool {
+    let tasks = scene.client("onlooker", 0).ask(&DescribeTasks::default()).await;
+    !tasks.expect("it is sent").expect("an answer").is_empty()
+}
+
+#[test]
+fn a_counter_stays_exact_while_n_goes_from_three_to_one_and_back() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let [leader, ..] = replicas(scene).await;
+        count_up(scene, leader, KEY, [1]).await;
+        let mut count = 1;
+        for n in [1, 3] {
+            change_tables(scene, alter(QuorumChoice::Exactly(n), QuorumChoice::Keep)).await;
+            assert!(partitions_move(scene).await, "N = {n} needs a move");
+            let mut nodes = (0..3).cycle().take(10 * LOOKS_MAX);
+            while partitions_move(scene).await {
+                count += 1;
+                count_up(scene, nodes.next().expect("the move ends"), KEY, [count]).await;
+                scene.wait(Duration::from_millis(100)).await;
+            }
+            count += 1;
+            count_up(scene, leader, KEY, [count]).await;
+        }
+        // The count must have reached the replicas that have come back.
+        scene.crash(leader).await;
+        scene.settle().await;
+        count_up(scene, (leader + 1) % 3, KEY, [count + 1]).await;
+    });
+}
+
+/// A request without a reply would keep its node from stopping.
+#[actix::test]
+async fn a_step_is_answered_although_its_table_is_dropped_meanwhile() {
+    on_one_thread(async {
+        let (cluster, name) = (VirtualCluster::start(1, (1, 1, 1), false), TableName::new(TABLE).expect("a name"));
+        let mut metadata = cluster.metadata();
+        let create = TableChange::Create(TableSchema { name: name.clone(), ..TableSchema::kv() }.with_leader());
+        metadata.apply(1, &Command::ChangeTables(create)).expect("it is created");
+        cluster.tell_nodes(metadata.clone()).await;
+        let log = LogId { partition: cluster.record_key(KEY).partition(), table: metadata.tables()[0].id };
+        let ballot = Ballot { fence: metadata.topology().fence(log.partition), attempt: 1 };
+        let step = LogStep::Promise { ballot, last: Position::default() };
+        let (promise, reply) = Together::alone(StepPartitionLog { log, step });
+        metadata.apply(2, &Command::ChangeTables(TableChange::Drop { table: name })).expect("it is dropped");
+        // The drop enters the mailbox ahead of the disk's report.
+        cluster.nodes[0].do_send(promise);
+        cluster.nodes[0].do_send(MetadataChanged(Arc::new(metadata)));
+        assert!(matches!(reply.await, Ok(Err(LogError::Storage(_)))));
+    })
+    .await;
+}
