@@ -87,8 +87,17 @@ struct Connection {
     link: Option<u32>,
     address: String,
     outbox: Outbox,
-    /// When a newer connection for the same link arrived.
+    /// When the latest newer connection for the same link arrived.
     replaced_at: Option<Duration>,
+    /// When the latest probe that it has answered was sent.
+    answered_at: Option<Duration>,
+}
+
+impl Connection {
+    fn probe(&self, now: Duration) {
+        // A full outbox only means that the answer comes later.
+        let _ = self.outbox.push(FrameKind::Ping, 0, PROBE_BIT | millis(now), &());
+    }
 }
 
 /// Which side has dialled a connection.
@@ -175,7 +184,10 @@ impl PeerRegister {
         state.next_connection += 1;
         let connection = state.next_connection;
         let (node, address, outbox) = (node.clone(), knock.address.clone(), outbox.clone());
-        state.connections.insert(connection, Connection { node, generation, link, address, outbox, replaced_at: None });
+        state.connections.insert(
+            connection,
+            Connection { node, generation, link, address, outbox, replaced_at: None, answered_at: None },
+        );
         Ok(Entry { register: Arc::clone(self), connection })
     }
 
@@ -328,16 +340,15 @@ impl State {
     }
 
     /// Marks and probes the older connections of the same link. A process redials only after it has
-    /// closed its previous connection, so a reply on the old one must come from another process.
+    /// closed its previous connection, so replies on both must come from two processes. A reply on
+    /// the older one alone proves nothing: the newer may be an abandoned dial that was delayed.
     fn replace(&mut self, node: &NodeId, generation: u64, link: Option<u32>, now: Duration) {
         let before = |connection: &&mut Connection| {
             link.is_some() && (&connection.node, connection.generation, connection.link) == (node, generation, link)
         };
         for connection in self.connections.values_mut().filter(before) {
             // Round down to whole milliseconds, as the times in probes are.
-            connection
-                .replaced_at
-                .get_or_insert(Duration::from_millis(u64::try_from(now.as_millis()).unwrap_or_default()));
+            connection.replaced_at = Some(Duration::from_millis(millis(now)));
         }
         self.ask(|connection| connection.replaced_at.is_some(), now);
     }
@@ -345,28 +356,30 @@ impl State {
     fn answered(&mut self, at: u64, asked_at: Duration, now: Duration) {
         let Some(connection) = self.connections.get_mut(&at) else { return };
         self.lives.answered(&connection.node, connection.generation, asked_at);
-        if connection.replaced_at.is_none_or(|replaced_at| asked_at < replaced_at) {
-            return;
-        }
-        connection.replaced_at = None;
-        let (node, generation, link, stays) =
-            (connection.node.clone(), connection.generation, connection.link, connection.address.clone());
-        self.twins.insert((node.clone(), generation), now);
-        let younger = self.connections.range(at + 1..).map(|(_, connection)| connection);
-        for twin in younger.filter(|connection| {
+        connection.answered_at = connection.answered_at.max(Some(asked_at));
+        let (node, generation, link) = (connection.node.clone(), connection.generation, connection.link);
+        let is_of_link = |connection: &&mut Connection| {
             (&connection.node, connection.generation, connection.link) == (&node, generation, link)
-        }) {
-            twin.outbox.close();
-            self.lives.report(&node, &stays, &twin.address, now);
+        };
+        let mut of_link = self.connections.values_mut().filter(is_of_link);
+        let Some(older) = of_link.find(|older| older.replaced_at.is_some() && older.answered_at >= older.replaced_at)
+        else {
+            return;
+        };
+        for newer in of_link {
+            if newer.answered_at.is_none() {
+                newer.probe(now);
+                continue;
+            }
+            older.replaced_at = None;
+            self.twins.insert((node.clone(), generation), now);
+            newer.outbox.close();
+            self.lives.report(&node, &older.address, &newer.address, now);
         }
     }
 
     fn ask(&self, whom: impl Fn(&Connection) -> bool, now: Duration) {
-        let number = PROBE_BIT | u64::try_from(now.as_millis()).unwrap_or_default();
-        for connection in self.connections.values().filter(|connection| whom(connection)) {
-            // A full outbox only means that the answer comes later.
-            let _ = connection.outbox.push(FrameKind::Ping, 0, number, &());
-        }
+        self.connections.values().filter(|connection| whom(connection)).for_each(|connection| connection.probe(now));
     }
 
     fn close(&self, node: &NodeId, generations: &[u64]) {
@@ -475,6 +488,8 @@ mod tests {
             assert!(outbox.queued_bytes() > 0, "it is asked");
             advance(Duration::from_millis(2)).await;
             answers(&register, &original);
+            assert!(closed.queued_bytes() > 0 && !closed.is_closed(), "the copy is asked, too");
+            answers(&register, &copy);
             assert!(closed.is_closed() && !outbox.is_closed());
             drop(copy);
             let refused = Refusal::RunsTwice { node: node("c"), other: "one".to_owned() };
@@ -502,6 +517,22 @@ mod tests {
             assert!(!outbox.is_closed() && register.doubles().is_empty());
             drop(second);
             assert!(dials(&register, "one").is_ok());
+        });
+    }
+
+    #[test]
+    fn an_abandoned_dial_that_arrives_late_is_no_copy() {
+        play(async {
+            let register = Arc::new(PeerRegister::default());
+            let Ok((live, _)) = dials(&register, "one") else { panic!() };
+            advance(Duration::from_millis(100)).await;
+            let Ok((_abandoned, _)) = dials(&register, "one") else { panic!() };
+            advance(Duration::from_millis(2)).await;
+            answers(&register, &live);
+            advance(Duration::from_millis(100)).await;
+            let Ok((redialled, outbox)) = dials(&register, "one") else { panic!("the node would end") };
+            answers(&register, &redialled);
+            assert!(!outbox.is_closed() && register.doubles().is_empty());
         });
     }
 
