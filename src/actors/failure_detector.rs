@@ -25,7 +25,9 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{PeerDown, PeerUp, ViewChanged};
-use crate::messages::detection::{DescribeLinks, Gossip, GossipAnswered, LinkMeasured, Rumours, StandingChanged};
+use crate::messages::detection::{
+    DescribeLinks, FollowSilence, Gossip, GossipAnswered, LinkMeasured, Rumours, SilenceChanged, StandingChanged,
+};
 use crate::messages::together::{Answers, Together};
 use crate::metrics::Metrics;
 use crate::wire::frame::{FrameKind, encode};
@@ -63,6 +65,9 @@ pub struct FailureDetector {
     rows: u64,
     row_due: Duration,
     stalls: u64,
+    /// The silent peers, as `followers` know them.
+    silent: BTreeSet<NodeId>,
+    followers: Vec<Recipient<SilenceChanged>>,
 }
 
 impl FailureDetector {
@@ -79,6 +84,8 @@ impl FailureDetector {
             rows: 0,
             row_due: Duration::ZERO,
             stalls: 0,
+            silent: BTreeSet::new(),
+            followers: Vec::new(),
             parts,
         }
     }
@@ -185,6 +192,14 @@ impl FailureDetector {
         }
     }
 
+    fn publish_silence(&mut self) {
+        let silent = self.standings.silent();
+        if silent != self.silent {
+            self.followers.iter().for_each(|follower| follower.do_send(SilenceChanged(silent.clone())));
+            self.silent = silent;
+        }
+    }
+
     /// Sends nothing over a link that is down, because late gossip would be outdated.
     fn send(&mut self, node: &NodeId, datagrams: Vec<Bytes>, own: &Addr<Self>) {
         if !self.standings.link_is_up(node, self.parts.control_thread) {
@@ -257,6 +272,7 @@ impl Handler<PeerUp> for FailureDetector {
 
     fn handle(&mut self, PeerUp { node, worker }: PeerUp, ctx: &mut Self::Context) {
         self.standings.link_changed(&node, worker, true, self.now());
+        self.publish_silence();
         if worker == self.parts.control_thread {
             let effects = self.swim.introduce_to(&node);
             self.apply_effects(effects, None, &ctx.address());
@@ -282,7 +298,17 @@ impl Handler<LinkMeasured> for FailureDetector {
         if worker == self.parts.control_thread && self.parts.members.contains(&node) {
             self.parts.metrics.detection.link_measured(&node, quality);
             self.standings.measured(&node, quality);
+            self.publish_silence();
         }
+    }
+}
+
+impl Handler<FollowSilence> for FailureDetector {
+    type Result = ();
+
+    fn handle(&mut self, FollowSilence(follower): FollowSilence, _: &mut Self::Context) {
+        follower.do_send(SilenceChanged(self.silent.clone()));
+        self.followers.push(follower);
     }
 }
 

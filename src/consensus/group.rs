@@ -18,7 +18,11 @@ const HEARTBEAT_TICKS: usize = 5;
 /// A member starts an election after one to two times this many ticks without a leader.
 const ELECTION_TICKS: usize = 20;
 
-/// In a log that has never had a leader, the voters campaign one by one, this many ticks apart.
+/// A member that has given up its leader divides its election timeout by this, for
+/// [`ELECTION_TICKS`]. After that it has the usual timeout again, which suits slow links too.
+const HURRY: usize = 7;
+
+/// Voters that skip the election timeout campaign one by one, this many ticks apart.
 const TURN_TICKS: usize = 2;
 
 /// The maximum size of the entries in one message.
@@ -138,6 +142,8 @@ pub struct LogGroup {
     inquiry: Inquiry,
     /// Vote requests that are deferred until the inquiry has finished.
     candidates: Vec<Message>,
+    /// For how many more ticks the election timeout is short.
+    hurried_ticks: usize,
 }
 
 impl LogGroup {
@@ -180,7 +186,8 @@ impl LogGroup {
         let node = RawNode::new(&config, log, &slog::Logger::root(slog::Discard, slog::o!()));
         let node = node.map_err(|error| error.to_string())?;
         let (outstanding, inquiry, candidates) = (VecDeque::new(), Inquiry::new(), Vec::new());
-        let mut group = Self { node, id, seed, outstanding, applied, wants_snapshot: false, inquiry, candidates };
+        let mut group =
+            Self { node, id, seed, outstanding, applied, wants_snapshot: false, inquiry, candidates, hurried_ticks: 0 };
         group.draw_timeout();
         Ok(group)
     }
@@ -191,8 +198,23 @@ impl LogGroup {
         self.id
     }
 
+    /// Reports that the leader seems to be down. If its heartbeat is late too, this member votes
+    /// and campaigns without the election timeout. A wrong suspicion deposes no leader, because the
+    /// members that still follow it ignore the pre-vote.
+    pub(crate) fn suspect_leader(&mut self) {
+        let LogRole::Follower { leader } = self.role() else { return };
+        let turn = self.electorate().voters.iter().filter(|voter| **voter != leader && **voter < self.id).count();
+        let raft = &mut self.node.raft;
+        if raft.election_elapsed > HEARTBEAT_TICKS {
+            // All members miss the same heartbeat, so they would split the vote without taking turns.
+            raft.election_elapsed = (raft.randomized_election_timeout() / HURRY).saturating_sub(turn * TURN_TICKS);
+            (raft.leader_id, self.hurried_ticks) = (0, ELECTION_TICKS);
+        }
+    }
+
     /// Advances time by one tick.
     pub fn tick(&mut self) {
+        self.hurried_ticks = self.hurried_ticks.saturating_sub(1);
         if self.node.raft.state == StateRole::Leader {
             self.node.tick();
         } else {
@@ -216,7 +238,7 @@ impl LogGroup {
             // that is not applied yet.
             let _ = self.node.campaign();
         } else {
-            if self.may_campaign_early() {
+            if self.may_campaign_early() || self.is_in_a_hurry() {
                 let _ = self.node.campaign();
             }
             self.node.tick();
@@ -234,6 +256,16 @@ impl LogGroup {
             && raft.state == StateRole::Follower
             && raft.leader_id == 0
             && raft.election_elapsed >= turn * TURN_TICKS
+            && self.awaited().is_empty()
+    }
+
+    /// Whether the short timeout after [`suspect_leader`](Self::suspect_leader) has passed.
+    fn is_in_a_hurry(&self) -> bool {
+        let raft = &self.node.raft;
+        self.hurried_ticks > 0
+            && raft.promotable()
+            && raft.leader_id == 0
+            && raft.election_elapsed >= raft.randomized_election_timeout() / HURRY
             && self.awaited().is_empty()
     }
 

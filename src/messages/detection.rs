@@ -1,7 +1,9 @@
 //! Failure detection. These messages pass between the `FailureDetector`s of all nodes, from `Peer`
 //! to `FailureDetector`, and from there to `RingManager`.
 
-use actix::Message;
+use std::collections::BTreeSet;
+
+use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +56,16 @@ pub struct StandingChanged {
     pub node: NodeId,
     pub standing: Standing,
 }
+
+/// These are now the peers that have stopped answering. Their links may still be open.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct SilenceChanged(pub(crate) BTreeSet<NodeId>);
+
+/// Subscribes to the silent peers.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct FollowSilence(pub(crate) Recipient<SilenceChanged>);
 
 /// Requests the state of the links between all nodes, as far as this node knows it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]

@@ -144,6 +144,11 @@ impl Scene {
         self.network.cut(&self.stage.addresses[from], &self.stage.addresses[to]);
     }
 
+    /// Lets a firewall refuse the connections that one node opens to another.
+    pub fn refuse(&self, from: usize, to: usize) {
+        self.network.refuse(&self.stage.addresses[from], &self.stage.addresses[to]);
+    }
+
     /// Heals all links.
     pub fn heal(&self) {
         self.network.heal_all();

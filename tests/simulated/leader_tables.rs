@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slipring::dynamo::leaders::log::{Ballot, LogId, Position};
+use slipring::dynamo::ring::sidelining::RETURN_AFTER_MS;
 use slipring::item::expression::{Placeholders, Update};
 use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema};
 use slipring::messages::TraceId;
@@ -15,7 +16,7 @@ use slipring::messages::modify::Modify;
 use slipring::messages::ring::DescribeTasks;
 use slipring::messages::together::Together;
 use slipring::metadata::{Alteration, Command, QuorumChoice, TableChange};
-use slipring::sim::{Plan, Scene, play};
+use slipring::sim::{Delay, Plan, Scene, play};
 
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
@@ -130,9 +131,13 @@ struct Placed {
     outsider: usize,
 }
 
-async fn apart_from_the_metadata(scene: &mut Scene) -> Placed {
+async fn leader_of_the_metadata(scene: &mut Scene) -> usize {
     let status = scene.client("onlooker", 0).ask(&DescribeMetadata).await.expect("it is sent").expect("an answer");
-    let arbiter = number_of(status.leader.expect("a leader of the metadata log").as_str());
+    number_of(status.leader.expect("a leader of the metadata log").as_str())
+}
+
+async fn apart_from_the_metadata(scene: &mut Scene) -> Placed {
+    let arbiter = leader_of_the_metadata(scene).await;
     let mut names = (0..100).map(|number| format!("{KEY}{number}"));
     let name = names.find(|name| scene.primaries_and_others(name).1.contains(&arbiter)).expect("such a key");
     let (leader, (mut followers, others)) =
@@ -164,6 +169,76 @@ fn a_leader_that_is_cut_from_its_followers_resigns() {
         wait_until(scene, "a follower leads", follower_leads).await;
         scene.settle().await;
         count_up(scene, outsider, &name, 4..=6).await;
+    });
+}
+
+/// Strikes each node in turn, and asserts that another one leads after this much virtual time.
+fn fails_over_within(time: Duration, strike: impl AsyncFn(&mut Scene, usize)) {
+    let mut plan = Plan { delay: Delay { min_ms: 0, max_ms: 2 }, ..plan(3) };
+    plan.disk.latency_max_ms = 2;
+    // One of the three also leads the metadata log.
+    for victim in 0..3 {
+        holds(&plan, async |scene: &mut Scene| {
+            let mut names = (0..100).map(|number| format!("{KEY}{number}"));
+            let name = names.find(|name| scene.sequencer(name) == Some(victim)).expect("such a key");
+            let survivor = (victim + 1) % 3;
+            count_up(scene, survivor, &name, [1]).await;
+            strike(scene, victim).await;
+            scene.wait(time).await;
+            assert_ne!(scene.sequencer(&name), Some(victim));
+            count_up(scene, survivor, &name, [2]).await;
+            scene.pause(victim, false);
+        });
+    }
+}
+
+#[test]
+fn a_killed_leader_is_replaced_before_an_election_timeout() {
+    fails_over_within(Duration::from_secs(1), async |scene: &mut Scene, node| scene.crash(node).await);
+}
+
+#[test]
+fn a_silent_leader_is_replaced_before_its_links_are_given_up() {
+    let time = Duration::from_secs(2);
+    fails_over_within(time, async |scene: &mut Scene, node| scene.pause(node, true));
+    fails_over_within(time, async |scene: &mut Scene, node| scene.part(&[node], &[(node + 1) % 3, (node + 2) % 3]));
+}
+
+/// It answers all pings, and cannot propose its own resignation.
+#[test]
+fn a_leader_that_can_be_reached_but_reaches_no_other_node_is_replaced() {
+    fails_over_within(Duration::from_secs(3), async |scene: &mut Scene, node| {
+        [1, 2].into_iter().for_each(|step| scene.refuse(node, (node + step) % 3));
+    });
+}
+
+#[test]
+fn one_member_that_suspects_the_leader_of_the_metadata_does_not_depose_it() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let leader = leader_of_the_metadata(scene).await;
+        let mut onlooker = scene.client("onlooker", leader);
+        let mut term = async || onlooker.ask(&DescribeMetadata).await.expect("it is sent").expect("an answer").term;
+        let before = term().await;
+        scene.part(&[leader], &[(leader + 1) % 3]);
+        scene.settle().await;
+        scene.heal();
+        scene.settle().await;
+        assert_eq!(term().await, before);
+    });
+}
+
+#[test]
+fn the_only_replica_leads_again_soon_after_its_restart() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let [only, other, _] = replicas(scene).await;
+        change_tables(scene, alter(QuorumChoice::Exactly(1), QuorumChoice::Keep)).await;
+        wait_until(scene, "the move ends", async |scene: &mut Scene| !partitions_move(scene).await).await;
+        count_up(scene, other, KEY, [1]).await;
+        scene.crash(only).await;
+        scene.settle().await;
+        scene.start(only);
+        scene.wait(Duration::from_millis(RETURN_AFTER_MS / 2)).await;
+        count_up(scene, other, KEY, [2]).await;
     });
 }
 
@@ -215,6 +290,23 @@ fn a_follower_that_is_behind_and_a_replica_without_its_disk_are_no_majority() {
         scene.settle().await;
         count_up(scene, leader, KEY, 7..=9).await;
     });
+}
+
+#[test]
+fn the_first_leader_table_waits_for_a_member_that_starts_a_moment_later() {
+    let ending = play(&plan(3), async |scene: &mut Scene| {
+        scene.crash(0).await;
+        scene.crash(2).await;
+        scene.start(0);
+        scene.wait(Duration::from_secs(2)).await;
+        let (mut operator, request) = (scene.client("operator", 0), ChangeTables { change: create(TABLE) });
+        let (created, ()) = tokio::join!(operator.ask(&request), async {
+            scene.wait(Duration::from_millis(500)).await;
+            scene.start(2);
+        });
+        created.expect("it is sent").expect("it is agreed on");
+    });
+    assert_eq!(ending.expect("a run").violations, []);
 }
 
 #[test]

@@ -43,6 +43,7 @@ use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::cluster::{Subscribe, View};
+use crate::messages::detection::FollowSilence;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, HandOverLeadership};
 use crate::messages::metadata::{AwaitViewOf, FollowMetadata, MetadataChanged};
@@ -130,7 +131,7 @@ pub fn start_control(
     let transfer = PartitionTransfer::new(parts).start();
     links.do_send(FollowLinks::new(transfer.clone().recipient(), |peer| peer.clone().recipient()));
     ring.do_send(Subscribe(transfer.clone().recipient()));
-    let sideliner = start_sideliner(blueprint, view, &log, &links);
+    let sideliner = start_sideliner(blueprint, view, &log, &links, &detector);
     ring.do_send(Subscribe(sideliner.clone().recipient()));
     let seed = rng.random();
     let repair = start_anti_entropy(blueprint, view, shards, &handoff_address, &transfer, (repair_context, seed))?;
@@ -200,11 +201,15 @@ fn start_sideliner(
     view: &Arc<View>,
     log: &Addr<MetadataLog>,
     links: &Addr<Links>,
+    detector: &Addr<FailureDetector>,
 ) -> Addr<Sideliner> {
     let sideliner =
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
     let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
+    // The log needs this too, because the silent peer may be its leader.
+    detector.do_send(FollowSilence(log.clone().recipient()));
+    detector.do_send(FollowSilence(sideliner.clone().recipient()));
     sideliner
 }
 

@@ -10,7 +10,7 @@
 //! It does not interpret the frames. It closes a link that gets no reply for [`SILENT_PINGS_MAX`]
 //! pings, so a hung peer is detected as well as a dead one. It ends when its owner aborts the task.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,8 +45,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a link pings its peer.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A link is closed after this many ping intervals in a row without a reply. Pings are counted
-/// instead of elapsed time, so that a process that was suspended does not blame its peers.
+/// A link is closed after this many ping intervals in a row without a reply.
 const SILENT_PINGS_MAX: u32 = 4;
 
 /// The connection is ready: frames for the peer go into this outbox.
@@ -192,7 +191,7 @@ impl Link {
             biased;
             stopped = reading => stopped.to_string(),
             written = outbox.write_to(writer) => written.map_or_else(|e| e.to_string(), |()| ReadStopped::Closed.to_string()),
-            () = pings.watch(&outbox, &self.pinged) => format!("{SILENT_PINGS_MAX} pings in a row were not answered"),
+            () = pings.watch(&outbox, &self.register, &self.pinged) => format!("{SILENT_PINGS_MAX} pings in a row were not answered"),
         };
         outbox.close();
         why
@@ -226,8 +225,6 @@ fn answer_pings(frames: &[Frame], outbox: &Outbox) {
 /// The pings of one connection.
 struct Pings {
     began: Instant,
-    /// Whether a reply or a pong has arrived since the last ping.
-    heard: Cell<bool>,
     meter: RefCell<LinkMeter>,
     peer: NodeId,
     time: Arc<ClusterTime>,
@@ -235,14 +232,14 @@ struct Pings {
 
 impl Pings {
     fn begin(peer: NodeId, time: Arc<ClusterTime>) -> Self {
-        Self { began: Instant::now(), heard: Cell::new(false), meter: RefCell::default(), peer, time }
+        Self { began: Instant::now(), meter: RefCell::default(), peer, time }
     }
 
     fn hear(&self, frames: &[Frame]) {
         // The peer's own pings do not count, because they also arrive while nothing that this side
         // sends gets through.
         if frames.iter().any(|frame| matches!(frame.kind, FrameKind::Reply | FrameKind::Pong)) {
-            self.heard.set(true);
+            self.meter.borrow_mut().heard();
         }
         for pong in frames.iter().filter(|frame| frame.kind == FrameKind::Pong) {
             let now = self.began.elapsed();
@@ -256,14 +253,13 @@ impl Pings {
     }
 
     /// Pings and measures; ends when the other side has been silent for too long.
-    async fn watch(&self, outbox: &Outbox, pinged: &Recipient<LinkPinged>) {
-        let mut silent = 0;
-        while silent < SILENT_PINGS_MAX {
+    async fn watch(&self, outbox: &Outbox, register: &PeerRegister, pinged: &Recipient<LinkPinged>) {
+        while self.meter.borrow().unheard() < SILENT_PINGS_MAX {
             let number = self.meter.borrow_mut().sent(self.began.elapsed());
             // A full outbox does not end the link. Only silence does.
             let _ = outbox.push(FrameKind::Ping, 0, number, &());
             sleep(PING_INTERVAL).await;
-            silent = if self.heard.take() { 0 } else { silent + 1 };
+            self.meter.borrow_mut().pinged_by_peer(register.pings_from(&self.peer));
             pinged.do_send(LinkPinged(self.meter.borrow().quality()));
         }
     }

@@ -52,6 +52,8 @@ struct State {
     with_leader_tables: BTreeSet<NodeId>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
+    /// How many pings each node has sent over the links that it has dialled.
+    pings: BTreeMap<NodeId, u64>,
     /// Generations that run in two processes, and when that was detected. This happens when a
     /// machine is cloned with its memory.
     twins: BTreeMap<(NodeId, u64), Duration>,
@@ -210,6 +212,11 @@ impl PeerRegister {
         self.state().with_leader_tables.contains(node)
     }
 
+    /// Returns a count that rises for as long as `node` can reach this process.
+    pub(crate) fn pings_from(&self, node: &NodeId) -> u64 {
+        self.state().pings.get(node).copied().unwrap_or(0)
+    }
+
     /// The processes that are connected.
     pub fn sightings(&self) -> Vec<Sighting> {
         self.state().lives.sightings(self.now())
@@ -227,6 +234,7 @@ impl PeerRegister {
         if let Some(own) = &mut state.own {
             own.open.retain(|node, _| members.contains(node));
         }
+        state.pings.retain(|node, _| members.contains(node));
         state.members = Some(members.iter().map(|node| (*node).clone()).collect());
     }
 
@@ -378,6 +386,12 @@ impl State {
         }
     }
 
+    fn pinged(&mut self, at: u64) {
+        if let Some(connection) = self.connections.get(&at) {
+            *self.pings.entry(connection.node.clone()).or_default() += 1;
+        }
+    }
+
     fn ask(&self, whom: impl Fn(&Connection) -> bool, now: Duration) {
         self.connections.values().filter(|connection| whom(connection)).for_each(|connection| connection.probe(now));
     }
@@ -414,8 +428,11 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Processes the replies to liveness probes among these frames.
+    /// Processes the pings and the replies to liveness probes among these frames.
     pub fn hear(&self, frames: &[Frame]) {
+        if frames.iter().any(|frame| frame.kind == FrameKind::Ping && frame.id & PROBE_BIT == 0) {
+            self.register.state().pinged(self.connection);
+        }
         let answers = frames.iter().filter(|frame| frame.kind == FrameKind::Pong && frame.id & PROBE_BIT != 0);
         if let Some(asked_ms) = answers.map(|frame| frame.id & !PROBE_BIT).max() {
             let now = self.register.now();

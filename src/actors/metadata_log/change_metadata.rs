@@ -2,7 +2,7 @@
 //! node and the other reachable nodes have applied it.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -43,6 +43,8 @@ pub(crate) struct Proposer {
     pub(crate) applied: Rc<Cell<u64>>,
     pub(crate) here: Recipient<Together<Propose>>,
     pub(crate) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
+    /// The peers that are not waited for, because they have stopped answering.
+    pub(crate) silent: BTreeSet<NodeId>,
 }
 
 impl Proposer {
@@ -102,6 +104,6 @@ async fn applied_by_all(proposer: &Proposer, revision: u64) {
             sleep(SPREADING_INTERVAL).await;
         }
     };
-    let peers: Vec<LogRecipients> = proposer.peers.values().cloned().collect();
-    join_all(peers.into_iter().map(applied)).await;
+    let answering = proposer.peers.iter().filter(|(node, _)| !proposer.silent.contains(*node));
+    join_all(answering.map(|(_, peer)| applied(peer.clone()))).await;
 }

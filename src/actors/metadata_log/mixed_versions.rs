@@ -1,13 +1,41 @@
 //! Keeps leader tables out of the metadata until every member knows them. An older version would
 //! skip such a command, and go on writing the table without its leader.
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
 use crate::metadata::{CommandError, Metadata, TableChange};
 
+/// A node has met all running members this long after its start.
+const MEETING_MAX: Duration = Duration::from_secs(5);
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Like [`understood_by_all`], but a node that has just `started` waits until it has met the other
+/// members. Otherwise the first table of a new cluster would often be left without leaders.
+pub(super) async fn once_versions_are_known(
+    change: TableChange,
+    metadata: &Metadata,
+    local: &NodeId,
+    register: &PeerRegister,
+    started: Instant,
+) -> Result<TableChange, CommandError> {
+    loop {
+        let has_met_all = metadata.members().keys().all(|node| node == local || register.knows_lives(node));
+        let understood = understood_by_all(change.clone(), metadata, local, register);
+        if has_met_all || started.elapsed() >= MEETING_MAX || understood.as_ref() == Ok(&change) {
+            return understood;
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+}
+
 /// Returns the change in a form that all members understand.
-pub(super) fn understood_by_all(
+fn understood_by_all(
     change: TableChange,
     metadata: &Metadata,
     local: &NodeId,

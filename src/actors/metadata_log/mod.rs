@@ -42,6 +42,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{FoundedCluster, View, ViewChanged};
+use crate::messages::detection::SilenceChanged;
 use crate::messages::metadata::{
     AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
     MetadataStatus, Propose, ProposeError, StepLog,
@@ -54,7 +55,7 @@ use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
 /// One tick of the log's clock. A leader sends a heartbeat every 5 ticks, and an election starts
-/// after 20 to 40 ticks without one.
+/// after 20 to 40 ticks without one. If the leader seems to be down, one missed heartbeat is enough.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a leader reviews the voters, and a node outside the log asks to be enrolled.
@@ -131,6 +132,8 @@ pub struct MetadataLog {
     numbers: BTreeMap<NodeId, (u64, Instant)>,
     /// Since when each unreachable member has been unreachable.
     away: BTreeMap<NodeId, Instant>,
+    /// The peers that have stopped answering.
+    silent: BTreeSet<NodeId>,
     /// When this node last knew of a leader.
     led: Instant,
     /// Whether the disk refused the last write, which has then been logged.
@@ -140,6 +143,7 @@ pub struct MetadataLog {
     in_force: InForce,
     /// Knows the peers' versions.
     register: Arc<PeerRegister>,
+    opened: Instant,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
     metrics: Metrics,
@@ -199,11 +203,13 @@ impl MetadataLog {
             heard: BTreeMap::new(),
             numbers: BTreeMap::new(),
             away: BTreeMap::new(),
+            silent: BTreeSet::new(),
             led: Instant::now(),
             is_refused: false,
             leader: Rc::default(),
             in_force,
             register: Arc::default(),
+            opened: Instant::now(),
             storage_failed: parts.storage_failed,
             rng,
             metrics: parts.metrics,
@@ -315,6 +321,10 @@ impl MetadataLog {
     }
 
     fn tick(&mut self, ctx: &Context<Self>) {
+        let seems_down = |node: &NodeId| self.silent.contains(node) || !self.view.reachable.contains(node);
+        if matches!(&*self.leader.borrow(), Leader::Peer(leader) if seems_down(leader)) {
+            self.group.suspect_leader();
+        }
         self.group.tick();
         self.disk.write_next();
         let now = Instant::now();
@@ -402,14 +412,17 @@ impl MetadataLog {
     }
 
     fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
-        let proposer = Proposer {
+        Box::pin(change_metadata(self.proposer(ctx), Propose { number: self.rng.random(), command }))
+    }
+
+    fn proposer(&self, ctx: &Context<Self>) -> Proposer {
+        Proposer {
             leader: Rc::clone(&self.leader),
             applied: Rc::clone(self.in_force.revision()),
             here: ctx.address().recipient(),
             peers: Rc::clone(&self.peers),
-        };
-        let proposal = Propose { number: self.rng.random(), command };
-        Box::pin(change_metadata(proposer, proposal))
+            silent: self.silent.clone(),
+        }
     }
 
     /// Restarts the local log under a new id, because it is not the log that the others know.
@@ -579,10 +592,12 @@ impl Handler<ChangeTables> for MetadataLog {
     type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeTables { change }: ChangeTables, ctx: &mut Self::Context) -> Self::Result {
-        match mixed_versions::understood_by_all(change, &self.told, &self.view.local, &self.register) {
-            Ok(change) => self.change(Command::ChangeTables(change), ctx),
-            Err(refused) => Box::pin(std::future::ready(Err(refused.into()))),
-        }
+        let (metadata, local, register) = (Arc::clone(&self.told), self.view.local.clone(), Arc::clone(&self.register));
+        let (proposer, number, opened) = (self.proposer(ctx), self.rng.random(), self.opened);
+        Box::pin(async move {
+            let change = mixed_versions::once_versions_are_known(change, &metadata, &local, &register, opened).await?;
+            change_metadata(proposer, Propose { number, command: Command::ChangeTables(change) }).await
+        })
     }
 }
 
@@ -624,5 +639,13 @@ impl Handler<LinksChanged<LogRecipients>> for MetadataLog {
         self.away.retain(|node, _| peers.contains_key(node));
         self.numbers.retain(|node, _| peers.contains_key(node));
         self.peers = Rc::new(peers);
+    }
+}
+
+impl Handler<SilenceChanged> for MetadataLog {
+    type Result = ();
+
+    fn handle(&mut self, SilenceChanged(silent): SilenceChanged, _: &mut Self::Context) {
+        self.silent = silent;
     }
 }

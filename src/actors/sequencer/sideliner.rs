@@ -1,10 +1,11 @@
 //! Proposes which nodes may be sequencers and leaders. While this node leads the metadata log, it
-//! sidelines unreachable nodes. With leader tables, it also resigns and returns for itself.
+//! sidelines unreachable nodes. With leader tables, it also sidelines silent ones, and it resigns
+//! and returns for itself.
 //!
 //! `Sidelining` and `Fitness` decide, and the log makes the change known to all members. If this
 //! actor dies, so does the process, and the next leader of the log takes over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,9 @@ use crate::actors::coordinator::coordination::ask;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::sidelining::{Fitness, Sidelining, Wish, is_cut_off};
+use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, is_cut_off};
 use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::detection::SilenceChanged;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::HandOverLeadership;
 use crate::messages::metadata::DescribeMetadata;
@@ -44,6 +46,8 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 /// This node's sideliner.
 pub struct Sideliner {
     view: Arc<View>,
+    /// The peers that have stopped answering.
+    silent: BTreeSet<NodeId>,
     seen: Sidelining,
     fitness: Fitness,
     started: Instant,
@@ -75,6 +79,7 @@ impl Sideliner {
     ) -> Self {
         Self {
             view,
+            silent: BTreeSet::new(),
             seen: Sidelining::default(),
             fitness: Fitness::default(),
             started: Instant::now(),
@@ -96,9 +101,14 @@ impl Sideliner {
         Self { storage: Some(storage), unfilled, ..self }
     }
 
+    /// Returns the nodes that count as up. Without leader tables, that includes the silent ones.
+    fn answering(&self) -> BTreeSet<NodeId> {
+        if self.view.has_leader_tables() { &self.view.reachable - &self.silent } else { self.view.reachable.clone() }
+    }
+
     /// Returns what the leader of the metadata log would propose.
     fn verdict(&mut self, now_ms: u64) -> Option<RingChange> {
-        let (node, sidelined) = self.seen.next(&self.view.topology, &self.view.reachable, now_ms)?;
+        let (node, sidelined) = self.seen.next(&self.view.topology, &self.answering(), now_ms)?;
         match self.view.has_leader_tables() {
             false => Some(RingChange::Sideline { node, sidelined }),
             true => sidelined.then(|| RingChange::SidelineAt { node, sidelined, epoch: self.view.topology.epoch() }),
@@ -106,7 +116,7 @@ impl Sideliner {
     }
 
     fn wish(&mut self, now_ms: u64) -> Option<Wish> {
-        let View { topology, local, reachable, .. } = &*self.view;
+        let View { topology, local, tables, .. } = &*self.view;
         if !self.view.has_leader_tables() {
             return None;
         }
@@ -115,8 +125,11 @@ impl Sideliner {
         }
         let is_held = |partition| topology.holds(local, partition, topology.ring().n());
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
-        let is_fit = !self.is_full && !lacks_logs && !is_cut_off(topology, local, reachable);
-        self.fitness.next(topology, local, is_fit, now_ms)
+        let is_fit = !self.is_full && !lacks_logs && !is_cut_off(topology, local, &self.answering());
+        // No other node can lead a partition that has one replica.
+        let is_needed = topology.sidelined().contains(local)
+            && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
+        self.fitness.next(topology, local, Condition { is_fit, is_needed }, now_ms)
     }
 
     /// Whether this node leads partitions that others could take over.
@@ -238,5 +251,13 @@ impl Handler<LinksChanged<Recipient<Together<HintedPartitions>>>> for Sideliner 
 
     fn handle(&mut self, changed: LinksChanged<Recipient<Together<HintedPartitions>>>, _: &mut Self::Context) {
         self.peers = changed.0;
+    }
+}
+
+impl Handler<SilenceChanged> for Sideliner {
+    type Result = ();
+
+    fn handle(&mut self, SilenceChanged(silent): SilenceChanged, _: &mut Self::Context) {
+        self.silent = silent;
     }
 }

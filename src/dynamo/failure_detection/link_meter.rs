@@ -7,6 +7,13 @@ use std::time::Duration;
 /// not.
 pub const LOST_AFTER: Duration = Duration::from_secs(1);
 
+/// A peer is *silent* after this many pings in a row without a reply of any kind.
+const SILENT_AFTER_PINGS: u32 = 2;
+
+/// A peer is silent too once its own pings have stayed away for this many of ours. It cannot reach
+/// this node then, so as a leader it could neither work nor resign.
+const MUTE_AFTER_PINGS: u32 = 3;
+
 /// Loss is counted over this many pings.
 const WINDOW: usize = 20;
 
@@ -20,6 +27,8 @@ pub struct LinkQuality {
     pub round_trip: Option<Duration>,
     /// The share of the last pings that were lost, in percent.
     pub loss_percent: u8,
+    /// Whether the peer has stopped answering or pinging, although the link is still open.
+    pub is_silent: bool,
 }
 
 /// Measures one connection.
@@ -31,6 +40,13 @@ pub struct LinkMeter {
     /// Whether each of the last pings was lost.
     lost: VecDeque<bool>,
     round_trip: Option<Duration>,
+    /// How many pings were sent since the last reply of any kind.
+    unheard: u32,
+    /// How many of the peer's own pings had arrived at the last look.
+    peer_pings: Option<u64>,
+    /// How many pings were sent since the last of those. `None` until one has arrived, because the
+    /// peer may need a while to dial.
+    unpinged: Option<u32>,
 }
 
 impl LinkMeter {
@@ -43,6 +59,8 @@ impl LinkMeter {
             self.count(true);
         }
         self.last += 1;
+        self.unheard = self.unheard.saturating_add(1);
+        self.unpinged = self.unpinged.map(|pings| pings.saturating_add(1));
         self.waiting.insert(self.last, now);
         self.last
     }
@@ -61,10 +79,32 @@ impl LinkMeter {
         self.round_trip = Some(mean);
     }
 
+    /// Records a reply to a ping or to any request.
+    pub(crate) fn heard(&mut self) {
+        self.unheard = 0;
+    }
+
+    /// Records how many pings the peer has sent so far over its own links to this node.
+    pub(crate) fn pinged_by_peer(&mut self, pings: u64) {
+        if self.peer_pings.replace(pings).is_some_and(|before| before != pings) {
+            self.unpinged = Some(0);
+        }
+    }
+
+    /// Returns how many pings were sent since the last reply. Pings are counted instead of elapsed
+    /// time, so that a process that was suspended does not blame its peers.
+    pub(crate) fn unheard(&self) -> u32 {
+        self.unheard
+    }
+
     pub fn quality(&self) -> LinkQuality {
         let lost = self.lost.iter().filter(|lost| **lost).count();
         let percent = (100 * lost).checked_div(self.lost.len()).unwrap_or(0);
-        LinkQuality { round_trip: self.round_trip, loss_percent: u8::try_from(percent).unwrap_or(100) }
+        LinkQuality {
+            round_trip: self.round_trip,
+            loss_percent: u8::try_from(percent).unwrap_or(100),
+            is_silent: self.unheard >= SILENT_AFTER_PINGS || self.unpinged >= Some(MUTE_AFTER_PINGS),
+        }
     }
 
     fn count(&mut self, lost: bool) {
@@ -127,5 +167,25 @@ mod tests {
         meter.answered(number, Duration::from_millis(900));
         meter.answered(77, Duration::from_millis(900));
         assert_eq!((meter.quality(), quality.round_trip), (quality, Some(Duration::from_millis(4))));
+    }
+
+    /// Plays one ping interval for each pair: whether the peer answers, and the total of its pings.
+    fn silences<const N: usize>(intervals: [(bool, u64); N]) -> [bool; N] {
+        let mut meter = LinkMeter::default();
+        intervals.map(|(answers, peer_pings)| {
+            meter.sent(Duration::ZERO);
+            if answers {
+                meter.heard();
+            }
+            meter.pinged_by_peer(peer_pings);
+            meter.quality().is_silent
+        })
+    }
+
+    #[test]
+    fn a_peer_is_silent_while_it_does_not_answer_or_no_longer_pings() {
+        assert_eq!(silences([(false, 1), (false, 2), (true, 3)]), [false, true, false]);
+        assert_eq!(silences([7, 8, 8, 8, 8, 9].map(|pings| (true, pings))), [false, false, false, false, true, false]);
+        assert_eq!(silences([(true, 7); 6]), [false; 6], "it has not dialled yet");
     }
 }

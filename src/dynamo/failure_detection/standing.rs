@@ -12,6 +12,10 @@
 //!
 //! So a peer that only this node cannot reach is avoided here and still used elsewhere. A peer that
 //! the cluster has declared down is avoided even if its connection still looks alive.
+//!
+//! A peer is *silent* for a second before its link is given up. It is still reachable then, and the
+//! requests in flight still wait for it. But other nodes take over its leaderships, because a false
+//! failover costs less than a broken link.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -87,6 +91,7 @@ impl Standings {
         let Some(peer) = self.peers.get_mut(node) else { return };
         if up {
             peer.links.insert(thread);
+            peer.quality.is_silent = false;
         } else {
             peer.links.remove(&thread);
         }
@@ -123,6 +128,11 @@ impl Standings {
             }
         }
         changes
+    }
+
+    /// Returns the peers that have stopped answering.
+    pub(crate) fn silent(&self) -> BTreeSet<NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.quality.is_silent).map(|(node, _)| node.clone()).collect()
     }
 
     /// Returns this node's view of its links.

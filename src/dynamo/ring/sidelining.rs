@@ -47,8 +47,8 @@ impl Sidelining {
 /// A node resigns once it has been unable to lead for this long.
 const RESIGN_AFTER_MS: u64 = 600;
 
-/// A node returns after this time if another one is sidelined too, so that a rolling restart always
-/// leaves a node to hand over to.
+/// A node returns after this time if it is needed, or if another one is sidelined too, so that a
+/// rolling restart always leaves a node to hand over to. Its peers need that long to dial it.
 const RETURN_SOON_MS: u64 = 1_000;
 
 /// A node's own judgement of whether it should lead.
@@ -56,6 +56,15 @@ const RETURN_SOON_MS: u64 = 1_000;
 pub(crate) struct Fitness {
     /// Whether it is able to lead, and since when, in ms.
     state: Option<(bool, u64)>,
+}
+
+/// What a node knows of itself.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Condition {
+    /// Whether it can do a leader's work.
+    pub(crate) is_fit: bool,
+    /// Whether some partitions have no leader without it.
+    pub(crate) is_needed: bool,
 }
 
 /// What a node proposes for itself.
@@ -70,7 +79,13 @@ pub(crate) enum Wish {
 
 impl Fitness {
     /// `now_ms` must be monotonic.
-    pub(crate) fn next(&mut self, topology: &Topology, local: &NodeId, is_fit: bool, now_ms: u64) -> Option<Wish> {
+    pub(crate) fn next(
+        &mut self,
+        topology: &Topology,
+        local: &NodeId,
+        Condition { is_fit, is_needed }: Condition,
+        now_ms: u64,
+    ) -> Option<Wish> {
         let is_sidelined = topology.sidelined().contains(local);
         // Only the time since it was sidelined counts toward a return.
         let since = self.state.filter(|(was_fit, _)| *was_fit == is_fit && (is_sidelined || !is_fit));
@@ -78,7 +93,7 @@ impl Fitness {
         self.state = Some((is_fit, since_ms));
         match (is_sidelined, is_fit, now_ms.saturating_sub(since_ms)) {
             (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local) => Some(Wish::Resign),
-            (true, true, RETURN_SOON_MS..) if topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
+            (true, true, RETURN_SOON_MS..) if is_needed || topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
             (true, true, RETURN_AFTER_MS..) => Some(Wish::Return),
             _ => None,
         }
@@ -108,7 +123,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::{Fitness, RESIGN_AFTER_MS, RETURN_AFTER_MS, RETURN_SOON_MS, Sidelining, Wish, is_cut_off};
+    use super::{Condition, Fitness, RESIGN_AFTER_MS, RETURN_AFTER_MS, RETURN_SOON_MS, Sidelining, Wish, is_cut_off};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::ring::Member;
     use crate::dynamo::ring::claim::claim;
@@ -155,10 +170,14 @@ mod tests {
         topology
     }
 
+    fn spare(is_fit: bool) -> Condition {
+        Condition { is_fit, is_needed: false }
+    }
+
     #[test]
     fn a_node_resigns_after_it_has_been_unfit_without_a_gap() {
         let (topology, mut fitness) = (three_with_sidelined(&[]), Fitness::default());
-        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), is_fit, now_ms);
+        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), spare(is_fit), now_ms);
         assert_eq!([wish(false, 0), wish(true, 100), wish(false, 200)], [None; 3]);
         assert_eq!(wish(false, 199 + RESIGN_AFTER_MS), None);
         assert_eq!(wish(false, 200 + RESIGN_AFTER_MS), Some(Wish::Resign));
@@ -167,14 +186,17 @@ mod tests {
     #[test]
     fn the_last_sequencer_does_not_resign() {
         let (topology, mut fitness) = (three_with_sidelined(&[1, 2]), Fitness::default());
-        assert_eq!([0, RESIGN_AFTER_MS].map(|now_ms| fitness.next(&topology, &node(0), false, now_ms)), [None; 2]);
+        assert_eq!(
+            [0, RESIGN_AFTER_MS].map(|now_ms| fitness.next(&topology, &node(0), spare(false), now_ms)),
+            [None; 2]
+        );
     }
 
     #[test]
     fn only_the_time_since_a_node_was_sidelined_counts_toward_its_return() {
         let (active, sidelined) = (three_with_sidelined(&[]), three_with_sidelined(&[0]));
         let mut fitness = Fitness::default();
-        let mut wish = |topology: &Topology, now_ms| fitness.next(topology, &node(0), true, now_ms);
+        let mut wish = |topology: &Topology, now_ms| fitness.next(topology, &node(0), spare(true), now_ms);
         assert_eq!([wish(&active, 0), wish(&active, RETURN_AFTER_MS)], [None; 2]);
         assert_eq!(wish(&sidelined, 2 * RETURN_AFTER_MS - 1), None);
         assert_eq!(wish(&sidelined, 2 * RETURN_AFTER_MS), Some(Wish::Return));
@@ -183,7 +205,7 @@ mod tests {
     #[test]
     fn a_fit_node_returns_sooner_if_another_one_is_sidelined_too() {
         let (topology, mut fitness) = (three_with_sidelined(&[0, 1]), Fitness::default());
-        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), is_fit, now_ms);
+        let mut wish = |is_fit, now_ms| fitness.next(&topology, &node(0), spare(is_fit), now_ms);
         assert_eq!([wish(false, 0), wish(false, RETURN_AFTER_MS), wish(true, RETURN_AFTER_MS)], [None; 3]);
         assert_eq!(wish(true, RETURN_AFTER_MS + RETURN_SOON_MS), Some(Wish::ReturnAtOnce));
     }
