@@ -160,7 +160,9 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
         warnings.push(format!("{} cannot be reached from here: see `nodes`", down.join(", ")));
     }
     warnings.extend(warnings_of_quorum(view));
+    warnings.extend(warnings_of_majority(view));
     warnings.extend(view.tables.iter().filter(|table| table.settings.later.is_restoring).map(warning_of_restore));
+    warnings.extend(warning_of_conversions(view));
     if effective != view.quorum {
         let (n, members) = (view.quorum.n(), effective.n());
         warnings.push(format!("N = {n}, but the cluster has {members} member(s): each item has {members} copies"));
@@ -179,6 +181,13 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
     warnings
 }
 
+fn warning_of_conversions(view: &View) -> Option<String> {
+    let converts = |table: &&TableSchema| table.leadership().is_some_and(|leadership| leadership.conversion.is_some());
+    let tables: Vec<&TableSchema> = view.tables.iter().filter(converts).collect();
+    let names = (!tables.is_empty()).then(|| TableSchema::list_briefly(&tables))?;
+    Some(format!("the conversion of {names} to leader mode has not ended: `tasks` shows what it waits for"))
+}
+
 fn warning_of_restore(table: &TableSchema) -> String {
     let state = match table.unfinished_restore() {
         None => "its restore was interrupted, so repeat that command".to_owned(),
@@ -190,16 +199,16 @@ fn warning_of_restore(table: &TableSchema) -> String {
     format!("the table `{}` is neither served nor backed up: {state}", table.name)
 }
 
-/// Warns if too few nodes are up for R or W. Checks the default quorum and each table that has its
-/// own.
+/// Warns if too few nodes are up for R or W. Checks the default quorum and each leaderless table
+/// that has its own.
 fn warnings_of_quorum(view: &View) -> Vec<String> {
     let has_own = |table: &&TableSchema| table.n.is_some() || table.r.is_some() || table.w.is_some();
-    let own = view.tables.iter().filter(has_own);
+    let own = view.tables.iter().filter(|table| !table.has_leader()).filter(has_own);
     let own =
         own.map(|table| (format!(" of the table `{}`", table.name), view.quorums(&table.storage_name(), None, None)));
     let subjects = std::iter::once((String::new(), view.quorum.into())).chain(own);
     let warning = |(whose, quorums): (String, Quorums)| {
-        let [reads, writes] = unserved(view, quorums);
+        let [reads, writes] = unserved(view, quorums, view.sloppy);
         let of = |count: usize| format!("{count} of {} partitions", view.ring().partition_ids().count());
         match (reads, writes) {
             (0, 0) => None,
@@ -217,12 +226,28 @@ fn warnings_of_quorum(view: &View) -> Vec<String> {
     subjects.filter_map(warning).collect()
 }
 
+/// Names the leader tables that lack a majority. Tables with the same N share one warning.
+fn warnings_of_majority(view: &View) -> Vec<String> {
+    let mut by_n: BTreeMap<usize, Vec<&TableSchema>> = BTreeMap::new();
+    for table in view.tables.iter().filter(|table| table.has_leader()) {
+        by_n.entry(view.quorum_for(Some(table)).n()).or_default().push(table);
+    }
+    let warning = |tables: Vec<&TableSchema>| {
+        let [lacking, _] = unserved(view, view.quorums(&tables[0].storage_name(), None, None), false);
+        let (names, all) = (TableSchema::list_briefly(&tables), view.ring().partitions());
+        (lacking > 0).then(|| {
+            format!("{lacking} of {all} partitions of {names} lack a majority of their replicas: they serve only reads with r = 1")
+        })
+    };
+    by_n.into_values().filter_map(warning).collect()
+}
+
 /// Counts the partitions with fewer than R reachable replicas, and those with fewer than W.
-fn unserved(view: &View, quorums: Quorums) -> [usize; 2] {
+fn unserved(view: &View, quorums: Quorums, sloppy: bool) -> [usize; 2] {
     let mut unserved = [0, 0];
     for partition in view.ring().partition_ids() {
         let is_reachable = |node: &NodeId| view.reachable.contains(node);
-        let (list, quorum) = replicas_of(&view.topology, partition, quorums, view.sloppy, is_reachable);
+        let (list, quorum) = replicas_of(&view.topology, partition, quorums, sloppy, is_reachable);
         unserved[0] += usize::from(list.reading().len() < quorum.r());
         unserved[1] += usize::from(list.replicas().len() < quorum.w());
     }
@@ -302,14 +327,16 @@ fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<Str
 mod tests {
     use std::sync::Arc;
 
-    use super::{warning_of_balance, warnings_of_quorum, warnings_of_repair};
+    use super::{
+        warning_of_balance, warning_of_conversions, warnings_of_majority, warnings_of_quorum, warnings_of_repair,
+    };
     use crate::dynamo::load::Balance;
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::replicas::copies::Quorum;
     use crate::dynamo::ring::Member;
     use crate::dynamo::ring::claim::claim;
     use crate::dynamo::ring::topology::Topology;
-    use crate::item::TableSchema;
+    use crate::item::{Conversion, Leadership, TableId, TableName, TableSchema};
     use crate::messages::admin::{HintState, HintsRow};
     use crate::messages::cluster::View;
     use crate::messages::hints::HintsPending;
@@ -422,5 +449,28 @@ mod tests {
             warnings_of_quorum(&view(&["a"]))[0],
             "reads are refused for 64 of 64 partitions, writes for 64: too few nodes are up"
         );
+    }
+
+    #[test]
+    fn leader_tables_without_a_majority_are_named_although_the_quorum_is_sloppy() {
+        let table = |(id, name, n)| {
+            TableSchema { id: TableId(id), name: TableName::new(name).unwrap(), n, ..TableSchema::kv() }.with_leader()
+        };
+        let tables = Arc::new([(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec());
+        let warnings = |reachable| warnings_of_majority(&View { tables: Arc::clone(&tables), ..view(reachable) });
+        assert_eq!(warnings(&["a", "b", "c"]), [""; 0]);
+        assert!(matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("21 of 64 partitions of logs lack")));
+        assert!(warnings(&["a"])[1].starts_with("64 of 64 partitions of carts, orders lack a majority"));
+    }
+
+    #[test]
+    fn a_conversion_causes_a_warning_until_it_ends() {
+        let warning = |conversion| {
+            let mut table = TableSchema::kv();
+            table.settings.later.leadership = Some(Leadership { conversion });
+            warning_of_conversions(&View { tables: Arc::new(vec![table]), ..view(&["a"]) })
+        };
+        assert!(warning(Some(Conversion::default())).unwrap().starts_with("the conversion of kv"));
+        assert_eq!(warning(None), None);
     }
 }

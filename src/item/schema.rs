@@ -118,6 +118,16 @@ impl TableSchema {
         self.leadership().is_some()
     }
 
+    /// Lists the names of the first few tables for a message, and counts the others.
+    pub(crate) fn list_briefly(tables: &[&Self]) -> String {
+        const LISTED_MAX: usize = 3;
+        let names: Vec<&str> = tables.iter().take(LISTED_MAX).map(|table| table.name.as_str()).collect();
+        match tables.len() - names.len() {
+            0 => names.join(", "),
+            others => format!("{} and {others} more", names.join(", ")),
+        }
+    }
+
     /// Whether this is a leader table whose writes are acknowledged by the leader's disk alone.
     #[must_use]
     pub fn has_asynchronous_followers(&self) -> bool {

@@ -104,7 +104,7 @@ pub enum ModifyError {
     Stale(#[from] StaleEpoch),
     /// The sequencer was not reached. After a lost connection or a timeout, the change may have
     /// been applied.
-    #[error("the first replica of the key: {0}")]
+    #[error("the key's leader or sequencer: {0}")]
     Link(#[from] LinkError),
 }
 

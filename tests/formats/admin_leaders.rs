@@ -145,9 +145,10 @@ fn each_leader_reports_its_own_logs() {
     insta::assert_snapshot!(text(&view), @r#"
     TABLE  LEADER  PARTITIONS  TERM  TAKEN OVER  UNCOMMITTED  LAG OF FOLLOWERS
     acct   (none)           1     7           -            -  -
-    acct   a               85     7          40            2  b 0, c 17 (+ 1,204 hints)
+    acct   a               85     7          40            2  b 0, c 17
     acct   b               85     7           0            0  -
     acct   c               85     7           -            -  the leader does not answer
+    c also lacks 1,204 hints, counted over all tables
     "#);
     insta::assert_snapshot!(json(&LeadersView(view.0[..2].to_vec())), @r#"[{"table":"acct","leader":null,"partitions":1,"term":7,"taken_over":null,"uncommitted":null,"followers":[]},{"table":"acct","leader":"a","partitions":85,"term":7,"taken_over":40,"uncommitted":2,"followers":[{"node":"b","lag":0,"hints":0},{"node":"c","lag":17,"hints":1204}]}]"#);
     assert_eq!(json(&LeadersView(Vec::new())), "[]\n");

@@ -9,6 +9,8 @@ use crate::admin::view::plan::{NothingStagedView, PlanView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
 use crate::dynamo::node_id::NodeId;
+use crate::item::TableSchema;
+use crate::messages::admin::DescribeStatus;
 use crate::messages::balancing::{Rebalance, Verdict};
 use crate::messages::metadata::RecoverMetadata;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
@@ -56,8 +58,23 @@ async fn stage(session: &Session, change: StagedChange, format: Format) -> Resul
 
 async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
-    let answer = Answer::of(&PlanView::from(plan), format);
+    let loss = loss_by_replacement(session, &plan.staged).await?;
+    let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
+}
+
+/// Warns if a node is to be replaced that holds the only copy of some items.
+async fn loss_by_replacement(session: &Session, staged: &[StagedChange]) -> Result<Option<String>, Failure> {
+    let Some(StagedChange::Replace { dead, .. }) = staged.iter().find(|it| matches!(it, StagedChange::Replace { .. }))
+    else {
+        return Ok(None);
+    };
+    let (tables, [default_n, ..]) = (session.tables().await?, session.link.ask(&DescribeStatus).await?.quorum);
+    let unreplicated: Vec<&TableSchema> = tables.iter().filter(|table| table.n.unwrap_or(default_n) == 1).collect();
+    Ok((!unreplicated.is_empty()).then(|| {
+        let names = TableSchema::list_briefly(&unreplicated);
+        format!("warning: tables with N = 1 ({names}) have no other replica of the items on {dead}, which are lost or revert to older versions: if its disk is intact, start it and use `cluster leave`")
+    }))
 }
 
 /// Stages a rebalancing. Having nothing to balance is not an error.
@@ -74,8 +91,9 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
 /// Commits the current plan, and shows it.
 async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
+    let loss = loss_by_replacement(session, &plan.staged).await?;
     session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;
-    let answer = Answer::of(&PlanView::from(plan), format);
+    let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
     Ok(answer.note("partitions begin to move: `watch 2 tasks` shows how far they are"))
 }
 

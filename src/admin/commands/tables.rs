@@ -87,6 +87,9 @@ pub fn new_table(arguments: &CreateArguments) -> Result<TableSchema, UsageError>
 /// Creates a table and shows it.
 pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
     let schema = new_table(arguments)?;
+    if schema.has_leader() {
+        check_knows_leaders(session).await?;
+    }
     session.link.change(&ChangeTables { change: TableChange::Create(schema) }).await?;
     until_shown(session, &arguments.table, |shown| shown.is_some()).await?;
     describe(session, &arguments.table, format).await
@@ -154,13 +157,27 @@ async fn change_mode(session: &Session, asked: Mode, alteration: &Alteration) ->
     if (present, asked) != (Mode::Lww, Mode::Leader) {
         return Err(UsageError::OtherMode { table: table.name.to_string(), present, asked }.into());
     }
+    check_knows_leaders(session).await?;
     // There is no way back, so quorums that would be refused afterwards are refused now.
     let [default_n, ..] = status(session).await?.quorum;
-    check_leader_quorum(alteration, alteration.n.of(table.n).unwrap_or(default_n))
-        .map_err(|error| Failure::Change(CallError::Refused(ChangeError::Refused(error))))?;
+    check_leader_quorum(alteration, alteration.n.of(table.n).unwrap_or(default_n)).map_err(refused)?;
     session.link.change(&ChangeTables { change: TableChange::ConvertToLeader { table: table.name } }).await?;
     until_shown(session, alteration.table.as_str(), |shown| shown.is_none_or(TableSchema::has_leader)).await?;
     Ok(true)
+}
+
+/// Fails if the connected node is too old for leader tables, because it could not say so itself.
+async fn check_knows_leaders(session: &Session) -> Result<(), Failure> {
+    match session.link.ask_if_known(&DescribeLeaders::default()).await? {
+        Some(_) => Ok(()),
+        None => {
+            Err(refused(CommandError::LeaderTablesUnknown { nodes: vec![status(session).await?.node.to_string()] }))
+        }
+    }
+}
+
+fn refused(error: CommandError) -> Failure {
+    Failure::Change(CallError::Refused(ChangeError::Refused(error)))
 }
 
 /// Checks that a leader table with `n` replicas can have the R and W that are asked for.

@@ -143,20 +143,18 @@ impl Link {
     }
 
     /// Like [`ask`](Self::ask), for a request that a node of an earlier version does not know. Such
-    /// a node closes the connection each time, and is then sent `older` instead.
-    pub(crate) async fn ask_or<M, O>(&self, message: &M, older: &O) -> Result<M::Reply, Failure>
+    /// a node closes the connection each time, and the result is then `None`.
+    pub(crate) async fn ask_if_known<M: BridgeRequest>(&self, message: &M) -> Result<Option<M::Reply>, Failure>
     where
-        M: BridgeRequest,
-        O: BridgeRequest<Reply = M::Reply, Error = M::Error>,
         Failure: From<CallError<M::Error>>,
     {
         for _ in 0..2 {
             match self.client().await?.request(message).await {
                 Err(CallError::ConnectionLost) => {}
-                answer => return Ok(answer?),
+                answer => return Ok(Some(answer?)),
             }
         }
-        self.send(older).await
+        Ok(None)
     }
 }
 

@@ -117,7 +117,10 @@ impl Session {
 
     /// Fetches all tables from the node.
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
-        let tables = self.link.ask_or(&DescribeTables, &ListTables).await?;
+        let tables = match self.link.ask_if_known(&DescribeTables).await? {
+            Some(tables) => tables,
+            None => self.link.send(&ListTables).await?,
+        };
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
     }

@@ -59,6 +59,14 @@ impl LeadersView {
         });
         Self(views.collect())
     }
+
+    /// Hints are counted by node and not by table, so they stand below the rows.
+    fn hints(&self) -> String {
+        let followers = self.0.iter().flat_map(|row| &row.followers).filter(|follower| follower.hints > 0);
+        let by_node: BTreeMap<&String, u64> = followers.map(|follower| (&follower.node, follower.hints)).collect();
+        let line = |(node, hints)| format!("{node} also lacks {}, counted over all tables\n", count(hints, "hint"));
+        by_node.into_iter().map(line).collect()
+    }
 }
 
 impl LeaderView {
@@ -83,15 +91,8 @@ impl LeaderView {
         if self.leader.is_some() && self.taken_over.is_none() {
             return alarming("the leader does not answer", true);
         }
-        let lags: Vec<String> = self.followers.iter().map(FollowerView::text).collect();
+        let lags: Vec<String> = self.followers.iter().map(|it| format!("{} {}", it.node, grouped(it.lag))).collect();
         Cell::new(if lags.is_empty() { "-".to_owned() } else { lags.join(", ") })
-    }
-}
-
-impl FollowerView {
-    fn text(&self) -> String {
-        let lag = format!("{} {}", self.node, grouped(self.lag));
-        if self.hints == 0 { lag } else { format!("{lag} (+ {})", count(self.hints, "hint")) }
     }
 }
 
@@ -114,6 +115,6 @@ impl View for LeadersView {
                 row.lags(),
             ]);
         }
-        grid.text()
+        grid.text() + &self.hints()
     }
 }

@@ -12,9 +12,6 @@ use crate::item::TableSchema;
 use crate::messages::admin::{BACKUP_WARNING, Status};
 use crate::messages::hints::HintsPending;
 
-/// How many tables the advice names.
-const ADVISED_MAX: usize = 3;
-
 /// A one-screen summary of a node and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct StatusView {
@@ -68,12 +65,8 @@ pub fn conversion_advice(tables: &[TableSchema]) -> Option<String> {
     let is_advised = |table: &&TableSchema| {
         Mode::of(table) == Mode::Lww && table.settings.created_ms > 0 && !table.settings.later.is_restoring
     };
-    let names: Vec<&str> = tables.iter().filter(is_advised).map(|table| table.name.as_str()).collect();
-    let first = names.first()?;
-    let mut listed = names[..names.len().min(ADVISED_MAX)].join(", ");
-    if names.len() > ADVISED_MAX {
-        listed += &format!(" and {} more", names.len() - ADVISED_MAX);
-    }
+    let advised: Vec<&TableSchema> = tables.iter().filter(is_advised).collect();
+    let (first, listed) = (&advised.first()?.name, TableSchema::list_briefly(&advised));
     Some(format!("DynamoDB tables without leaders: {listed}; convert with `alter {first} --mode leader`"))
 }
 

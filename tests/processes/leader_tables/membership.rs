@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use super::{load, partitions_by_leader, started, wait_for_writes, wait_until_leads, wait_until_no_task_is_left};
-use crate::cluster::ask;
+use crate::cluster::{admin, ask};
 
 #[test]
 fn clients_of_the_other_nodes_see_no_error_during_a_rolling_restart() {
@@ -58,4 +58,18 @@ fn a_node_joins_and_another_leaves_under_writes() {
         load::assert_nothing_is_lost(node, &accounts);
         node.assert_unharmed();
     }
+}
+
+#[test]
+fn replacing_a_node_warns_of_the_tables_without_a_second_replica() {
+    let mut cluster = started(&[]);
+    ask(&cluster.nodes[0], &["create", "scratch", "--key", "id", "--mode", "leader", "--n", "1"]);
+    let new = cluster.add_node();
+    cluster.nodes[new].start();
+    cluster.nodes[new].wait_until_waiting();
+    cluster.nodes[2].kill();
+    wait_until_leads(&cluster.nodes[0], &cluster.nodes[2], false);
+    let staged = admin(&cluster.nodes[0], &["cluster", "replace", "n2", "--with", &cluster.nodes[new].bridge]);
+    let notes = String::from_utf8_lossy(&staged.stderr);
+    assert!(notes.contains("tables with N = 1 (scratch) have no other replica of the items on n2"), "{notes}");
 }
