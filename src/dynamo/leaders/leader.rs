@@ -1,8 +1,8 @@
 //! A leader's knowledge of its followers: what to send them, what is committed, and what may be
 //! trimmed.
 //!
-//! Entries go out at once. News of a commit or a trim travels with the next entries, or after a
-//! quiet tick, unless a request is waiting for it. A log without entries sends nothing.
+//! Entries go out at once. News of a commit or a trim travels with the next entries, or once the
+//! log is quiet, unless a request is waiting for it. A log without entries sends nothing.
 
 use std::collections::VecDeque;
 
@@ -16,6 +16,10 @@ use crate::dynamo::versions::siblings::Siblings;
 /// An entry is *overdue* after this many ticks. It is then trimmed without waiting for slow
 /// followers. If it is still uncommitted, writes are no longer acknowledged asynchronously.
 const OVERDUE_TICKS: usize = 20;
+
+/// A log is *quiet* after this many ticks without a new entry. Until then, commits and trims wait
+/// for the next entry, because on their own each costs a message and a write on every replica.
+const QUIET_AFTER_TICKS: usize = 4;
 
 /// The leader of one log for one ballot.
 #[derive(Clone, Debug)]
@@ -188,10 +192,19 @@ impl Leader {
         all.filter(|(voter, _)| *voter != self.local).map(|(_, (node, replica))| (node, replica.stored))
     }
 
+    fn is_quiet(&self, log: &PartitionLog) -> bool {
+        self.marks.iter().nth_back(QUIET_AFTER_TICKS - 1) == Some(&log.last().index)
+    }
+
+    /// Whether this node should apply or trim now, because no new entry has done it in passing.
+    pub(crate) fn should_tidy(&self, log: &PartitionLog) -> bool {
+        self.is_quiet(log) && (log.applied().index < log.committed() || log.base().index < self.trimmable(false))
+    }
+
     /// Lets time pass. Returns whether anything remains to be done.
     pub(crate) fn tick(&mut self, log: &PartitionLog) -> bool {
         let (news, last) = (Some((log.committed(), log.base().index)), log.last().index);
-        let is_quiet = self.marks.back() == Some(&last);
+        let is_quiet = self.is_quiet(log);
         let mut is_busy = !log.is_empty();
         for (_, replica) in self.replicas.iter_mut().enumerate().filter(|(voter, _)| *voter != self.local) {
             if std::mem::take(&mut replica.link) != Link::Open && log.is_empty() {

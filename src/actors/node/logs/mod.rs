@@ -268,9 +268,7 @@ impl Node {
         match &mut log.role {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&log.state);
-                let is_due = log.state.applied().index < log.state.committed()
-                    || log.state.base().index < leader.trimmable(false);
-                if is_due {
+                if leader.should_tidy(&log.state) {
                     self.logs.save(id);
                 } else if is_busy || is_needed {
                     self.logs.touch(id);
@@ -283,14 +281,14 @@ impl Node {
                 self.progressed(id);
             }
             Role::Follower if is_needed && (log.quiet_ticks >= QUIET_TICKS || !log.waiters.is_empty()) => self.prod(id),
-            Role::Follower if is_needed => self.logs.touch(id),
+            Role::Follower if is_needed => drop(self.logs.active.insert(id)),
             Role::Follower => {}
         }
     }
 
     /// Lets the requests go on that wait for this log, if they can or must.
     fn wake(&mut self, id: LogId) {
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        let Some(log) = self.logs.all.get_mut(&id).filter(|log| !log.waiters.is_empty()) else { return };
         for (waiter, outcome) in log.take_due(Instant::now()) {
             if outcome == Err(LeadError::Unknown) {
                 self.metrics.leaders.undecided_writes.inc();
@@ -320,6 +318,7 @@ impl Handler<LogTick> for Node {
     fn handle(&mut self, _: LogTick, _: &mut Self::Context) {
         self.logs.is_ticking = false;
         std::mem::take(&mut self.logs.active).into_iter().for_each(|id| self.tick_log(id));
+        self.logs.keep_ticking();
     }
 }
 

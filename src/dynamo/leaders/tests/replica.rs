@@ -461,7 +461,7 @@ impl Replica {
         match &mut self.role {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&self.log);
-                if self.log.applied().index < self.log.committed() || self.log.base().index < leader.trimmable(false) {
+                if leader.should_tidy(&self.log) {
                     self.save();
                 } else if is_busy || is_needed {
                     self.touch();

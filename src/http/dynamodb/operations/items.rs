@@ -158,7 +158,11 @@ impl Store {
     /// Reads the stored bytes of an item.
     async fn read_stored(&self, table: &Table, key: &Key, consistent: Option<bool>) -> Result<Option<Bytes>, ApiError> {
         let (trace, name, key) = (self.traces.next(), table.name.as_str().to_owned(), key.to_bytes());
-        let reply = if consistent == Some(true) {
+        let has_complete_log = table.leadership().is_some_and(|leadership| leadership.conversion.is_none());
+        let reply = if consistent == Some(true) && has_complete_log {
+            // Every plain read of a leader table is linearizable, and plain reads travel in batches.
+            self.get.ask(Get { trace, table: name, key, r: None, timeout_ms: None }).await.map_err(failures::stopped)?
+        } else if consistent == Some(true) {
             let (least_epoch, as_stored, puts_back, timeout_ms) = (0, false, false, None);
             let read = ReadSurely { trace, table: name, key, least_epoch, as_stored, puts_back, timeout_ms };
             self.surely.send(read).await?
