@@ -47,10 +47,10 @@ pub enum Command {
     /// The same load on Redis, for the comparison.
     #[command(hide = true)]
     Redis(Peer),
-    /// The same load on etcd's JSON gateway, for the comparison. Puts only.
+    /// The same load on etcd over gRPC, for the comparison. Its gets are linearizable.
     #[command(hide = true)]
     Etcd(Peer),
-    /// PutItem or GetItem of the DynamoDB API, on a node or any other server of that API. The table
+    /// Writes or reads of the DynamoDB API, on a node or any other server of that API. The table
     /// must be there, with the text `id` as its partition key.
     Dynamodb(DynamoDb),
     /// Answer every POST with the same bytes; what the DynamoDB API is measured against.
@@ -211,15 +211,28 @@ pub struct Peer {
     /// Bytes of each value.
     #[arg(long, default_value_t = 1024)]
     pub value_bytes: usize,
-    /// The process that answers: how much CPU it takes per request is reported, too.
-    #[arg(long)]
-    pub server_pid: Option<u32>,
+    /// The processes that answer: how much CPU they take per request is reported, too.
+    #[arg(long, value_delimiter = ',')]
+    pub server_pid: Vec<u32>,
     /// Print JSON instead of a table.
     #[arg(long)]
     pub json: bool,
     /// A picture of it.
     #[command(flatten)]
     pub plot: PlotArguments,
+}
+
+/// The requests that write items.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum WriteKind {
+    /// PutItem.
+    Put,
+    /// PutItem with a condition that holds.
+    ConditionalPut,
+    /// UpdateItem that adds 1 to a number.
+    Update,
+    /// TransactWriteItems with two puts, counted as one request.
+    Transaction,
 }
 
 /// Load on a server of the DynamoDB API.
@@ -234,6 +247,12 @@ pub struct DynamoDb {
     /// Attributes over which the bytes of a value are spread.
     #[arg(long, default_value_t = 1)]
     pub attributes: usize,
+    /// How items are written.
+    #[arg(long, value_enum, default_value = "put", conflicts_with_all = ["gets", "deletes"])]
+    pub write: WriteKind,
+    /// Read with ConsistentRead.
+    #[arg(long, requires = "gets")]
+    pub consistent: bool,
     /// Do not write the keys before they are read.
     #[arg(long)]
     pub no_preload: bool,

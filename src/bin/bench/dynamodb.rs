@@ -1,10 +1,10 @@
-//! Load on the DynamoDB API: PutItem and GetItem over HTTP/1.1. Like real clients, it keeps
+//! Load on the DynamoDB API: writes and reads over HTTP/1.1. Like real clients, it keeps
 //! connections open and has one request in flight on each.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::args::{DynamoDb, Peer, Shape};
+use super::args::{DynamoDb, Peer, Shape, WriteKind};
 use super::failure::Failure;
 use super::item_requests::Requests;
 use super::peers::{Dialect as _, Session, connect, measure};
@@ -31,7 +31,7 @@ pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
         Report::of(&deleted, begun.elapsed(), None).print(peer.json)?;
         return Ok(deleted.failed());
     }
-    if peer.gets && !options.no_preload {
+    if (peer.gets || options.write == WriteKind::Update) && !options.no_preload {
         let loaded = once_for_each_key(options)?;
         if let Some(first) = loaded.first_error() {
             let (refused, keys) = (loaded.failed(), peer.keys as u64);

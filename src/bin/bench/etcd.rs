@@ -1,33 +1,53 @@
-//! Load on etcd: puts through its JSON gateway, over persistent connections.
+//! Load on etcd: puts or linearizable gets over gRPC. Like etcd's own client, it sends all requests
+//! for one address over one HTTP/2 connection.
 
-use std::io::Write;
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::time::{Duration, Instant};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use bytes::{BufMut as _, Bytes};
+use futures_util::future::try_join_all;
+use h2::client::{Builder, SendRequest};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::args::{Peer, Shape};
 use super::failure::Failure;
-use super::http::Response;
 use super::keys::name;
-use super::peers::{Dialect, ParsedReply, connect, measure};
-use super::tally::Kind;
+use super::peers::report;
+use super::tally::{Kind, Tally};
+use super::target::runtime;
 
-struct Etcd {
-    keys: usize,
-    next: usize,
-    value: String,
-}
+/// The flow control window, in bytes. It is large so that it never holds the server back.
+const WINDOW_BYTES: u32 = 1 << 24;
 
-/// Measures and prints. Returns how many requests failed.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The step between consecutive keys. It is prime, so that all keys are visited.
+const STRIDE: usize = 7919;
+
+type Connection = SendRequest<Bytes>;
+
+/// Preloads the keys if they will be read, then measures and prints. Returns how many requests
+/// failed.
 pub fn run(peer: &Peer) -> Result<u64, Failure> {
     peer.check()?;
-    if peer.gets || peer.shape != Shape::Connections {
-        return Err(Failure::Usage { reason: "only puts, each on its own connection, are measured here".to_owned() });
+    if peer.shape != Shape::Connections {
+        return Err(Failure::Usage { reason: "--shape does not apply to etcd".to_owned() });
     }
-    let mut etcd = Etcd { keys: peer.keys, next: 0, value: STANDARD.encode(value(peer.value_bytes)) };
-    measure(peer, Kind::Put, 1, &connect(&peer.connect, peer.outstanding)?, &mut etcd)
+    let runtime = runtime()?;
+    let connections = runtime.block_on(try_join_all(peer.connect.iter().map(|address| connect(address))))?;
+    let load = Load { peer, connections, value: value(peer.value_bytes) };
+    if peer.gets {
+        let preload = load.run(Kind::Put, Instant::now(), |sent| (sent < peer.keys).then_some(sent));
+        runtime.block_on(preload).map_err(Failure::io("writing each key once"))?;
+    }
+    let kind = if peer.gets { Kind::Get } else { Kind::Put };
+    report(peer, |count_from, until| {
+        runtime.block_on(load.run(kind, count_from, |sent| (Instant::now() < until).then(|| sent * STRIDE % peer.keys)))
+    })
 }
 
 /// Returns an incompressible value.
@@ -37,35 +57,101 @@ pub fn value(bytes: usize) -> Vec<u8> {
     value
 }
 
-impl Dialect for Etcd {
-    fn ask(&mut self, out: &mut Vec<u8>) {
-        self.next = (self.next + 7919) % self.keys;
-        let body = format!(r#"{{"key":"{}","value":"{}"}}"#, STANDARD.encode(name(self.next)), self.value);
-        // Writing into memory does not fail.
-        let _ = write!(out, "POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+async fn connect(address: &str) -> Result<Connection, Failure> {
+    let connected = async {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let mut settings = Builder::new();
+        settings.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
+        settings.handshake(stream).await.map_err(io::Error::other)
+    };
+    let (connection, driver) =
+        connected.await.map_err(|error| Failure::NoConnection { reason: format!("{address}: {error}") })?;
+    tokio::spawn(driver);
+    Ok(connection)
+}
+
+struct Load<'a> {
+    peer: &'a Peer,
+    connections: Vec<Connection>,
+    value: Vec<u8>,
+}
+
+impl Load<'_> {
+    /// Sends requests until `key` returns `None` for the number of those that were sent.
+    async fn run(&self, kind: Kind, count_from: Instant, key: impl Fn(usize) -> Option<usize>) -> io::Result<Tally> {
+        let (sent, tally) = (Cell::new(0), RefCell::new(Tally::default()));
+        let one_by_one = async |connection| {
+            while let Some(key) = key(sent.replace(sent.get() + 1)) {
+                let asked_at = Instant::now();
+                let outcome =
+                    timeout(CALL_TIMEOUT, self.call(connection, kind, key)).await?.map_err(io::Error::other)?;
+                let mut tally = tally.borrow_mut();
+                match outcome {
+                    _ if asked_at < count_from => {}
+                    Ok(()) => {
+                        tally.record(kind, asked_at.elapsed(), 1);
+                        tally.answered(kind, count_from.elapsed(), 1);
+                    }
+                    Err(error) => tally.record_error(kind, error, 1),
+                }
+            }
+            io::Result::Ok(())
+        };
+        try_join_all(self.connections.iter().cycle().take(self.peer.outstanding).map(one_by_one)).await?;
+        Ok(tally.into_inner())
     }
 
-    fn weight(&self) -> u64 {
-        1
+    /// The inner error names the reason why etcd did not serve the request.
+    async fn call(&self, connection: &Connection, kind: Kind, key: usize) -> Result<Result<(), String>, h2::Error> {
+        let (method, body) = match kind {
+            Kind::Put => ("http://etcd/etcdserverpb.KV/Put", message(&[name(key).as_bytes(), &self.value])),
+            Kind::Get | Kind::Echo => ("http://etcd/etcdserverpb.KV/Range", message(&[name(key).as_bytes()])),
+        };
+        let head = http::Request::post(method).header("content-type", "application/grpc").header("te", "trailers");
+        let head = head.body(()).expect("the head is constant");
+        let (response, mut request) = connection.clone().ready().await?.send_request(head, false)?;
+        request.send_data(body, true)?;
+        let ((head, mut reply), mut reply_bytes) = (response.await?.into_parts(), 0);
+        while let Some(chunk) = reply.data().await.transpose()? {
+            reply_bytes += chunk.len();
+            reply.flow_control().release_capacity(chunk.len())?;
+        }
+        // A refusal has no body, and its status is in the head.
+        let trailers = reply.trailers().await?.unwrap_or(head.headers);
+        Ok(match trailers.get("grpc-status").and_then(|status| status.to_str().ok()) {
+            Some("0") if kind == Kind::Get && reply_bytes < self.value.len() => Err("NotFound".to_owned()),
+            Some("0") => Ok(()),
+            status => Err(format!("Status{}", status.unwrap_or("Missing"))),
+        })
     }
+}
 
-    fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
-        let response = Response::front_of(bytes)?;
-        let outcome = if response.status == 200 { Ok(()) } else { Err(format!("Status{}", response.status)) };
-        Some(ParsedReply { bytes: response.bytes, outcome, is_last: response.is_last })
+/// Encodes a gRPC message whose protobuf fields 1, 2, ... are these byte strings.
+fn message(fields: &[&[u8]]) -> Bytes {
+    const LENGTH_DELIMITED: u8 = 2;
+    const UNCOMPRESSED: &[u8] = &[0];
+    let mut encoded = Vec::new();
+    for (number, field) in (1..).zip(fields) {
+        encoded.put_u8(number << 3 | LENGTH_DELIMITED);
+        let mut length = field.len();
+        while length >= 0x80 {
+            encoded.put_u8(length as u8 | 0x80);
+            length >>= 7;
+        }
+        encoded.put_u8(length as u8);
+        encoded.put_slice(field);
     }
+    [UNCOMPRESSED, &(encoded.len() as u32).to_be_bytes(), &encoded].concat().into()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Dialect, Etcd, ParsedReply};
+    use super::message;
 
     #[test]
-    fn any_status_but_200_is_a_failure() {
-        let mut etcd = Etcd { keys: 3, next: 0, value: String::new() };
-        let plain = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP";
-        assert_eq!(etcd.answered(plain), Some(ParsedReply::new(plain.len() - 4, Ok(()))));
-        let chunked = b"HTTP/1.1 503 Unavailable\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
-        assert_eq!(etcd.answered(chunked), Some(ParsedReply::new(chunked.len(), Err("Status503".to_owned()))));
+    fn a_message_has_its_length_and_numbered_fields() {
+        assert_eq!(message(&[b"k"])[..], [0, 0, 0, 0, 3, 0x0a, 1, b'k']);
+        assert_eq!(message(&[b"k", &[7; 300]])[..12], [0, 0, 0, 1, 50, 0x0a, 1, b'k', 0x12, 0xac, 0x02, 7]);
     }
 }

@@ -5,7 +5,7 @@
 //! dummy signature. Other stores that require the header do not verify it, and a Slipring node does
 //! so only if access keys are configured.
 
-use super::args::{DynamoDb, Peer};
+use super::args::{DynamoDb, Peer, WriteKind};
 use super::http::{Response, find};
 use super::keys::name;
 use super::peers::{Dialect, ParsedReply};
@@ -29,6 +29,8 @@ pub struct Requests {
     request: Vec<u8>,
     /// The offset of each key's digits in the request.
     digits_at: Vec<usize>,
+    /// How many operations a request counts as.
+    weight: u64,
     pub keys: usize,
     /// The keys to use, or `None` for all keys.
     among: Option<Vec<usize>>,
@@ -43,8 +45,11 @@ impl Requests {
     /// Creates requests for all keys, in a scattered order.
     pub fn new(options: &DynamoDb, kind: Kind) -> Self {
         let (operation, body) = match kind {
-            Kind::Put => ("PutItem", format!(r#"{{"TableName":"{}","Item":{}}}"#, options.table, item(options))),
-            Kind::Get | Kind::Echo => ("GetItem", format!(r#"{{"TableName":"{}","Key":{}}}"#, options.table, key())),
+            Kind::Put => write(options),
+            Kind::Get | Kind::Echo => {
+                let consistent = if options.consistent { r#","ConsistentRead":true"# } else { "" };
+                ("GetItem", format!(r#"{{"TableName":"{}","Key":{}{consistent}}}"#, options.table, key()))
+            }
         };
         let body_bytes_min = if kind == Kind::Get { options.peer.value_bytes } else { 0 };
         Self { body_bytes_min, ..Self::of(options, kind, operation, &body) }
@@ -60,19 +65,45 @@ impl Requests {
             false => format!(r#"{{"PutRequest":{{"Item":{}}}}}"#, item(options)),
         };
         let body = format!(r#"{{"RequestItems":{{"{}":[{}]}}}}"#, options.table, vec![write; size].join(","));
-        Self { keys, among, ..Self::of(options, Kind::Put, "BatchWriteItem", &body) }
+        Self { keys, among, weight: size as u64, ..Self::of(options, Kind::Put, "BatchWriteItem", &body) }
     }
 
     fn of(options: &DynamoDb, kind: Kind, operation: &str, body: &str) -> Self {
         let request = format!("{}{body}", head(&options.peer, operation, body.len()));
         let digits_at = request.match_indices(&name(0)).map(|(at, name)| at + name.len() - DIGITS).collect();
         let (request, keys) = (request.into_bytes(), options.peer.keys);
-        Self { kind, request, digits_at, keys, among: None, next: 0, body_bytes_min: 0, returned: Vec::new() }
+        Self {
+            kind,
+            request,
+            digits_at,
+            weight: 1,
+            keys,
+            among: None,
+            next: 0,
+            body_bytes_min: 0,
+            returned: Vec::new(),
+        }
     }
 
     /// Starts the sequence at another key.
     pub fn starting_at(self, key: usize) -> Self {
         Self { next: key, ..self }
+    }
+}
+
+/// Returns the operation and the body of a write.
+fn write(options: &DynamoDb) -> (&'static str, String) {
+    const CONDITION: &str = r#""ConditionExpression":"attribute_not_exists(frozen)""#;
+    const INCREMENT: &str = r#""UpdateExpression":"ADD visits :one","ExpressionAttributeValues":{":one":{"N":"1"}}"#;
+    let table = format!(r#""TableName":"{}""#, options.table);
+    let put = format!(r#"{table},"Item":{}"#, item(options));
+    match options.write {
+        WriteKind::Put => ("PutItem", format!("{{{put}}}")),
+        WriteKind::ConditionalPut => ("PutItem", format!("{{{put},{CONDITION}}}")),
+        WriteKind::Update => ("UpdateItem", format!(r#"{{{table},"Key":{},{INCREMENT}}}"#, key())),
+        WriteKind::Transaction => {
+            ("TransactWriteItems", format!(r#"{{"TransactItems":[{{"Put":{{{put}}}}},{{"Put":{{{put}}}}}]}}"#))
+        }
     }
 }
 
@@ -147,7 +178,7 @@ impl Dialect for Requests {
     }
 
     fn weight(&self) -> u64 {
-        self.digits_at.len() as u64
+        self.weight
     }
 
     fn answered(&mut self, bytes: &[u8]) -> Option<ParsedReply> {
@@ -260,5 +291,20 @@ mod tests {
             gets.answered(b"HTTP/1.1 400 Bad\r\nContent-Length: 0\r\n\r\n"),
             Some(ParsedReply::new(39, Err("Status400".to_owned())))
         );
+    }
+
+    #[test]
+    fn each_kind_of_request_has_its_parameters_and_counts_once() {
+        let body = |line: &str, kind| {
+            let (mut requests, mut request) = (Requests::new(&options_of(line), kind), Vec::new());
+            requests.ask(&mut request);
+            assert_eq!(requests.weight(), 1, "{line}");
+            body_of(&request)
+        };
+        assert_eq!(body("--gets --consistent", Kind::Get)["ConsistentRead"], true);
+        assert_eq!(body("--write update", Kind::Put)["UpdateExpression"], "ADD visits :one");
+        assert!(body("--write conditional-put", Kind::Put)["ConditionExpression"].is_string());
+        let puts = &body("--write transaction", Kind::Put)["TransactItems"];
+        assert_ne!(puts[0]["Put"]["Item"]["id"], puts[1]["Put"]["Item"]["id"]);
     }
 }

@@ -1,5 +1,5 @@
-//! The closed loop for stores that reply in order on each connection: Redis, etcd and servers of
-//! the DynamoDB API.
+//! The closed loop for stores that reply in order on each connection: Redis and servers of the
+//! DynamoDB API.
 //!
 //! One thread drives all connections. With one connection, it blocks on reads like the worker for a
 //! node. With several, it polls for the readable ones and serves them all before it polls again.
@@ -119,11 +119,13 @@ pub fn report(peer: &Peer, run: impl FnOnce(Instant, Instant) -> io::Result<Tall
     let duration = Duration::from_secs_f64(peer.duration);
     let watch = |pid| CpuWatch::start(pid, count_from, count_from + duration);
     let plot = peer.plot.begin()?;
-    let (server, own) = (peer.server_pid.map(watch), watch(std::process::id()));
+    let servers: Vec<CpuWatch> = peer.server_pid.iter().copied().map(watch).collect();
+    let own = watch(std::process::id());
     let tally = run(count_from, count_from + duration).map_err(Failure::io("measuring"))?;
     let report = Report::of(&tally, duration, None);
     let cpu = |taken: Option<Duration>| taken.map(|taken| report.cpu_us_per_request(taken));
-    let (server_cpu_us, own_cpu_us) = (cpu(server.and_then(CpuWatch::finish)), cpu(own.finish()));
+    let of_servers = servers.into_iter().map(CpuWatch::finish).reduce(|sum, taken| Some(sum? + taken?)).flatten();
+    let (server_cpu_us, own_cpu_us) = (cpu(of_servers), cpu(own.finish()));
     Report { server_cpu_us, own_cpu_us, ..report }.print(peer.json)?;
     if let Some(plot) = plot {
         plot.draw(&tally, duration)?;
