@@ -28,6 +28,11 @@ pub struct Conversion {
     pub ring_epoch: u64,
     /// The names of the members that have finished this stage.
     pub finished: BTreeSet<String>,
+    /// The table's W before the conversion, if that was above a majority. Commits need it until the
+    /// fencing ends, because a member that has not heard of the conversion reads too few replicas
+    /// to meet a mere majority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_w: Option<u8>,
 }
 
 /// What each member has to do next.
@@ -44,8 +49,13 @@ pub enum ConversionStage {
 
 impl Leadership {
     /// The state in which a conversion begins.
-    pub(crate) fn converting() -> Self {
-        Self { conversion: Some(Conversion::default()) }
+    pub(crate) fn converting(former_w: Option<u8>) -> Self {
+        Self { conversion: Some(Conversion { former_w, ..Conversion::default() }) }
+    }
+
+    /// Returns the W that commits still need, if that is above a majority.
+    pub(crate) fn former_w(&self) -> Option<u8> {
+        self.conversion.as_ref()?.former_w
     }
 
     /// Records that `node` has finished a stage. A report from another ring voids the earlier ones,
@@ -67,7 +77,7 @@ impl Leadership {
                 ConversionStage::Draining => Some(ConversionStage::Levelling),
                 ConversionStage::Levelling => None,
             };
-            self.conversion = next.map(|stage| Conversion { stage, ring_epoch, finished: BTreeSet::new() });
+            self.conversion = next.map(|stage| Conversion { stage, ring_epoch, ..Conversion::default() });
         }
     }
 }
@@ -85,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_stage_ends_when_every_member_has_reported_it() {
-        let mut state = Leadership::converting();
+        let mut state = Leadership::converting(None);
         for (stage, next) in [(Fencing, Some(Draining)), (Draining, Some(Levelling)), (Levelling, None)] {
             assert_eq!(report(&mut state, "a", stage, 1), Some(stage));
             assert_eq!(report(&mut state, "a", stage, 1), Some(stage), "a member counts once");
@@ -97,14 +107,14 @@ mod tests {
 
     #[test]
     fn a_report_of_another_stage_is_ignored() {
-        let mut state = Leadership::converting();
+        let mut state = Leadership::converting(None);
         report(&mut state, "a", Draining, 1);
-        assert_eq!(state, Leadership::converting());
+        assert_eq!(state, Leadership::converting(None));
     }
 
     #[test]
     fn a_report_from_another_ring_voids_the_earlier_ones() {
-        let mut state = Leadership::converting();
+        let mut state = Leadership::converting(None);
         report(&mut state, "a", Fencing, 1);
         assert_eq!(report(&mut state, "b", Fencing, 2), Some(Fencing));
         assert_eq!(report(&mut state, "a", Fencing, 2), Some(Draining));

@@ -152,7 +152,11 @@ impl TableSchema {
     /// majority, even if its followers are asynchronous.
     pub(crate) fn quorum_numbers(&self, [n, r, w]: [u8; 3]) -> [u8; 3] {
         let n = self.n.unwrap_or(n);
-        if self.has_leader() { [n, n / 2 + 1, n / 2 + 1] } else { [n, self.r.unwrap_or(r), self.w.unwrap_or(w)] }
+        let majority = n / 2 + 1;
+        match self.leadership() {
+            Some(leadership) => [n, majority, leadership.former_w().map_or(majority, |w| w.min(n).max(majority))],
+            None => [n, self.r.unwrap_or(r), self.w.unwrap_or(w)],
+        }
     }
 
     /// Returns the id of the archive that receives the table's changes, if archiving is on.

@@ -555,8 +555,8 @@ impl Metadata {
             ));
         }
         self.check_settled()?;
-        let table = &mut self.tables[at];
-        (table.r, table.w, table.settings.later.leadership) = (None, None, Some(Leadership::converting()));
+        let (table, former_w) = (&mut self.tables[at], Some(w).filter(|w| *w > n / 2 + 1));
+        (table.r, table.w, table.settings.later.leadership) = (None, None, Some(Leadership::converting(former_w)));
         // Replicas refuse the leaderless writes of older epochs, and the log's writes outrank them.
         Arc::make_mut(&mut self.topology).leap(1);
         Ok(true)
@@ -572,6 +572,10 @@ impl Metadata {
             let before = leadership.clone();
             leadership.report(node.as_str(), (*stage, *ring_epoch), self.members.keys().map(NodeId::as_str));
             changed |= *leadership != before;
+            if leadership.former_w() != before.former_w() {
+                // A ballot keeps its quorum, so the leaders need new ones.
+                Arc::make_mut(&mut self.topology).leap(1);
+            }
         }
         changed
     }
@@ -607,9 +611,10 @@ impl Metadata {
         if !schema.has_leader() {
             return Ok(schema);
         }
-        match (schema.r.filter(|own| *own != r), schema.w.filter(|own| *own != w)) {
+        let majority = n / 2 + 1;
+        match (schema.r.filter(|own| *own != majority), schema.w.filter(|own| *own != majority)) {
             (None, w @ (None | Some(1))) => Ok(TableSchema { r: None, w, ..schema }),
-            _ => Err(CommandError::LeaderQuorum { n, majority: w }),
+            _ => Err(CommandError::LeaderQuorum { n, majority }),
         }
     }
 

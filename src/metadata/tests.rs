@@ -488,7 +488,7 @@ fn a_conversion_raises_every_fence_and_ends_after_three_stages() {
     let before = metadata.topology().epoch();
     assert_eq!(submit(&mut metadata, &convert_orders()), Ok(()));
     let (topology, table) = (metadata.topology(), orders(&metadata));
-    assert_eq!((table.r, table.w, table.leadership()), (None, None, Some(&Leadership::converting())));
+    assert_eq!((table.r, table.w, table.leadership()), (None, None, Some(&Leadership::converting(Some(3)))));
     assert!(topology.ring().partition_ids().all(|at| topology.fence(at) > before && topology.tenure(at) > before));
     assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata.clone()));
 
@@ -522,7 +522,7 @@ fn a_stage_does_not_count_in_another_ring_or_during_a_move() {
     submit(&mut metadata, &resize_orders(2)).expect("resized");
     let moving_ring = metadata.topology().ring().epoch();
     report_stage(&mut metadata, ConversionStage::Fencing, moving_ring);
-    assert_eq!(orders(&metadata).leadership(), Some(&Leadership::converting()));
+    assert_eq!(orders(&metadata).leadership(), Some(&Leadership::converting(None)));
 }
 
 #[test]

@@ -50,7 +50,12 @@ fn table(options: &str) -> TableSchema {
 
 /// A leader table whose conversion waits for all members but `a` to deliver their hints.
 fn converting() -> TableSchema {
-    let conversion = Conversion { stage: ConversionStage::Draining, ring_epoch: 4, finished: ["a".to_owned()].into() };
+    let conversion = Conversion {
+        stage: ConversionStage::Draining,
+        ring_epoch: 4,
+        finished: ["a".to_owned()].into(),
+        former_w: None,
+    };
     let mut table = table("--mode leader");
     table.settings.later.leadership = Some(Leadership { conversion: Some(conversion) });
     table

@@ -7,7 +7,9 @@ use std::time::Duration;
 use slipring::dynamo::leaders::log::{Ballot, LogId, Position};
 use slipring::dynamo::ring::sidelining::RETURN_AFTER_MS;
 use slipring::item::expression::{Placeholders, Update};
-use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema};
+use slipring::item::{
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableName, TableSchema,
+};
 use slipring::messages::TraceId;
 use slipring::messages::client::{Get, Where};
 use slipring::messages::leaders::{LogError, LogStep, StepPartitionLog};
@@ -305,6 +307,30 @@ fn the_first_leader_table_waits_for_a_member_that_starts_a_moment_later() {
             scene.start(2);
         });
         created.expect("it is sent").expect("it is agreed on");
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
+/// With W = 3, the node that is cut off goes on reading only its own replica.
+#[test]
+fn a_node_that_has_not_heard_of_a_conversion_misses_no_write() {
+    let ending = play(&plan(3), async |scene: &mut Scene| {
+        let name = TableName::new(TABLE).expect("a name");
+        let lww = TableSchema { name: name.clone(), conflict: Conflict::Lww, ..TableSchema::kv() };
+        change_tables(scene, TableChange::Create(TableSchema { r: Some(1), w: Some(3), ..lww })).await;
+        count_up(scene, 0, KEY, [1]).await;
+        scene.part(&[2], &[0, 1]);
+        scene.settle().await;
+        change_tables(scene, TableChange::ConvertToLeader { table: name }).await;
+        let acknowledged = increment(scene, 0, TABLE, KEY).await.unwrap_or(1);
+        assert_eq!(counted(scene, 2).await, Some(acknowledged));
+
+        scene.heal();
+        scene.settle().await;
+        scene.part(&[2], &[0, 1]);
+        scene.settle().await;
+        count_up(scene, 0, KEY, [2]).await;
+        assert_eq!(counted(scene, 2).await, None, "it knows by now that it needs a majority");
     });
     assert_eq!(ending.expect("a run").violations, []);
 }

@@ -64,7 +64,7 @@ impl Converter {
 /// Returns the stage of the table's conversion, if that waits for this node. Nothing counts while
 /// partitions move.
 fn open_stage(view: &View, table: &TableSchema) -> Option<ConversionStage> {
-    let Conversion { stage, ring_epoch, finished } = table.leadership()?.conversion.as_ref()?;
+    let Conversion { stage, ring_epoch, finished, .. } = table.leadership()?.conversion.as_ref()?;
     let has_reported = |name: &str| *ring_epoch == view.ring().epoch() && finished.contains(name);
     // Only a report ends a stage, so one more is needed if the last member to wait for has left.
     let waits_for_others = view.members.iter().any(|known| !has_reported(known.member.id.as_str()));

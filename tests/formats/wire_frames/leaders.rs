@@ -61,7 +61,7 @@ fn leader_table() -> TableSchema {
 }
 
 fn converting(stage: ConversionStage) -> TableSchema {
-    let conversion = Conversion { stage, ring_epoch: 41, finished: ["n1".to_owned()].into() };
+    let conversion = Conversion { stage, ring_epoch: 41, finished: ["n1".to_owned()].into(), former_w: None };
     let mut table = leader_table();
     table.settings.later.leadership = Some(Leadership { conversion: Some(conversion) });
     table
