@@ -206,7 +206,7 @@ impl LogGroup {
         let turn = self.electorate().voters.iter().filter(|voter| **voter != leader && **voter < self.id).count();
         let raft = &mut self.node.raft;
         if raft.election_elapsed > HEARTBEAT_TICKS {
-            // All members miss the same heartbeat, so they would split the vote without taking turns.
+            // All members miss the same heartbeat, so they take turns to avoid a split vote.
             raft.election_elapsed = (raft.randomized_election_timeout() / HURRY).saturating_sub(turn * TURN_TICKS);
             (raft.leader_id, self.hurried_ticks) = (0, ELECTION_TICKS);
         }

@@ -55,7 +55,7 @@ use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
 /// One tick of the log's clock. A leader sends a heartbeat every 5 ticks, and an election starts
-/// after 20 to 40 ticks without one. If the leader seems to be down, one missed heartbeat is enough.
+/// after 20 to 40 ticks without one. If the leader seems down, one missed heartbeat is enough.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a leader reviews the voters, and a node outside the log asks to be enrolled.

@@ -113,7 +113,7 @@ impl Load<'_> {
         let (response, mut request) = connection.clone().ready().await?.send_request(head, false)?;
         request.send_data(body, true)?;
         let ((head, mut reply), mut reply_bytes) = (response.await?.into_parts(), 0);
-        while let Some(chunk) = reply.data().await.transpose()? {
+        while let Some(chunk) = std::future::poll_fn(|cx| reply.poll_data(cx)).await.transpose()? {
             reply_bytes += chunk.len();
             reply.flow_control().release_capacity(chunk.len())?;
         }

@@ -55,7 +55,7 @@ const COMMENT_COLUMNS_MAX: usize = 100;
 
 /// Names of the standard library and of other crates: they are not ours to choose.
 const FOREIGN_NAMES: &[&str] =
-    &["into_inner", "into_inner_if", "ilog2", "sha2", "flate2", "futures_util", "socket2", "common_prefixes"];
+    &["into_inner", "into_inner_if", "ilog2", "h2", "sha2", "flate2", "futures_util", "socket2", "common_prefixes"];
 
 /// The same for names that are banned alone.
 const FOREIGN_PATHS: &[&str] = &["web::Data", "metrics::info", "raft::util", "entry.data", "snapshot.data"];

@@ -160,7 +160,7 @@ impl Store {
         let (trace, name, key) = (self.traces.next(), table.name.as_str().to_owned(), key.to_bytes());
         let has_complete_log = table.leadership().is_some_and(|leadership| leadership.conversion.is_none());
         let reply = if consistent == Some(true) && has_complete_log {
-            // Every plain read of a leader table is linearizable, and plain reads travel in batches.
+            // Plain reads of a leader table are linearizable, and they travel in batches.
             self.get.ask(Get { trace, table: name, key, r: None, timeout_ms: None }).await.map_err(failures::stopped)?
         } else if consistent == Some(true) {
             let (least_epoch, as_stored, puts_back, timeout_ms) = (0, false, false, None);
