@@ -143,7 +143,7 @@ pub enum RingChange {
         address: String,
     },
     /// Like [`Sideline`](Self::Sideline), but void unless the ring still has this epoch. So a node
-    /// that was cut off cannot act on what it saw meanwhile.
+    /// that was cut off cannot act on what it saw meanwhile. It also applies to a leaving node.
     SidelineAt { node: NodeId, sidelined: bool, epoch: u64 },
     /// A node sidelines itself. This is void unless the ring still has this epoch, and unless
     /// every partition keeps a sequencer.

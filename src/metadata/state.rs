@@ -194,7 +194,9 @@ impl Metadata {
             Command::ChangeRing(RingChange::Stage(change)) => self.stage(change)?,
             Command::ChangeRing(RingChange::Abort) => !std::mem::take(&mut self.staged).is_empty(),
             Command::ChangeRing(RingChange::Commit { planned_at, owners }) => self.commit(*planned_at, owners)?,
-            Command::ChangeRing(RingChange::Sideline { node, sidelined }) => self.sideline(node, *sidelined),
+            Command::ChangeRing(RingChange::Sideline { node, sidelined }) => {
+                self.topology.ring().member(node).is_some() && self.sideline(node, *sidelined)
+            }
             Command::ChangeRing(RingChange::SidelineAt { node, sidelined, epoch }) => {
                 self.topology.epoch() == *epoch && self.sideline(node, *sidelined)
             }
@@ -231,7 +233,7 @@ impl Metadata {
 
     fn sideline(&mut self, node: &NodeId, sidelined: bool) -> bool {
         let mut topology = Topology::clone(&self.topology);
-        let changed = topology.sideline(node, sidelined);
+        let changed = topology.sideline_any(node, sidelined);
         if changed {
             self.set_topology(topology);
         }

@@ -15,9 +15,9 @@ use slipring::messages::client::{Get, Where};
 use slipring::messages::leaders::{LogError, LogStep, StepPartitionLog};
 use slipring::messages::metadata::{ChangeTables, DescribeMetadata, MetadataChanged};
 use slipring::messages::modify::Modify;
-use slipring::messages::ring::DescribeTasks;
+use slipring::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks};
 use slipring::messages::together::Together;
-use slipring::metadata::{Alteration, Command, QuorumChoice, TableChange};
+use slipring::metadata::{Alteration, Command, QuorumChoice, RingChange, StagedChange, TableChange};
 use slipring::sim::{Delay, Plan, Scene, play};
 
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
@@ -211,6 +211,51 @@ fn a_silent_leader_is_replaced_before_its_links_are_given_up() {
 fn a_leader_that_can_be_reached_but_reaches_no_other_node_is_replaced() {
     fails_over_within(Duration::from_secs(3), async |scene: &mut Scene, node| {
         [1, 2].into_iter().for_each(|step| scene.refuse(node, (node + step) % 3));
+    });
+}
+
+/// The node that leaves a cluster of four.
+const LEAVER: usize = 3;
+
+/// Counts to 1 on a key that [`LEAVER`] leads, and returns its name.
+async fn key_of_the_leaver(scene: &mut Scene) -> String {
+    let mut names = (0..100).map(|number| format!("{KEY}{number}"));
+    let name = names.find(|name| scene.sequencer(name) == Some(LEAVER)).expect("such a key");
+    count_up(scene, 0, &name, [1]).await;
+    name
+}
+
+async fn begin_to_leave(scene: &mut Scene) {
+    let mut operator = scene.client("operator", 0);
+    let change = RingChange::Stage(StagedChange::Leave { node: format!("n{LEAVER}").parse().expect("a name") });
+    operator.ask(&ChangeRing { change }).await.expect("it is sent").expect("it is staged");
+    let planned_at = operator.ask(&DescribePlan).await.expect("it is sent").expect("a plan").planned_at;
+    operator.ask(&CommitPlan { planned_at }).await.expect("it is sent").expect("it is committed");
+}
+
+#[test]
+fn a_leader_that_dies_while_it_leaves_is_replaced() {
+    holds(&plan(4), async |scene: &mut Scene| {
+        let name = key_of_the_leaver(scene).await;
+        begin_to_leave(scene).await;
+        scene.crash(LEAVER).await;
+        scene.settle().await;
+        count_up(scene, 0, &name, [2]).await;
+    });
+}
+
+#[test]
+fn a_sidelined_node_that_leaves_returns_to_hand_over_the_only_replica() {
+    holds(&Plan { n: 1, r: 1, w: 1, ..plan(4) }, async |scene: &mut Scene| {
+        let name = key_of_the_leaver(scene).await;
+        scene.crash(LEAVER).await;
+        scene.settle().await;
+        begin_to_leave(scene).await;
+        scene.start(LEAVER);
+        let has_moved = async |scene: &mut Scene| scene.sequencer(&name).is_some_and(|node| node != LEAVER);
+        wait_until(scene, "the key moves", has_moved).await;
+        scene.settle().await;
+        count_up(scene, 0, &name, [2]).await;
     });
 }
 

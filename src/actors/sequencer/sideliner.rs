@@ -22,7 +22,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, is_cut_off};
+use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, is_cut_off};
 use crate::messages::cluster::{View, ViewChanged};
 use crate::messages::detection::SilenceChanged;
 use crate::messages::hints::HintedPartitions;
@@ -108,11 +108,13 @@ impl Sideliner {
 
     /// Returns what the leader of the metadata log would propose.
     fn verdict(&mut self, now_ms: u64) -> Option<RingChange> {
-        let (node, sidelined) = self.seen.next(&self.view.topology, &self.answering(), now_ms)?;
-        match self.view.has_leader_tables() {
-            false => Some(RingChange::Sideline { node, sidelined }),
-            true => sidelined.then(|| RingChange::SidelineAt { node, sidelined, epoch: self.view.topology.epoch() }),
+        let (topology, answering) = (&self.view.topology, self.answering());
+        let next = self.seen.next(topology, &answering, now_ms);
+        if !self.view.has_leader_tables() {
+            return next.map(|(node, sidelined)| RingChange::Sideline { node, sidelined });
         }
+        let node = first_gone(topology, &answering)?.clone();
+        Some(RingChange::SidelineAt { node, sidelined: true, epoch: topology.epoch() })
     }
 
     fn wish(&mut self, now_ms: u64) -> Option<Wish> {
@@ -135,7 +137,7 @@ impl Sideliner {
     /// Whether this node leads partitions that others could take over.
     fn can_hand_over(&self) -> bool {
         let View { topology, local, .. } = &*self.view;
-        let leads = topology.ring().member(local).is_some() && !topology.sidelined().contains(local);
+        let leads = topology.nodes().contains(local) && !topology.sidelined().contains(local);
         self.view.has_leader_tables() && leads && self.reaches_majority() && topology.can_spare(local)
     }
 

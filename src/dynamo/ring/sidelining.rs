@@ -44,6 +44,11 @@ impl Sidelining {
     }
 }
 
+/// Returns an unreachable node of either ring that is not sidelined yet.
+pub(crate) fn first_gone<'a>(topology: &'a Topology, reachable: &BTreeSet<NodeId>) -> Option<&'a NodeId> {
+    topology.nodes().into_iter().find(|node| !reachable.contains(*node) && !topology.sidelined().contains(*node))
+}
+
 /// A node resigns once it has been unable to lead for this long.
 const RESIGN_AFTER_MS: u64 = 600;
 
@@ -113,7 +118,7 @@ pub(crate) fn is_cut_off(topology: &Topology, local: &NodeId, reachable: &BTreeS
             && is_majority(replicas.iter().filter(|node| is_alive(node)).count())
             && !is_majority(replicas.iter().filter(|node| reachable.contains(**node)).count())
     };
-    ring.members().iter().any(|member| is_hidden(&member.id)) && ring.partition_ids().any(lacks_majority)
+    topology.nodes().into_iter().any(is_hidden) && ring.partition_ids().any(lacks_majority)
 }
 
 /// When nodes are sidelined, and the effect on the topology.

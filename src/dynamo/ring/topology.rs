@@ -206,9 +206,15 @@ impl Topology {
         &self.sidelined
     }
 
-    /// Sidelines or reinstates a node. Returns whether anything changed.
+    /// Sidelines or reinstates a node of the newest ring. Returns whether anything changed.
     pub fn sideline(&mut self, node: &NodeId, sidelined: bool) -> bool {
-        if self.ring.member(node).is_none() || self.sidelined.contains(node) == sidelined {
+        self.ring.member(node).is_some() && self.sideline_any(node, sidelined)
+    }
+
+    /// Like [`sideline`](Self::sideline), but also for a node that is leaving. It leads its
+    /// partitions until they have moved, and they cannot move without a leader.
+    pub(crate) fn sideline_any(&mut self, node: &NodeId, sidelined: bool) -> bool {
+        if !self.nodes().contains(node) || self.sidelined.contains(node) == sidelined {
             return false;
         }
         let before = self.sequencers();
