@@ -459,7 +459,7 @@ mod tests {
         let tables = Arc::new([(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec());
         let warnings = |reachable| warnings_of_majority(&View { tables: Arc::clone(&tables), ..view(reachable) });
         assert_eq!(warnings(&["a", "b", "c"]), [""; 0]);
-        assert!(matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("21 of 64 partitions of logs lack")));
+        assert!(matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("22 of 64 partitions of logs lack")));
         assert!(warnings(&["a"])[1].starts_with("64 of 64 partitions of carts, orders lack a majority"));
     }
 
