@@ -455,6 +455,26 @@ fn a_counter_stays_exact_while_n_goes_from_three_to_one_and_back() {
     });
 }
 
+#[test]
+fn a_replica_beyond_the_n_of_the_cluster_catches_up_after_its_hints_have_expired() {
+    holds(&Plan { n: 1, r: 1, w: 1, hints_max_age_s: 3, ..plan(3) }, async |scene: &mut Scene| {
+        change_tables(scene, alter(QuorumChoice::Exactly(3), QuorumChoice::Keep)).await;
+        wait_until(scene, "the move ends", async |scene| !partitions_move(scene).await).await;
+        let [leader, _, last] = replicas(scene).await;
+        scene.crash(last).await;
+        scene.settle().await;
+        count_up(scene, leader, KEY, [1]).await;
+        scene.wait(Duration::from_secs(120)).await;
+        scene.start(last);
+        wait_until(scene, "all replicas hold the counter", async |scene| {
+            let place = Where { trace: TraceId(3), table: TABLE.to_owned(), key: key(KEY).to_bytes() };
+            let reply = scene.client("onlooker", leader).ask(&place).await.expect("it is sent").expect("an answer");
+            reply.replicas.iter().all(|replica| replica.holds.as_ref().is_ok_and(|copy| !copy.is_empty()))
+        })
+        .await;
+    });
+}
+
 /// A request without a reply would keep its node from stopping.
 #[actix::test]
 async fn a_step_is_answered_although_its_table_is_dropped_meanwhile() {

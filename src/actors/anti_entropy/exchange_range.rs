@@ -171,6 +171,25 @@ pub(super) async fn fetch_partition(
     read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
 }
 
+/// Fetches the records of one table that differ in a partition. It reads no other table's keys.
+pub(super) async fn fetch_table(
+    state: &ComparisonState,
+    peer: &NodeId,
+    recipients: &RepairRecipients,
+    partition: PartitionId,
+    table: &str,
+) -> Result<(), ExchangeError> {
+    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
+    let mut after = Some(RecordKey::new(partition, table, &[]));
+    while after.as_ref().is_some_and(|key| key.table() == table) {
+        let Differences { mut pull, compared_up_to, .. } = range.compare_keys((0..=u8::MAX).collect(), after).await?;
+        pull.retain(|key| key.table() == table);
+        range.pull(pull).await?;
+        after = compared_up_to;
+    }
+    Ok(())
+}
+
 /// Merges the peer's copy of one record into this node's. A peer whose copy is damaged too has
 /// nothing to add.
 pub(super) async fn fetch_record(

@@ -6,6 +6,7 @@
 //! which version wins (a replica's merge does). If it dies, comparisons start again. Dirty ranges
 //! are still marked on disk.
 
+mod additional_replicas;
 pub(super) mod exchange_range;
 mod leader_tables;
 mod refill;
@@ -136,6 +137,7 @@ pub(super) struct ComparisonState {
     paused: Cell<bool>,
     stopped: Cell<bool>,
     run: RefCell<Option<Run>>,
+    run_requested: tokio::sync::Notify,
     /// The wall clock at `started`.
     started_ms: u64,
     started: Instant,
@@ -181,6 +183,7 @@ impl AntiEntropy {
             paused: Cell::new(paused),
             stopped: Cell::new(false),
             run: RefCell::default(),
+            run_requested: tokio::sync::Notify::new(),
             started_ms: now_ms,
             started: Instant::now(),
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
@@ -378,6 +381,7 @@ impl ComparisonState {
                 let mut schedule = self.schedule.borrow_mut();
                 schedule.peers().iter().for_each(|peer| schedule.expect_all(peer, now_ms));
                 *self.run.borrow_mut() = Some(Run { asked_ms: now_ms, asked: Instant::now(), took: None });
+                self.run_requested.notify_one();
                 None
             }
         }
@@ -417,6 +421,7 @@ impl Actor for AntiEntropy {
         }
         self.0.compare_with_all();
         actix::spawn(Rc::clone(&self.0).audit_for_ever());
+        ctx.spawn(additional_replicas::repair(Rc::clone(&self.0)).into_actor(self));
         let seen = RefCell::new(VecDeque::from([self.0.metrics.served()]));
         ctx.run_interval(KEEP_INTERVAL, move |actor, _| actor.0.keep(&seen));
     }

@@ -1,0 +1,92 @@
+//! Repairs the additional replicas of tables whose N is greater than the cluster's.
+//!
+//! A Merkle tree covers all tables of a partition, and an additional replica holds only some of
+//! them, so its tree never equals those of the others. Such a pair compares the keys of its shared
+//! tables instead, and each side fetches what it lacks. The trees only show that neither side has
+//! changed since the last time.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use tokio::time::timeout;
+use tracing::debug;
+
+use super::ComparisonState;
+use super::exchange_range::{ExchangeError, fetch_table};
+use super::repair_recipients::RepairRecipients;
+use crate::actors::coordinator::coordination::ask;
+use crate::dynamo::anti_entropy::merkle::Digest;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::ring::topology::Phase;
+use crate::messages::cluster::View;
+use crate::messages::repair::ReadRoot;
+
+/// Makes a pass twice per interval, and whenever an operator starts a repair. It never ends.
+pub(super) async fn repair(state: Rc<ComparisonState>) {
+    let comparer = Comparer { state: &state, last_roots: RefCell::default() };
+    loop {
+        let _ = timeout(Duration::from_secs(state.interval_s) / 2, state.run_requested.notified()).await;
+        let peers = state.peers.borrow().clone();
+        join_all(peers.iter().map(|(peer, recipients)| comparer.compare_with(peer, recipients))).await;
+    }
+}
+
+/// Returns the storage names of the tables that this node shares with the peer in a partition,
+/// unless the two compare their trees.
+fn shared_tables(view: &View, peer: &NodeId, partition: PartitionId) -> Vec<String> {
+    let both_hold = |n| [&view.local, peer].iter().all(|node| view.topology.holds(node, partition, n));
+    if view.topology.phase(partition) != Phase::Settled || both_hold(view.ring().n()) {
+        return Vec::new();
+    }
+    let shared = view.tables.iter().filter(|table| table.n.is_some_and(|n| both_hold(n.into())));
+    shared.map(|table| table.storage_name().into_owned()).collect()
+}
+
+struct Comparer<'a> {
+    state: &'a ComparisonState,
+    /// The roots of both sides when the last complete comparison of a range began.
+    last_roots: RefCell<BTreeMap<(NodeId, PartitionId), [Digest; 2]>>,
+}
+
+impl Comparer<'_> {
+    async fn compare_with(&self, peer: &NodeId, recipients: &RepairRecipients) {
+        let view = Arc::clone(&self.state.view.borrow());
+        for partition in view.ring().partition_ids() {
+            if !self.state.works() || !self.state.view.borrow().reachable.contains(peer) {
+                return;
+            }
+            if let Err(error) = self.compare(peer, recipients, partition).await {
+                debug!(%peer, %partition, %error, "an additional replica could not be compared");
+            }
+        }
+    }
+
+    async fn compare(
+        &self,
+        peer: &NodeId,
+        recipients: &RepairRecipients,
+        partition: PartitionId,
+    ) -> Result<(), ExchangeError> {
+        let tables = shared_tables(&self.state.view.borrow(), peer, partition);
+        if tables.is_empty() {
+            return Ok(());
+        }
+        let root_of = |replica| ask(Some(replica), ReadRoot { partition });
+        let (ours, theirs) = join(root_of(&self.state.shard(partition).root), root_of(&recipients.root)).await;
+        let (ours, theirs, range) = (ours?, theirs?, (peer.clone(), partition));
+        let roots = [ours.root, theirs.root];
+        let is_known = ours.root == theirs.root || self.last_roots.borrow().get(&range) == Some(&roots);
+        if !(is_known && ours.trusted && theirs.trusted) {
+            for table in &tables {
+                fetch_table(self.state, peer, recipients, partition, table).await?;
+            }
+        }
+        self.last_roots.borrow_mut().insert(range, roots);
+        Ok(())
+    }
+}
