@@ -84,3 +84,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found a gap in an archive"
           action: "slipring-admin archive list shows which times can be restored (docs/point-in-time-recovery.md)"
+      - alert: SlipringCertificate
+        expr: slipring_tls_certificate_problems > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} is invalid or expires soon, or its renewal was refused"
+          action: "slipring-admin status says which; replace the files, and the node takes them without a restart"

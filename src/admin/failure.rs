@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use super::cli::usage::UsageError;
 use super::exit::Exit;
-use crate::client::{CallError, ConnectError};
+use crate::client::{CallError, ConnectError, TlsError};
 use crate::config::SecretError;
 use crate::dynamo::versions::context::ContextError;
 use crate::item::CodecError;
@@ -38,6 +38,9 @@ pub enum Failure {
     /// The secret file cannot be used; nothing was sent.
     #[error("the secret file {path} {source}")]
     Secret { path: String, source: SecretError },
+    /// The file of certificate authorities cannot be used; nothing was sent.
+    #[error("--ca-file {path}: {source}")]
+    CaFile { path: String, source: io::Error },
     /// A put or delete was refused, or its outcome is unknown.
     #[error(transparent)]
     Write(#[from] CallError<PutError>),
@@ -116,7 +119,7 @@ pub enum Failure {
 }
 
 fn list(errors: &[ConnectError]) -> String {
-    let advice = errors.iter().any(is_secret).then(|| "pass a file with the nodes' secret as --secret-file".to_owned());
+    let advice = errors.iter().find_map(advice_on_authentication).map(str::to_owned);
     errors.iter().map(ToString::to_string).chain(advice).collect::<Vec<_>>().join("; ")
 }
 
@@ -125,9 +128,11 @@ impl Failure {
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(error) => error.exit(),
-            Self::Connect { errors } if errors.iter().any(is_secret) => Exit::Auth,
+            Self::Connect { errors } if errors.iter().any(|error| advice_on_authentication(error).is_some()) => {
+                Exit::Auth
+            }
             Self::Connect { .. } => Exit::Unavailable,
-            Self::Secret { .. } => Exit::Auth,
+            Self::Secret { .. } | Self::CaFile { .. } => Exit::Auth,
             Self::Write(error) => write_exit(error),
             Self::Read(error) => read_exit(error),
             Self::Describe(CallError::BadAnswer { .. } | CallError::NotSent { .. }) => Exit::Failed,
@@ -184,14 +189,21 @@ impl Failure {
     }
 }
 
-fn is_secret(error: &ConnectError) -> bool {
-    matches!(
-        error,
-        ConnectError::Handshake {
-            source: HandshakeError::WrongSecret | HandshakeError::Refused(Refusal::WrongSecret),
-            ..
+/// Returns what to do, if one side did not accept the other.
+fn advice_on_authentication(error: &ConnectError) -> Option<&'static str> {
+    let ConnectError::Handshake { source, .. } = error else { return None };
+    match source {
+        HandshakeError::WrongSecret | HandshakeError::Refused(Refusal::WrongSecret) => {
+            Some("pass a file with the nodes' secret as --secret-file")
         }
-    )
+        HandshakeError::Refused(Refusal::TlsRequired) => Some("pass a copy of the nodes' tls.ca_file as --ca-file"),
+        HandshakeError::Io(error) => match TlsError::within(error)? {
+            // A node that dies during the handshake looks the same, so a retry may succeed.
+            TlsError::NotOffered => None,
+            _ => Some("check --connect, --ca-file and the node's tls.certificate_file"),
+        },
+        _ => None,
+    }
 }
 
 fn task_exit(kind: FailureKind) -> Exit {

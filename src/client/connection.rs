@@ -19,6 +19,7 @@ use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::{Outbox, read_replies};
+use crate::wire::tls::Trust;
 use crate::wire::transport::ByteStream;
 
 /// How to connect, and how long to wait.
@@ -28,6 +29,8 @@ pub struct ConnectOptions {
     pub role: Role,
     /// The cluster's secret, if it has one.
     pub secret: Option<Secret>,
+    /// The CAs of the nodes' certificates. If it is set, every connection uses TLS.
+    pub tls: Option<Trust>,
     /// The expected cluster name. Nodes of other clusters refuse. `None` accepts any cluster.
     pub cluster_name: Option<String>,
     /// The expected cluster UUID, if known. Nodes of other clusters refuse, even if the name
@@ -45,6 +48,7 @@ impl Default for ConnectOptions {
         Self {
             role: Role::Client,
             secret: None,
+            tls: None,
             cluster_name: None,
             cluster_uuid: None,
             timeout,
@@ -99,6 +103,20 @@ impl Client {
     /// Performs the handshake on an existing connection to `address`. `nonce` must be unpredictable
     /// if the cluster has a secret.
     pub async fn introduce(
+        stream: impl ByteStream + Send + 'static,
+        address: &str,
+        options: ConnectOptions,
+        nonce: [u8; 16],
+    ) -> Result<Self, ConnectError> {
+        let Some(trust) = &options.tls else { return Self::greet(stream, address, options, nonce).await };
+        // Boxed, because the state of TLS would make every future that may connect large.
+        match Box::pin(trust.connect(address, stream)).await.map(Box::new) {
+            Ok(stream) => Self::greet(stream, address, options, nonce).await,
+            Err(error) => Err(ConnectError::Handshake { address: address.to_owned(), source: error.into() }),
+        }
+    }
+
+    async fn greet(
         mut stream: impl ByteStream + Send + 'static,
         address: &str,
         options: ConnectOptions,

@@ -89,3 +89,6 @@ pub use learn::{Lesson, learn};
 pub use options::{RouterCounts, RouterOptions};
 pub use route_map::{Description, RouteMap, RouteMapError};
 pub use router::Router;
+
+#[doc(inline)]
+pub use crate::wire::tls::{TlsError, Trust};

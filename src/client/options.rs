@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use super::connection::ConnectOptions;
 use crate::wire::handshake::{Role, Secret};
+use crate::wire::tls::Trust;
 
 /// The options of a [`Router`](super::Router).
 #[derive(Clone, Debug)]
 pub struct RouterOptions {
     /// The cluster's secret, if it has one.
     pub secret: Option<Secret>,
+    /// The CAs of the nodes' certificates. If it is set, every connection uses TLS.
+    pub tls: Option<Trust>,
     /// The expected cluster name. Nodes of other clusters refuse. `None` accepts the seeds'
     /// cluster.
     pub cluster_name: Option<String>,
@@ -36,6 +39,7 @@ impl Default for RouterOptions {
     fn default() -> Self {
         Self {
             secret: None,
+            tls: None,
             cluster_name: None,
             connect_timeout: Duration::from_secs(2),
             request_timeout: Duration::from_secs(10),
@@ -54,6 +58,7 @@ impl RouterOptions {
         ConnectOptions {
             role: Role::Client,
             secret: self.secret.clone(),
+            tls: self.tls.clone(),
             cluster_name: self.cluster_name.clone(),
             cluster_uuid: None,
             timeout: self.connect_timeout,

@@ -1,8 +1,9 @@
-//! The access keys that sign requests of the DynamoDB API, and the file that holds them.
+//! The access keys that sign HTTP requests, and the file that holds them.
 //!
 //! ```text
 //!   # a comment
 //!   AKIDEXAMPLE wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
+//!   AKIDSHOP    je7MtGbClwBF/2Zp9Utk/h3yCo8nvbEXAMPLEKEY  write orders shop-*
 //! ```
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::path::Path;
 
 use thiserror::Error;
 
+use super::rights::Rights;
 use super::secret::{SecretError, read_private};
 
 /// A larger file is assumed not to be a key file.
@@ -26,6 +28,7 @@ pub struct AccessKeyPair {
     pub id: String,
     /// The secret that signs requests.
     pub secret: String,
+    pub rights: Rights,
 }
 
 impl fmt::Debug for AccessKeyPair {
@@ -46,6 +49,14 @@ pub enum AccessKeysError {
     /// A line is not a key.
     #[error("line {line} must be an id and a secret of at least {SECRET_MIN_BYTES} bytes with a blank between them")]
     Line {
+        /// The number of the line, from 1.
+        line: usize,
+    },
+    /// The words after a secret are not a role and tables.
+    #[error(
+        "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret"
+    )]
+    Rights {
         /// The number of the line, from 1.
         line: usize,
     },
@@ -79,7 +90,8 @@ pub(super) fn read_key_file(path: &Path) -> Result<String, AccessKeysError> {
 
 /// The lines that are neither empty nor comments, with their numbers from 1.
 pub(super) fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
+    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
 }
 
 fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
@@ -87,7 +99,7 @@ fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
     let mut ids = BTreeSet::new();
     for (line_number, line) in key_lines(text) {
         let mut words = line.split_whitespace();
-        let (Some(id), Some(secret), None) = (words.next(), words.next(), words.next()) else {
+        let (Some(id), Some(secret)) = (words.next(), words.next()) else {
             return Err(AccessKeysError::Line { line: line_number });
         };
         if secret.len() < SECRET_MIN_BYTES {
@@ -96,7 +108,8 @@ fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
         if !ids.insert(id) {
             return Err(AccessKeysError::Twice { line: line_number });
         }
-        keys.push(AccessKeyPair { id: id.to_owned(), secret: secret.to_owned() });
+        let rights = Rights::parse(&words.collect::<Vec<_>>()).ok_or(AccessKeysError::Rights { line: line_number })?;
+        keys.push(AccessKeyPair { id: id.to_owned(), secret: secret.to_owned(), rights });
     }
     if keys.is_empty() { Err(AccessKeysError::Empty) } else { Ok(keys) }
 }
@@ -107,7 +120,8 @@ mod tests {
 
     #[test]
     fn a_line_is_a_key() {
-        let keys = keys_of("# mine\n\nAKID 0123456789abcdef\r\nOTHER\tfedcba9876543210 \n").unwrap();
+        let keys =
+            keys_of("\u{feff}# mine\n  # indented\n\nAKID 0123456789abcdef\r\nOTHER\tfedcba9876543210 \n").unwrap();
         let pairs: Vec<_> = keys.iter().map(|key| (key.id.as_str(), key.secret.as_str())).collect();
         assert_eq!(pairs, [("AKID", "0123456789abcdef"), ("OTHER", "fedcba9876543210")]);
         assert!(!format!("{keys:?}").contains("0123"), "secrets are not shown");
@@ -118,7 +132,7 @@ mod tests {
         let cases = [
             ("AKID", AccessKeysError::Line { line: 1 }),
             ("\nAKID short", AccessKeysError::Line { line: 2 }),
-            ("AKID 0123456789abcdef more", AccessKeysError::Line { line: 1 }),
+            ("AKID 0123456789abcdef more", AccessKeysError::Rights { line: 1 }),
             ("A 0123456789abcdef\nA 0123456789abcdeg", AccessKeysError::Twice { line: 2 }),
             ("# none\n", AccessKeysError::Empty),
         ];

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use super::declare::{Key, Section, declare_config};
 use super::rule::Rule;
-use super::setting::{Durability, Field, LogFormat, Placement, ReadOrder};
+use super::setting::{Durability, Field, LogFormat, Placement, ReadOrder, TlsMode};
 
 const KIB: i64 = 1 << 10;
 const MIB: i64 = KIB << 10;
@@ -118,14 +118,14 @@ declare_config! {
         /// The address that HTTP listens on.
         listen: SocketAddr = SocketAddr::from((Ipv4Addr::LOCALHOST, 8000)),
             unit "", within Rule::Listen,
-            choose "An address other than loopback requires `http.access_keys_file` or `cluster.insecure`. HTTP is \
-                not encrypted, so put a TLS proxy in front. `/health` and `/metrics` need no key.";
+            choose "An address other than loopback requires `http.access_keys_file` or `cluster.insecure`. Set \
+                `tls.http` to encrypt it. `/health` and `/metrics` need no key.";
         /// A file with the keys that requests to both APIs must be signed with. Empty means that no
         /// signature is required.
         access_keys_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
-            choose "Set it if other machines can reach HTTP. Write one line `ID SECRET` per key, the same on every \
-                node, readable only by the owner. Clients use them as `aws_access_key_id` and \
+            choose "Set it if other machines can reach HTTP. Write one line `ID SECRET [ROLE [TABLE ...]]` per \
+                key, the same on every node, readable only by the owner. Clients use them as `aws_access_key_id` and \
                 `aws_secret_access_key`. The node reads the file at startup.";
         /// The origins of web pages that may use both APIs from a browser. `*` after a host means
         /// any port, and `["*"]` means any page.
@@ -142,6 +142,35 @@ declare_config! {
                 names without a dot, private names (such as `.local`, `.internal` or `.test`) and the hosts in \
                 `http.cors_origins` or the cluster's addresses need no entry. Other names are refused, to prevent \
                 DNS rebinding.";
+    }
+
+    /// TLS encrypts the bridge and HTTP on their usual ports. The node rereads the files every two
+    /// seconds, so a renewal needs no restart.
+    [tls] TlsSection {
+        /// TLS on the bridge. "allow" and "prefer" accept connections with and without it, and
+        /// "prefer" also dials other nodes with it.
+        bridge: TlsMode = TlsMode::Off,
+            unit "", within Rule::Choice(TlsMode::CHOICES),
+            choose "Use \"require\" in a new cluster. Take a running cluster through \"allow\" and \"prefer\" first, \
+                with one rolling restart for each.";
+        /// HTTPS. "allow" serves HTTP too, and "require" serves only health checks and metrics
+        /// without TLS.
+        http: TlsMode = TlsMode::Off,
+            unit "", within Rule::Choice(&["off", "allow", "require"]),
+            choose "Use \"allow\" until all clients have an https endpoint.";
+        /// A PEM file with this node's certificate, followed by any intermediate ones.
+        certificate_file: Option<PathBuf> = None,
+            unit "", within Rule::Path { optional: true },
+            choose "Its subject alternative names must include the host of `bridge.advertise`, and the hosts that \
+                clients connect to.";
+        /// A PEM file with the certificate's private key, without a passphrase.
+        key_file: Option<PathBuf> = None,
+            unit "", within Rule::Path { optional: true },
+            choose "It needs the same permissions as `cluster.secret_file`.";
+        /// A PEM file with the certificate authorities that issue the certificates of all nodes.
+        ca_file: Option<PathBuf> = None,
+            unit "", within Rule::Path { optional: true },
+            choose "Only the bridge needs it. List both the old and the new authority while you change it.";
     }
 
     /// The consistent-hashing ring that spreads keys over the nodes.

@@ -22,11 +22,13 @@ mod nearest;
 mod problem;
 pub mod reference;
 mod relations;
+mod rights;
 mod rule;
 mod secret;
 mod setting;
 #[cfg(test)]
 mod tests;
+mod tls_files;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -37,16 +39,19 @@ pub use bucket_key::BucketKey;
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, FailureDetectionSection,
     GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection, ReplicationSection,
-    RingSection, RoutingSection, SECTIONS, StorageSection,
+    RingSection, RoutingSection, SECTIONS, StorageSection, TlsSection,
 };
 #[doc(hidden)]
 pub use load::Document;
 #[doc(hidden)]
 pub use nearest::nearest;
 pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};
+pub(crate) use rights::{Denial, Scope};
+pub use rights::{Rights, Role};
 pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
-pub use setting::{Durability, LogFormat, Placement, ReadOrder, Setting};
+pub use setting::{Durability, LogFormat, Placement, ReadOrder, Setting, TlsMode};
+pub use tls_files::{TlsFileError, TlsFiles};
 
 /// The declaration of one configuration key.
 pub type Key = declare::Key<Config>;

@@ -229,6 +229,12 @@ pub enum Fault {
     /// The file of access keys cannot be used.
     #[error("http.access_keys_file = {value} {source}")]
     AccessKeys { value: String, source: AccessKeysError },
+    /// A port has TLS, but a file for it is not named.
+    #[error("{key} = {value} needs {missing}")]
+    TlsWithoutFile { key: &'static str, value: String, missing: &'static str },
+    /// There is a certificate, but no port uses it.
+    #[error("tls.certificate_file = {value} encrypts nothing: set tls.bridge or tls.http, or remove it")]
+    CertificateUnused { value: String },
     /// The secret file cannot be used.
     #[error("cluster.secret_file = {value} {source}")]
     Secret { value: String, source: SecretError },

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::setting::Field;
+use super::setting::TlsMode;
 use super::{BucketKey, Config, Fault, Origin, Problem, Secret, read_access_keys};
 
 /// Where each key that is set was written, by its path.
@@ -56,6 +57,7 @@ pub(super) const RELATIONS: &[Relation] = &[
     Relation { keys: &["http.access_keys_file"], check: access_keys },
     Relation { keys: &["http.listen", "cluster.insecure", "http.access_keys_file"], check: safe_http },
     Relation { keys: &["http.cors_origins", "http.access_keys_file"], check: safe_origins },
+    Relation { keys: &["tls.bridge", "tls.http", "tls.certificate_file", "tls.key_file", "tls.ca_file"], check: tls },
     Relation { keys: &["http.listen", "bridge.listen"], check: listeners_differ },
     Relation { keys: &["bridge.listen", "bridge.advertise"], check: advertise_is_known },
     Relation { keys: &["cluster.founders", "bridge.advertise", "bridge.listen"], check: founders_hold_self },
@@ -159,6 +161,25 @@ fn safe_origins(view: &View) -> Option<Fault> {
     let any = http.cors_origins.iter().any(|origin| origin == "*");
     (any && http.access_keys_file.is_none())
         .then(|| Fault::UnsafeOrigins { value: view.shown("http.cors_origins", &http.cors_origins) })
+}
+
+fn tls(view: &View) -> Option<Fault> {
+    let tls = &view.config.tls;
+    let files = [
+        ("tls.certificate_file", &tls.certificate_file),
+        ("tls.key_file", &tls.key_file),
+        ("tls.ca_file", &tls.ca_file),
+    ];
+    let (key, mode, needed) = match (tls.bridge, tls.http) {
+        (TlsMode::Off, TlsMode::Off) => {
+            let value = view.shown("tls.certificate_file", &tls.certificate_file);
+            return tls.certificate_file.is_some().then_some(Fault::CertificateUnused { value });
+        }
+        (TlsMode::Off, mode) => ("tls.http", mode, &files[..2]),
+        (mode, _) => ("tls.bridge", mode, &files[..]),
+    };
+    let (missing, _) = needed.iter().find(|(_, path)| path.is_none())?;
+    Some(Fault::TlsWithoutFile { key, value: view.shown(key, &mode), missing })
 }
 
 fn listeners_differ(view: &View) -> Option<Fault> {

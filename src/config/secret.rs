@@ -77,13 +77,26 @@ pub enum SecretError {
 
 /// Reads up to `most` bytes of a file, after checking that unauthorized users cannot read it.
 pub(super) fn read_private(path: &Path, most: usize) -> Result<Vec<u8>, SecretError> {
+    let file = open_regular(path)?;
+    refuse_other_readers(&file)?;
+    read_up_to(file, most)
+}
+
+/// Reads up to `most` bytes of a file that holds no secret.
+pub(super) fn read_public(path: &Path, most: usize) -> Result<Vec<u8>, SecretError> {
+    read_up_to(open_regular(path)?, most)
+}
+
+fn open_regular(path: &Path) -> Result<File, SecretError> {
     // Check the file type first, because opening a named pipe would block until it has a writer.
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     if !metadata.is_file() {
         return Err(SecretError::NotAFile);
     }
-    let file = File::open(path).map_err(unreadable)?;
-    refuse_other_readers(&file)?;
+    File::open(path).map_err(unreadable)
+}
+
+fn read_up_to(file: File, most: usize) -> Result<Vec<u8>, SecretError> {
     let mut bytes = Vec::new();
     file.take(most as u64).read_to_end(&mut bytes).map_err(unreadable)?;
     Ok(bytes)

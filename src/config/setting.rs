@@ -151,7 +151,7 @@ macro_rules! text_field {
     )+};
 }
 
-text_field!(String, PathBuf, SocketAddr, Durability, LogFormat, Placement, ReadOrder);
+text_field!(String, PathBuf, SocketAddr, Durability, LogFormat, Placement, ReadOrder, TlsMode);
 text_field!(Option<String>, Option<PathBuf>);
 
 impl TextField for String {
@@ -271,5 +271,19 @@ choice! {
         Text = "text",
         /// One JSON object per line, for log collectors.
         Json = "json",
+    }
+}
+
+choice! {
+    /// How a port uses TLS.
+    TlsMode {
+        /// It speaks only plain text.
+        Off = "off",
+        /// It accepts both kinds of connection. The node dials without TLS.
+        Allow = "allow",
+        /// It accepts both kinds of connection. The node dials with TLS.
+        Prefer = "prefer",
+        /// It speaks only TLS.
+        Require = "require",
     }
 }

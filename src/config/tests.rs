@@ -189,6 +189,7 @@ fn valid_config(secret: &Path) -> impl Strategy<Value = Config> {
         }
         config.cluster.secret_file = secret;
         config.cluster.insecure = true;
+        config.tls = Config::default().tls;
         let replication = &mut config.replication;
         replication.r = replication.r.min(replication.n);
         replication.w = replication.w.min(replication.n);

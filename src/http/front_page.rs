@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-/// Renders the page. `host` is the address that the client used. `held_up` is the reason why the
+/// Renders the page. `url` is the address that the client used. `held_up` is the reason why the
 /// node is not serving, if any.
-pub(super) fn front_page(host: &str, held_up: Option<&str>) -> String {
-    let host = escaped(host);
+pub(super) fn front_page(url: &str, held_up: Option<&str>) -> String {
+    let url = escaped(url);
     let state = match held_up {
         None => "It serves.".to_owned(),
         Some(why) => format!("It does not serve now: {}.", escaped(why)),
@@ -19,13 +19,11 @@ pub(super) fn front_page(host: &str, held_up: Option<&str>) -> String {
     let ways = [
         (
             "The DynamoDB API, for any client of DynamoDB",
-            format!("aws dynamodb list-tables --endpoint-url http://{host} --region us-east-1"),
+            format!("aws dynamodb list-tables --endpoint-url {url} --region us-east-1"),
         ),
         (
             "The KV API, for everything that speaks HTTP",
-            format!(
-                "curl -X PUT http://{host}/kv/kv/greeting -d '{{\"text\": \"hello\"}}'\ncurl http://{host}/kv/kv/greeting"
-            ),
+            format!("curl -X PUT {url}/kv/kv/greeting -d '{{\"text\": \"hello\"}}'\ncurl {url}/kv/kv/greeting"),
         ),
         ("The admin program, on the machine of a node", "slipring-admin status".to_owned()),
     ];
@@ -49,7 +47,7 @@ mod tests {
 
     #[test]
     fn the_page_shows_the_state_and_example_commands() {
-        let page = front_page("db.local:8000", None);
+        let page = front_page("http://db.local:8000", None);
         assert!(page.contains("It serves.") && page.contains("curl http://db.local:8000/kv/kv/greeting"), "{page}");
         let page = front_page("a", Some("waiting for b"));
         assert!(page.contains("It does not serve now: waiting for b."), "{page}");

@@ -32,10 +32,12 @@ use std::time::{Duration, Instant, SystemTime};
 use actix_rt::ArbiterHandle;
 use actix_web::http::header::ContentType;
 use actix_web::{HttpResponse, web};
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::messages::Overloaded;
 use crate::metrics::Metrics;
+use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 pub use hosts::Hosts;
@@ -53,6 +55,8 @@ const CONNECTIONS_MAX: usize = 1024;
 /// A connection is closed if the head of its next request is not complete after this time. It may
 /// be idle for half of that time.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+const TLS_REQUIRED: &str = "this node requires TLS: use an https:// endpoint";
 
 /// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]
@@ -115,28 +119,33 @@ pub struct Worker {
 #[derive(Clone, Default)]
 pub struct Door {
     store: Arc<OnceLock<Store>>,
-    /// If set, every request is refused with this limit.
-    full: Option<Overloaded>,
+    /// If set, every request is refused for this reason.
+    shut: Option<Closed>,
+    /// Counts the requests that their access key may not make.
+    denied: Counter,
     /// Set once the server stops accepting connections, so that long polls end early.
     closing: Arc<AtomicBool>,
 }
 
 /// Why a request cannot reach the store. The request was not executed.
+#[derive(Clone)]
 enum Closed {
     /// The worker's actors are not running yet.
     NotServing,
     /// A limit is reached.
     Full(Overloaded),
+    /// The connection is not encrypted, and has to be.
+    LacksTls,
 }
 
 impl Door {
-    fn of(closing: &Arc<AtomicBool>) -> Self {
-        Self { closing: Arc::clone(closing), ..Self::default() }
+    fn of(closing: &Arc<AtomicBool>, metrics: &Metrics) -> Self {
+        Self { closing: Arc::clone(closing), denied: metrics.security.denied_requests.clone(), ..Self::default() }
     }
 
-    /// Returns a door that refuses every request with `limit`.
-    fn full(limit: Overloaded) -> Self {
-        Self { full: Some(limit), ..Self::default() }
+    /// Returns a door that refuses every request.
+    fn shut(reason: Closed) -> Self {
+        Self { shut: Some(reason), ..Self::default() }
     }
 
     /// Starts serving requests from `store`. Later calls have no effect.
@@ -146,8 +155,8 @@ impl Door {
     }
 
     fn enter(&self) -> Result<&Store, Closed> {
-        match &self.full {
-            Some(limit) => Err(Closed::Full(limit.clone())),
+        match &self.shut {
+            Some(reason) => Err(reason.clone()),
             None => self.store.get().ok_or(Closed::NotServing),
         }
     }
@@ -175,6 +184,8 @@ pub struct Admission {
     pub connections_max: usize,
     /// The maximum number of concurrent long polls of the KV API on each worker.
     pub long_polls_max: usize,
+    /// `None` serves only plain HTTP.
+    pub tls: Option<TlsPort>,
 }
 
 impl Default for Admission {
@@ -185,6 +196,7 @@ impl Default for Admission {
             hosts: Hosts::default(),
             connections_max: CONNECTIONS_MAX,
             long_polls_max: 0,
+            tls: None,
         }
     }
 }
@@ -192,7 +204,10 @@ impl Default for Admission {
 impl Api for Door {
     async fn run(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         match self.enter() {
-            Ok(store) => store.run(request, caller).await,
+            Ok(store) => store.run(request, caller).await.inspect_err(|error| {
+                self.denied.inc_by(matches!(error, ApiError::AccessDenied { .. }).into());
+            }),
+            Err(Closed::LacksTls) => Err(ApiError::AccessDenied { message: TLS_REQUIRED.into() }),
             Err(Closed::Full(limit)) => Err(ApiError::Throttling { message: limit.to_string().into() }),
             Err(Closed::NotServing) => {
                 Err(ApiError::ServiceUnavailable { message: "the node does not serve yet: see /health".into() })
@@ -231,10 +246,15 @@ impl Site {
     /// has a single path and most of the requests, while the KV API's paths need regular
     /// expressions.
     fn register(&self, config: &mut web::ServiceConfig, door: Door) {
-        let Admission { keys, origins, hosts, long_polls_max, .. } = self.admission.clone();
+        let Admission { keys, origins, hosts, long_polls_max, tls, .. } = self.admission.clone();
         let pages = Pages { origins, hosts, refused: self.metrics.process.http_refused_pages.clone() };
-        let health = self.health.clone();
-        Endpoint::new(door.clone()).keys(keys.clone()).pages(pages.clone()).health(health).register(config);
+        let (health, scheme) = (self.health.clone(), if tls.is_some() { "https" } else { "http" });
+        Endpoint::new(door.clone())
+            .keys(keys.clone())
+            .pages(pages.clone())
+            .health(health)
+            .scheme(scheme)
+            .register(config);
         KvEndpoint::new(door, long_polls_max, self.metrics.kv.clone()).keys(keys).pages(pages).register(config);
         config.app_data(web::Data::new(self.health.clone())).app_data(web::Data::new(self.metrics.clone()));
         let health = web::resource("/health").route(web::get().to(show_health)).route(web::head().to(show_health));

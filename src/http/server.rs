@@ -16,7 +16,7 @@
 
 use std::future::{Future, IntoFuture};
 use std::io::{self, ErrorKind};
-use std::net::{TcpListener, TcpStream as StdStream};
+use std::net::{SocketAddr, TcpListener, TcpStream as StdStream};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use actix_http::error::DispatchError;
-use actix_http::{HttpService, KeepAlive};
+use actix_http::{HttpService, KeepAlive, Protocol};
 use actix_rt::Arbiter;
 use actix_service::{IntoServiceFactory as _, Service, ServiceFactory as _, ServiceFactoryExt as _, map_config};
 use actix_web::dev::{AppConfig, ServiceResponse};
 use actix_web::http::ConnectionType;
 use actix_web::{App, Error};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
@@ -38,9 +39,11 @@ use tracing::{error, warn};
 
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
-use super::{Door, Site, Worker};
+use super::{Closed, Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
+use crate::wire::tls::{Accepted, TlsPort};
+use crate::wire::transport::ByteStream;
 
 /// An idle connection is closed after this time. Client libraries keep idle connections for a
 /// while. The shorter this timeout, the more often a request races with the close.
@@ -203,7 +206,7 @@ pub(super) fn start(
     let mut queues = Vec::new();
     for _ in 0..workers {
         let (arrivals, arriving) = unbounded_channel();
-        let (arbiter, door) = (Arbiter::try_new()?, Door::of(&traffic.closing));
+        let (arbiter, door) = (Arbiter::try_new()?, Door::of(&traffic.closing, &site.metrics));
         let parts = (site.clone(), door.clone(), Arc::clone(&traffic));
         arbiter.spawn_fn(move || drop(actix_rt::spawn(receive(arriving, parts))));
         queues.push(WorkerQueue { open: Arc::default(), arrivals });
@@ -291,16 +294,25 @@ fn is_client_abort(error: &io::Error) -> bool {
 async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic): (Site, Door, Arc<Traffic>)) {
     let limit = Overloaded { limit: "limits.connections".to_owned(), max: traffic.max as u64 };
     let served = dispatcher(&site, door, KeepAlive::Timeout(IDLE_MAX), &traffic).await;
-    let refused = dispatcher(&site, Door::full(limit), KeepAlive::Disabled, &traffic).await;
-    let (Ok(served), Ok(refused)) = (served, refused) else {
+    let full = dispatcher(&site, Door::shut(Closed::Full(limit)), KeepAlive::Disabled, &traffic).await;
+    let plain = dispatcher(&site, Door::shut(Closed::LacksTls), KeepAlive::Disabled, &traffic).await;
+    let (Ok(served), Ok(full), Ok(plain)) = (served, full, plain) else {
         return error!("an HTTP worker did not start");
     };
-    let (served, refused, client_timeout) = (Rc::new(served), Rc::new(refused), site.client_timeout);
+    let shared = Rc::new((site, [served, full, plain]));
     while let Some(Arrival { stream, slot }) = arriving.recv().await {
-        let service = Rc::clone(if slot.is_spare { &refused } else { &served });
+        let shared = Rc::clone(&shared);
         actix_rt::spawn(async move {
-            let Some(stream) = begun(stream, &slot).await else { return };
-            let serving = serve_with_deadline(client_timeout, service.call(stream));
+            let (site, [served, full, plain]) = &*shared;
+            let Some(Accepted { stream, lacks_tls }) = begun(stream, site.admission.tls.as_ref(), &slot).await else {
+                return;
+            };
+            let service = match (lacks_tls, slot.is_spare) {
+                (true, _) => plain,
+                (false, true) => full,
+                (false, false) => served,
+            };
+            let serving = serve_with_deadline(site.client_timeout, service.call((stream, Protocol::Http1, None)));
             match slot.is_spare {
                 true => drop(timeout(SPARE_MAX, serving).await),
                 false => serving.await,
@@ -311,17 +323,30 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
 
 /// Waits for the first bytes of a connection. One that stays idle is closed silently, because an
 /// unsolicited response confuses clients.
-async fn begun(stream: StdStream, slot: &ConnectionSlot) -> Option<TcpStream> {
+async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) -> Option<Accepted> {
     stream.set_nonblocking(true).ok()?;
     let stream = TcpStream::from_std(stream).ok()?;
     let idle_timeout = if slot.is_spare { SPARE_MAX } else { IDLE_MAX };
-    let is_begun = tokio::select! {
-        biased;
-        asked = timeout(idle_timeout, stream.readable()) => matches!(asked, Ok(Ok(()))),
-        () = slot.traffic.reaches(Phase::Draining) => false,
+    let accepted = async {
+        let Some(tls) = tls else {
+            stream.readable().await?;
+            return Ok(Accepted { stream: Box::new(stream), lacks_tls: false });
+        };
+        let Accepted { stream, lacks_tls } = tls.accept(stream).await?;
+        // Only a read shows whether a request follows the handshake. Larger reads skip this buffer.
+        let mut stream = BufReader::with_capacity(1, stream);
+        stream.fill_buf().await?;
+        io::Result::Ok(Accepted { stream: Box::new(stream), lacks_tls })
     };
-    is_begun.then_some(stream)
+    tokio::select! {
+        biased;
+        accepted = timeout(idle_timeout, accepted) => accepted.ok()?.ok(),
+        () = slot.traffic.reaches(Phase::Draining) => None,
+    }
 }
+
+/// A connection as actix-http takes it. No API needs the client's address.
+type Connection = (Box<dyn ByteStream>, Protocol, Option<SocketAddr>);
 
 /// Builds the service that reads requests from connections and passes them to the APIs behind
 /// `door`.
@@ -330,7 +355,7 @@ async fn dispatcher(
     door: Door,
     keep_alive: KeepAlive,
     traffic: &Arc<Traffic>,
-) -> Result<impl Service<TcpStream, Response = (), Error = DispatchError> + use<>, ()> {
+) -> Result<impl Service<Connection, Response = (), Error = DispatchError> + use<>, ()> {
     let (closing, draining) = (Arc::clone(&traffic.closing), Arc::clone(traffic));
     let app = App::new().configure(|config| site.register(config, door));
     let surfaces = app.wrap_fn(|request, routes| suspend_deadline(routes.call(request))).into_factory();
@@ -350,7 +375,7 @@ async fn dispatcher(
             let draining = Arc::clone(&draining);
             async move { draining.reaches(Phase::Draining).await }
         });
-    http.finish(map_config(surfaces, |()| AppConfig::default())).tcp().new_service(()).await
+    http.finish(map_config(surfaces, |()| AppConfig::default())).new_service(()).await
 }
 
 /// Tests admission and shutdown with real connections to a server without actors.

@@ -20,6 +20,7 @@ mod registry;
 mod repair;
 mod ring;
 mod routing;
+mod security;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -61,6 +62,7 @@ use registry::Registry;
 pub use repair::RepairMetrics;
 pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
+pub use security::SecurityMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
@@ -299,6 +301,8 @@ pub struct Registered {
     pub load: LoadMetrics,
     pub kv: KvMetrics,
     pub process: ProcessMetrics,
+    /// TLS and access keys.
+    pub security: SecurityMetrics,
     pub repair: RepairMetrics,
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
@@ -378,7 +382,7 @@ impl Metrics {
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
         let transactions = TransactionMetrics::new(&mut registry);
-        let leaders = LeaderMetrics::new(&mut registry);
+        let (leaders, security) = (LeaderMetrics::new(&mut registry), SecurityMetrics::new(&mut registry));
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -429,6 +433,7 @@ impl Metrics {
             load,
             kv,
             process,
+            security,
             repair,
             routing,
             transactions,

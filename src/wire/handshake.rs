@@ -27,7 +27,7 @@ use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
-use super::transport::ByteStream;
+use super::transport::{ByteStream, send};
 use crate::dynamo::failure_detection::lives::Claim;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{FoundedCluster, MemberAddress};
@@ -203,6 +203,9 @@ pub enum Refusal {
         /// Where the other process runs.
         other: String,
     },
+    /// The connection is not encrypted.
+    #[error("the node requires TLS (tls.bridge)")]
+    TlsRequired,
 }
 
 /// Why the handshake failed.
@@ -249,7 +252,7 @@ pub async fn dial_as(
 ) -> Result<(Welcome, Option<Claim>), HandshakeError> {
     let mut opening = preamble().to_vec();
     append_with(&mut opening, hello, claim);
-    stream.write_all(&opening).await?;
+    send(stream, &opening).await?;
     let theirs = read_preamble(stream).await?;
     if theirs != PROTOCOL_VERSION {
         return Err(HandshakeError::OtherVersion { theirs });
@@ -263,7 +266,7 @@ pub async fn dial_as(
     let proof = secret.map(|secret| prove(secret, "dialler", hello, &welcome.nonce));
     let mut message = Vec::new();
     append(&mut message, &Proof { proof });
-    stream.write_all(&message).await?;
+    send(stream, &message).await?;
     read::<Result<(), Refusal>>(stream).await??;
     Ok((welcome, theirs))
 }
@@ -288,7 +291,7 @@ pub async fn accept_as<T>(
     enter: impl FnOnce(&Hello, Option<Claim>) -> Result<T, Refusal>,
 ) -> Result<(Hello, T), HandshakeError> {
     let theirs = read_preamble(stream).await?;
-    stream.write_all(&preamble()).await?;
+    send(stream, &preamble()).await?;
     if theirs != PROTOCOL_VERSION {
         return refuse(stream, Refusal::OtherVersion { theirs }).await;
     }
@@ -304,7 +307,7 @@ pub async fn accept_as<T>(
     welcome.proof = secret.map(|secret| prove(secret, "listener", &hello, &welcome.nonce));
     let mut message = Vec::new();
     append_with::<Result<Welcome, Refusal>>(&mut message, &Ok(welcome.clone()), claim);
-    stream.write_all(&message).await?;
+    send(stream, &message).await?;
     let proof: Proof = read(stream).await?;
     if let Some(secret) = secret
         && verify(secret, "dialler", &hello, &welcome.nonce, proof.proof.as_ref()).is_err()
@@ -358,7 +361,7 @@ fn append_with<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Cl
 async fn answer<T: Serialize>(stream: &mut dyn ByteStream, message: &T) -> io::Result<()> {
     let mut bytes = Vec::new();
     append(&mut bytes, message);
-    stream.write_all(&bytes).await
+    send(stream, &bytes).await
 }
 
 async fn read<T: DeserializeOwned>(stream: &mut (impl ByteStream + ?Sized)) -> Result<T, HandshakeError> {

@@ -12,4 +12,5 @@ pub mod handshake;
 pub mod operation;
 pub mod outbox;
 pub mod question;
+pub mod tls;
 pub mod transport;

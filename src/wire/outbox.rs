@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 
 use super::frame::{Frame, FrameError, FrameKind, Payload, PayloadError, encode_payload};
+use super::transport::send;
 
 /// Reading requests pauses while more than this many bytes of replies are queued.
 const HIGH_WATER_BYTES: usize = 4 * 1024 * 1024;
@@ -118,7 +119,7 @@ impl Outbox {
                 continue;
             }
             self.shared.taken.notify_one();
-            writer.write_all(&batch).await?;
+            send(&mut writer, &batch).await?;
             batch.clear();
             if batch.capacity() > KEPT_BYTES {
                 batch = BytesMut::new();

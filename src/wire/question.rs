@@ -2,11 +2,11 @@
 //! because one of them has left the cluster or has not joined yet.
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncReadExt as _;
 
 use super::frame::{Frame, FrameKind, encode};
 use super::operation::BridgeRequest;
-use super::transport::ByteStream;
+use super::transport::{ByteStream, send};
 
 /// The maximum size of the request or reply frame.
 const ANSWER_MAX_BYTES: usize = 1 << 20;
@@ -16,7 +16,7 @@ const ANSWER_MAX_BYTES: usize = 1 << 20;
 pub async fn ask<M: BridgeRequest>(stream: &mut dyn ByteStream, question: &M) -> Option<M::Reply> {
     let mut buffer = BytesMut::new();
     encode(&mut buffer, FrameKind::Request, M::OPERATION.number(), 1, question, ANSWER_MAX_BYTES).ok()?;
-    stream.write_all(&buffer).await.ok()?;
+    send(stream, &buffer).await.ok()?;
     buffer.clear();
     loop {
         while let Some(frame) = Frame::take(&mut buffer, ANSWER_MAX_BYTES).ok()? {

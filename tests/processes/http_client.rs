@@ -17,6 +17,12 @@ pub struct Answer {
     pub body: String,
 }
 
+impl Answer {
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.body).unwrap_or_else(|_| panic!("{self:?}"))
+    }
+}
+
 /// An answer as the server sent it. The body may be compressed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawAnswer {

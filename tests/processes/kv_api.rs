@@ -9,7 +9,7 @@ use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, fresh_seed};
 use crate::http_client::{self, Answer, Connection};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use serde_json::{Value, json};
+use serde_json::json;
 use slipring::dynamo::record_key::RecordKey;
 use slipring::dynamo::versions::context::Context;
 use slipring::dynamo::versions::hlc::HlcTime;
@@ -17,10 +17,6 @@ use slipring::dynamo::versions::version::{ReplicaId, Span};
 
 /// Reads the answers of the KV API.
 impl Answer {
-    fn json(&self) -> Value {
-        serde_json::from_str(&self.body).unwrap_or_else(|_| panic!("{self:?}"))
-    }
-
     fn context(&self) -> String {
         self.headers.get("x-slipring-context").unwrap_or_else(|| panic!("{self:?}")).clone()
     }

@@ -21,6 +21,7 @@ mod operator_cases;
 mod pages;
 mod python;
 mod restores;
+mod security;
 
 /// Reads, writes and their quorums.
 mod quorum {

@@ -31,6 +31,7 @@ use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_replies};
+use crate::wire::tls::TlsError;
 use crate::wire::transport::{ByteStream, Connector};
 
 /// The first wait after a failed dial; it doubles up to [`BACKOFF_MAX`].
@@ -112,7 +113,10 @@ impl Link {
                     warn!(peer = %self.peer.member.id, %why, "disconnected");
                     self.down.do_send(LinkDown);
                 }
-                Ok(Err(HandshakeError::Io(_))) | Err(_) => self.register.met(&self.peer.member.id, false),
+                Err(_) => self.register.met(&self.peer.member.id, false),
+                Ok(Err(HandshakeError::Io(error))) if TlsError::within(&error).is_none() => {
+                    self.register.met(&self.peer.member.id, false);
+                }
                 Ok(Err(error)) => {
                     self.report_once(&error.to_string(), &mut last_refusal);
                     if matches!(&error, HandshakeError::Refused(Refusal::LifeInDoubt { .. })) {

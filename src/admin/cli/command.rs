@@ -46,6 +46,10 @@ pub struct ConnectionArguments {
     /// The file that holds the cluster's secret (`cluster.secret_file` of the nodes).
     #[arg(long, global = true, value_name = "FILE", env = "SLIPRING_ADMIN_SECRET_FILE", hide_env_values = true)]
     pub secret_file: Option<PathBuf>,
+    /// Connect with TLS, and trust the certificate authorities in this file (`tls.ca_file` of the
+    /// nodes).
+    #[arg(long, global = true, value_name = "FILE", env = "SLIPRING_ADMIN_CA_FILE", hide_env_values = true)]
+    pub ca_file: Option<PathBuf>,
     /// The timeout for connecting and for each request, in milliseconds.
     #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=3_600_000))]
     pub timeout_ms: Option<u32>,
@@ -76,6 +80,9 @@ pub enum Command {
     /// Show round-trip times and broken links between the nodes
     #[command(after_help = "Example:\n  links")]
     Links,
+    /// Show the TLS modes, the certificate and the access keys of each member
+    #[command(after_help = "Example:\n  security")]
+    Security,
     /// Show how the partitions are spread over the nodes
     #[command(after_help = "Examples:\n  ring\n  ring --all")]
     Ring {

@@ -11,6 +11,7 @@ pub(super) mod query;
 pub(super) mod repair;
 pub(super) mod run;
 pub(super) mod scan;
+pub(super) mod security;
 pub(super) mod status;
 pub(super) mod tables;
 pub(super) mod tasks;

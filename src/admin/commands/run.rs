@@ -4,7 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use super::{
-    archives, backups, export, import, indexes, leaders, members, query, repair, scan, status, tables, tasks, top,
+    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, status, tables, tasks,
+    top,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -42,6 +43,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Repair(command) => repair::run(session, command, format).await,
         Command::Nodes => nodes(session, format).await,
         Command::Links => Ok(Answer::of(&LinksView::from(session.link.ask(&DescribeLinks).await?), format)),
+        Command::Security => security::run(session, format).await,
         Command::Ring { all } => {
             let ring = session.link.ask(&DescribeRing).await?;
             Ok(Answer::of(&RingView::new(&ring, *all), format))

@@ -1,4 +1,5 @@
-//! `status`: the state of the connected node, and of the other members' disks and backups.
+//! `status`: the state of the connected node, and of the other members' disks, backups and
+//! certificates.
 
 use futures_util::future::join_all;
 
@@ -7,7 +8,9 @@ use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
-use crate::messages::admin::{BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::admin::{
+    BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status, TLS_WARNING,
+};
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
@@ -22,7 +25,9 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let others = join_all(others.map(|row| session.ask_member(row, &DescribeStatus))).await;
     let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
     let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
-    status.warnings.extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING)));
+    status
+        .warnings
+        .extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING) || warning.starts_with(TLS_WARNING)));
     disks.sort_by(|a, b| a.node.cmp(&b.node));
     let advice = conversion_advice(&session.tables().await?);
     let mut view = StatusView { clocks: clocks(&metrics), disks, advice, ..status.into() };

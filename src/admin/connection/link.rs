@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use crate::admin::cli::command::ConnectionArguments;
 use crate::admin::failure::Failure;
 use crate::calendar::millis;
-use crate::client::{CallError, Client, ConnectError, ConnectOptions};
+use crate::client::{CallError, Client, ConnectError, ConnectOptions, Trust};
 use crate::config::Secret;
 use crate::messages::metadata::CHANGE_PATIENCE;
 use crate::messages::ring::NEWCOMER_PATIENCE;
@@ -42,8 +42,7 @@ struct State {
 }
 
 impl Link {
-    /// Creates a link without connecting. Fails with [`Failure::Secret`] if the secret file cannot
-    /// be used.
+    /// Creates a link without connecting. Fails if the secret file or the CA file cannot be used.
     pub fn new(arguments: &ConnectionArguments) -> Result<Self, Failure> {
         let mut options = ConnectOptions { role: Role::Admin, ..ConnectOptions::default() };
         let (mut connect_timeout, mut change_timeout) = (options.timeout, CHANGE_TIMEOUT);
@@ -56,6 +55,10 @@ impl Link {
             let secret =
                 Secret::read(path).map_err(|source| Failure::Secret { path: path.display().to_string(), source })?;
             options.secret = Some(handshake::Secret::new(secret.as_bytes().to_vec()));
+        }
+        if let Some(path) = &arguments.ca_file {
+            let trust = std::fs::read(path).and_then(|pem| Trust::from_pem(&pem).map_err(std::io::Error::other));
+            options.tls = Some(trust.map_err(|source| Failure::CaFile { path: path.display().to_string(), source })?);
         }
         let addresses = arguments.connect.iter().map(|address| with_port(address)).collect();
         Ok(Self { addresses, connect_timeout, change_timeout, options, state: Mutex::default() })

@@ -18,6 +18,7 @@ pub mod rebalance;
 pub mod recovery;
 pub mod repair;
 pub mod restore;
+pub(crate) mod security;
 pub mod status;
 pub mod table;
 pub mod tasks;

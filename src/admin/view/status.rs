@@ -9,7 +9,7 @@ use super::units::{bytes, count, duration};
 use crate::admin::answer::{Paint, View};
 use crate::admin::mode::Mode;
 use crate::item::TableSchema;
-use crate::messages::admin::{BACKUP_WARNING, Status};
+use crate::messages::admin::{BACKUP_WARNING, Status, TLS_WARNING};
 use crate::messages::hints::HintsPending;
 
 /// A one-screen summary of a node and its cluster.
@@ -133,6 +133,9 @@ impl StatusView {
         }
         if self.warnings.iter().any(|warning| warning.starts_with(BACKUP_WARNING)) {
             troubles.push("backups need attention".to_owned());
+        }
+        if self.warnings.iter().any(|warning| warning.starts_with(TLS_WARNING)) {
+            troubles.push("certificates need attention".to_owned());
         }
         match self.members {
             _ if !troubles.is_empty() => paint.red(&troubles.join("; ")),

@@ -1,12 +1,14 @@
 //! `slipring-node`: one member of a cluster, or a whole cluster on this machine for trying things
 //! out.
 
+mod certificates;
 mod listen;
 mod log;
 mod playground;
 mod ports;
 mod process;
 mod stop;
+mod transport;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,6 +17,7 @@ use clap::{Parser, Subcommand};
 use slipring::config::{Config, environment};
 use slipring::metrics::Metrics;
 
+use certificates::Certificates;
 use log::{Log, LogError, complain, show};
 
 #[global_allocator]
@@ -65,8 +68,7 @@ fn main() -> ExitCode {
         let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
     }
     if arguments.check {
-        show(&config.to_toml());
-        return ExitCode::SUCCESS;
+        return check(&config);
     }
     let metrics = Metrics::new();
     let _log = match Log::start(&config, &metrics.process) {
@@ -86,4 +88,18 @@ fn main() -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+/// Checks the certificate as a start would, and prints the configuration.
+fn check(config: &Config) -> ExitCode {
+    match Certificates::load(config).map(|certificates| certificates?.warning()) {
+        Err(error) => {
+            complain(&format!("slipring-node: {error}"));
+            return ExitCode::from(USAGE);
+        }
+        Ok(Some(warning)) => complain(&format!("slipring-node: warning: {warning}")),
+        Ok(None) => {}
+    }
+    show(&config.to_toml());
+    ExitCode::SUCCESS
 }

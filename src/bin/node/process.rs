@@ -5,7 +5,6 @@
 use std::mem::ManuallyDrop;
 use std::net::TcpListener as StdListener;
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -43,14 +42,14 @@ use slipring::storage::{
 };
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::wire::handshake::Secret;
-use slipring::wire::transport::{Connector, TcpAcceptor, TcpConnector};
 use thiserror::Error;
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
 
+use super::certificates::{CertificateError, Certificates};
 use super::listen::{ListenError, listen};
 use super::stop::{Connections, StopSignals};
+use super::transport::Transport;
 
 /// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,6 +66,8 @@ pub enum StartError {
     Secret(#[from] slipring::config::SecretError),
     #[error("http.access_keys_file: {0}")]
     AccessKeys(#[from] slipring::config::AccessKeysError),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
     #[error(transparent)]
     DataDirectory(#[from] OpenError),
     #[error("{0}")]
@@ -119,6 +120,9 @@ impl StartError {
 /// Runs a node until it is told to stop.
 pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     let files = divide_files(&mut config, &metrics);
+    let certificates = Certificates::load(&config)?;
+    let transport = Transport::new(&config, certificates.as_ref().map(Certificates::current), &metrics);
+    certificates.map(|certificates| certificates.keep_renewing(metrics.clone())).transpose()?;
     let bridge = listen("bridge.listen", config.bridge.listen)?;
     let http = listen("http.listen", config.http.listen)?;
     let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
@@ -132,8 +136,17 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
     let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(&config, files.engine))?);
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage) as Arc<dyn Storage>, durability(&config))?);
     let http_connections_max = files.http;
-    let node =
-        Opened { config: Arc::new(config), local, founded, directory, storage, commit, metrics, http_connections_max };
+    let node = Opened {
+        config: Arc::new(config),
+        local,
+        founded,
+        directory,
+        storage,
+        commit,
+        metrics,
+        transport,
+        http_connections_max,
+    };
     // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
     // is gone.
     let system = ManuallyDrop::new(System::new());
@@ -190,6 +203,7 @@ struct Opened {
     storage: Arc<FjallStorage>,
     commit: Arc<GroupCommit>,
     metrics: Metrics,
+    transport: Transport,
     http_connections_max: usize,
 }
 
@@ -199,7 +213,9 @@ impl Opened {
         actix_rt::spawn(count_files(metrics.clone()));
         let workers = self.config.worker_threads(cores());
         let pairs = self.config.access_keys()?;
-        let keys = pairs.into_iter().map(|pair| AccessKey::new(pair.id, pair.secret)).collect();
+        pairs.iter().for_each(|pair| metrics.security.add_access_key(pair.rights.role().name()));
+        let keys =
+            pairs.into_iter().map(|pair| AccessKey::new(pair.id, pair.secret).with_rights(pair.rights)).collect();
         let (tell, mut started) = mpsc::unbounded_channel();
         let admission = Admission {
             keys,
@@ -207,6 +223,7 @@ impl Opened {
             hosts: Hosts::known_to(&self.config),
             connections_max: self.http_connections_max,
             long_polls_max: self.config.limits.long_polls,
+            tls: self.transport.http.clone(),
         };
         let server = http::serve(http, workers, health.clone(), metrics.clone(), admission, tell)?;
         let mut handles: Vec<Worker> = Vec::new();
@@ -223,7 +240,7 @@ impl Opened {
         };
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
-        let (listeners, hand_over) = start_actors(&blueprint, &view, &handles, bridge).await?;
+        let (listeners, hand_over) = start_actors(&blueprint, &view, &handles, bridge, &self.transport).await?;
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
@@ -260,14 +277,13 @@ impl Opened {
         if let Some(founded) = &self.founded {
             return Ok(founded.clone());
         }
-        let acceptor = TcpAcceptor(TcpListener::from_std(bridge.try_clone()?)?);
+        let acceptor = self.transport.acceptor(bridge.try_clone()?)?;
         let nonces = Nonces::drawn_from(&mut rng());
-        let connector: Rc<dyn Connector> = Rc::new(TcpConnector);
-        let founding = found_or_join(local, connector, secret, rng(), |why| health.wait_for(why));
+        let founding = found_or_join(local, self.transport.connector(), secret, rng(), |why| health.wait_for(why));
         let founded = tokio::select! {
             biased;
             founded = founding => founded?,
-            () = answer_while_founding(&acceptor, local, secret, &nonces) => return Err(StartError::WorkerLost),
+            () = answer_while_founding(acceptor.as_ref(), local, secret, &nonces) => return Err(StartError::WorkerLost),
         };
         self.directory.write_file(StateFile::Cluster, &cluster_file(&founded)?)?;
         Ok(founded)
@@ -328,14 +344,14 @@ async fn start_actors(
     view: &Arc<View>,
     workers: &[Worker],
     bridge: StdListener,
+    transport: &Transport,
 ) -> Result<(Vec<Recipient<TakeLeave>>, Recipient<HandOverLeadership>), StartError> {
     let mut shards: Vec<Shard> = Vec::new();
     for (number, worker) in workers.iter().enumerate() {
         let blueprint = blueprint.clone();
         shards.push(on_worker(&worker.arbiter, move || start_shard(&blueprint, number)).await??);
     }
-    let connector: Rc<dyn Connector> = Rc::new(TcpConnector);
-    let control = start_control(blueprint, view, &shards, &connector, &mut rng())?;
+    let control = start_control(blueprint, view, &shards, &transport.connector(), &mut rng())?;
     let mut sequencers: Vec<Sequencer> = Vec::new();
     for worker in workers {
         let (blueprint, view) = (blueprint.clone(), Arc::clone(view));
@@ -345,11 +361,9 @@ async fn start_actors(
     let foundation = Foundation { blueprint: blueprint.clone(), view: Arc::clone(view), shards, sequencers, control };
     let (mut stores, census) = (Vec::new(), Census::default());
     for (number, worker) in workers.iter().enumerate() {
-        let (foundation, listener) = (foundation.clone(), bridge.try_clone()?);
+        let (foundation, listener, transport) = (foundation.clone(), bridge.try_clone()?, transport.clone());
         let start = move || -> std::io::Result<WorkerDoors> {
-            let connector: Rc<dyn Connector> = Rc::new(TcpConnector);
-            let acceptor = Box::new(TcpAcceptor(TcpListener::from_std(listener)?));
-            Ok(start_worker(&foundation, number, acceptor, &connector, &mut rng()))
+            Ok(start_worker(&foundation, number, transport.acceptor(listener)?, &transport.connector(), &mut rng()))
         };
         let doors = on_worker(&worker.arbiter, start).await??;
         listeners.push(doors.leave.clone());

@@ -53,6 +53,11 @@ pub(super) fn of_table(path: &str) -> Result<Option<String>, KvError> {
     segment.map(percent_decoded).transpose().map_err(|reason| KvError::InvalidPath { reason })
 }
 
+/// Returns the name of the table that a path leads to, or into.
+pub(super) fn table_in(path: &str) -> Result<String, KvError> {
+    of_table(path)?.map_or_else(|| Ok(Address::parse(path)?.table), Ok)
+}
+
 impl Address {
     /// Parses a path as it was sent.
     pub(super) fn parse(path: &str) -> Result<Self, KvError> {

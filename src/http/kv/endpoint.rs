@@ -21,10 +21,12 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use bytes::Bytes;
 use serde_json::Value;
 
+use super::address;
 use super::failure::KvError;
 use super::long_poll::Waiters;
 use super::operations::{KvReply, KvRequest};
 use super::precondition::Precondition;
+use crate::config::{Role, Scope};
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Unread};
 use crate::http::caller::identify;
@@ -125,10 +127,19 @@ impl KvEndpoint {
     fn admit(&self, request: &HttpRequest, body: &Bytes) -> Result<(), KvError> {
         if !self.keys.is_empty() {
             let now = self.clock.map_or_else(|| self.door.time(), |clock| clock());
-            identify(request, body, &self.keys, now).map_err(KvError::Signature)?;
-            return Ok(());
+            let (key, _) = identify(request, body, &self.keys, now).map_err(KvError::Signature)?;
+            return self.authorize(key, request);
         }
         self.pages.check(request).map_err(KvError::ForeignPage)
+    }
+
+    fn authorize(&self, key: &AccessKey, request: &HttpRequest) -> Result<(), KvError> {
+        let role = if request.method().is_safe() { Role::Read } else { Role::Write };
+        let table = address::table_in(request.uri().path())?;
+        key.rights().check(role, &Scope::Tables(vec![&table])).map_err(|denial| {
+            self.door.denied.inc();
+            KvError::AccessDenied(denial)
+        })
     }
 
     fn preflight(&self, request: &HttpRequest) -> HttpResponse {
@@ -200,6 +211,7 @@ impl Surface for KvEndpoint {
 impl From<Closed> for KvError {
     fn from(closed: Closed) -> Self {
         match closed {
+            Closed::LacksTls => Self::TlsRequired,
             Closed::NotServing => Self::NotServing,
             Closed::Full(limit) => Self::Overloaded(limit),
         }

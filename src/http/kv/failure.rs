@@ -11,7 +11,9 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::config::Denial;
 use crate::dynamo::versions::context::{Context, ContextError};
+use crate::http::TLS_REQUIRED;
 use crate::http::body::BodyError;
 use crate::http::dynamodb::ApiError;
 use crate::http::pages::ForeignPage;
@@ -41,6 +43,10 @@ pub(super) enum KvError {
     InvalidQuorum { reason: String },
     /// The signature is missing or wrong.
     Signature(ApiError),
+    /// The access key may not make this request.
+    AccessDenied(Denial),
+    /// The request came over plain HTTP.
+    TlsRequired,
     /// The request comes, or may come, from a web page that is not allowed (`http.cors_origins`,
     /// `http.hosts`).
     ForeignPage(ForeignPage),
@@ -134,6 +140,8 @@ impl KvError {
             Self::Signature(ApiError::IncompleteSignature { .. }) => (400, "signature_incomplete"),
             Self::Signature(ApiError::UnrecognizedClient) => (403, "access_key_unknown"),
             Self::Signature(_) => (403, "signature_wrong"),
+            Self::AccessDenied(_) => (403, "access_denied"),
+            Self::TlsRequired => (403, "tls_required"),
             Self::ForeignPage(ForeignPage::Origin) => (403, "origin_not_allowed"),
             Self::ForeignPage(ForeignPage::Host) => (403, "host_not_allowed"),
             Self::NoSuchResource => (404, "no_such_resource"),
@@ -191,6 +199,8 @@ impl KvError {
                 "the cursor was not given out for this range: begin it anew, without a cursor".to_owned()
             }
             Self::Signature(error) => error.message().map(Into::into).unwrap_or_default(),
+            Self::AccessDenied(denial) => format!("the access key is not authorized, because {denial}"),
+            Self::TlsRequired => TLS_REQUIRED.to_owned(),
             Self::ForeignPage(page) => page.message().to_owned(),
             Self::NoSuchResource => {
                 "there is nothing here: an item is at /kv/{table}/{key}, or /kv/{table}/{key}/{sort}".to_owned()

@@ -56,13 +56,15 @@ pub trait Api {
     }
 }
 
-/// The host and region to which a request is addressed.
+/// The sender of a request, and the host and region that it has addressed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller<'a> {
     /// The host that the client has sent the request to, with its port.
     pub host: Cow<'a, str>,
     /// The region that the request is signed for, whether or not the signature was checked.
     pub region: Option<Cow<'a, str>>,
+    /// The key that has signed the request. `None` if the node has no access keys.
+    pub key: Option<&'a AccessKey>,
 }
 
 /// A reply with status 200.
@@ -108,6 +110,8 @@ pub struct Endpoint<A> {
     keys: Vec<AccessKey>,
     pages: Pages,
     health: Health,
+    /// The scheme of the URLs on the front page.
+    scheme: &'static str,
     body_deadline: Duration,
     clock: Option<fn() -> SystemTime>,
     request_ids: RefCell<StdRng>,
@@ -121,6 +125,7 @@ impl<A: Api + 'static> Endpoint<A> {
             keys: Vec::new(),
             pages: Pages::default(),
             health: Health::default(),
+            scheme: "http",
             body_deadline: BODY_DEADLINE,
             clock: None,
             request_ids: RefCell::new(StdRng::from_seed(seed())),
@@ -150,6 +155,10 @@ impl<A: Api + 'static> Endpoint<A> {
     #[must_use]
     pub fn health(self, health: Health) -> Self {
         Self { health, ..self }
+    }
+
+    pub(crate) fn scheme(self, scheme: &'static str) -> Self {
+        Self { scheme, ..self }
     }
 
     /// Sets the timeout for receiving a body.
@@ -186,7 +195,9 @@ impl<A: Api + 'static> Endpoint<A> {
         let (host, held_up) = (host(request), self.health.held_up());
         let is_person = value(request, &header::ACCEPT).is_some_and(|types| types.starts_with(b"text/html"));
         match (is_person, held_up) {
-            (true, held_up) => HttpReply::page(held_up.is_none(), front_page(&host, held_up.as_deref())),
+            (true, held_up) => {
+                HttpReply::page(held_up.is_none(), front_page(&format!("{}://{host}", self.scheme), held_up.as_deref()))
+            }
             (false, None) => HttpReply::healthy(&host),
             (false, Some(why)) => HttpReply::unhealthy(&why),
         }
@@ -194,18 +205,19 @@ impl<A: Api + 'static> Endpoint<A> {
 
     async fn run(&self, request: &HttpRequest, body: &Bytes) -> Result<Reply, ApiError> {
         let operation = Operation::from_target(value(request, &TARGET));
-        let region = match self.keys.is_empty() {
+        let (key, region) = match self.keys.is_empty() {
             true => {
                 self.pages.check(request)?;
-                value(request, &header::AUTHORIZATION).and_then(signature::claimed_region).map(Cow::Borrowed)
+                (None, value(request, &header::AUTHORIZATION).and_then(signature::claimed_region).map(Cow::Borrowed))
             }
             false => {
                 operation.clone()?;
                 let now = self.clock.map_or_else(|| self.api.time(), |clock| clock());
-                Some(Cow::Owned(identify(request, body, &self.keys, now)?.region))
+                let (key, region) = identify(request, body, &self.keys, now)?;
+                (Some(key), Some(Cow::Owned(region)))
             }
         };
-        let caller = Caller { host: host(request), region };
+        let caller = Caller { host: host(request), region, key };
         let parameters = {
             let body = body::unpacked(request, body)?;
             let json = match body.is_empty() {

@@ -8,6 +8,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `access` | the role and the tables that each operation needs |
 //! | `table` | a table's schema, and key validation with DynamoDB's messages |
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
 //! | `items`, `queries`, `batches`, `transactions` | item operations |
@@ -23,6 +24,7 @@
 //! Nothing here knows how items are replicated. Every write goes to the sequencer of its key, which
 //! serializes the writes of that key.
 
+mod access;
 mod archives;
 mod backups;
 mod batches;
@@ -55,6 +57,9 @@ use table::Table;
 
 impl Api for Store {
     async fn run(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        if let Some(key) = caller.key {
+            access::authorize(key, &request)?;
+        }
         match request {
             Request::PutItem(put) => self.put_item(*put).await,
             Request::GetItem(get) => self.get_item(*get).await,
@@ -79,7 +84,7 @@ impl Store {
             Request::UpdateTable(update) => self.update_table(*update, caller).await,
             Request::DeleteTable(delete) => self.delete_table(*delete, caller).await,
             Request::DescribeTable(describe) => self.describe_table(*describe, caller).await,
-            Request::ListTables(list) => Ok(self.list_tables(&list)),
+            Request::ListTables(list) => Ok(self.list_tables(&list, caller)),
             Request::CreateBackup(create) => self.create_backup(*create, caller).await,
             Request::DescribeBackup(describe) => self.describe_backup(*describe, caller).await,
             Request::DeleteBackup(delete) => self.delete_backup(*delete, caller).await,

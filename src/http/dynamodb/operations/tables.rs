@@ -97,14 +97,14 @@ impl Store {
         self.known_table(name).await
     }
 
-    pub(super) fn list_tables(&self, list: &ListTables) -> Reply {
+    pub(super) fn list_tables(&self, list: &ListTables, caller: &Caller<'_>) -> Reply {
         let view = self.view();
         let start = list.exclusive_start_table_name.as_deref().unwrap_or_default();
         let limit = list.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(NAMES_MAX).min(NAMES_MAX);
         let shown = view.tables.iter().filter(|table| table.conflict == Conflict::Lww);
         // Other interfaces can create shorter names, but no operation of this API accepts them.
         let shown = shown.map(|table| table.name.as_str()).filter(|name| name.len() >= NAME_CHARS_MIN);
-        let mut names = shown.filter(|name| *name > start);
+        let mut names = shown.filter(|name| *name > start && caller.key.is_none_or(|key| key.rights().covers(name)));
         let page: Vec<&str> = names.by_ref().take(limit).collect();
         let more = names.next().is_some();
         Reply::object(|out| {

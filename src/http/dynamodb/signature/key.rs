@@ -6,18 +6,30 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
 use super::{ALGORITHM, Scope};
+use crate::config::Rights;
 
 /// An access key: its public id, and the secret that requests are signed with. `Debug` does not
 /// show the secret.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct AccessKey {
     id: String,
     secret: String,
+    rights: Rights,
 }
 
 impl AccessKey {
+    /// Creates a key that may do everything.
     pub fn new(id: impl Into<String>, secret: impl Into<String>) -> Self {
-        Self { id: id.into(), secret: secret.into() }
+        Self { id: id.into(), secret: secret.into(), rights: Rights::default() }
+    }
+
+    #[must_use]
+    pub fn with_rights(self, rights: Rights) -> Self {
+        Self { rights, ..self }
+    }
+
+    pub(crate) fn rights(&self) -> &Rights {
+        &self.rights
     }
 
     #[must_use]

@@ -1,0 +1,25 @@
+//! `security`: the TLS and the access keys of every member, from its metrics.
+
+use futures_util::future::join_all;
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::view::metrics::MetricsView;
+use crate::admin::view::security::{MemberSecurity, Security, SecurityView};
+use crate::messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
+
+pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
+    let members = session.link.ask(&DescribeNodes).await?;
+    let view = SecurityView(join_all(members.iter().map(|member| of_member(session, member))).await);
+    let unknown = members.iter().zip(&view.0).filter(|(_, row)| row.security.is_none());
+    let advice = unknown.map(|(NodeRow { name, address, .. }, _)| {
+        format!("{name} did not answer or runs an older version: `--connect {address} status` says more")
+    });
+    Ok(advice.fold(Answer::of(&view, format), Answer::note))
+}
+
+async fn of_member(session: &Session, member: &NodeRow) -> MemberSecurity {
+    let metrics = session.ask_member(member, &ReadMetrics).await.map(|text| MetricsView::new(&text, None));
+    MemberSecurity { node: member.name.to_string(), security: metrics.as_ref().and_then(Security::from_metrics) }
+}

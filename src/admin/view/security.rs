@@ -1,0 +1,96 @@
+//! `security`.
+
+use std::collections::BTreeMap;
+
+use comfy_table::Cell;
+use serde::Serialize;
+
+use super::grid::{Grid, alarming, number};
+use super::metrics::MetricsView;
+use super::units::{grouped, utc};
+use crate::admin::answer::{Paint, View};
+
+/// One row for each member.
+#[derive(Serialize)]
+#[serde(transparent)]
+pub(crate) struct SecurityView(pub(crate) Vec<MemberSecurity>);
+
+#[derive(Serialize)]
+pub(crate) struct MemberSecurity {
+    pub(crate) node: String,
+    /// `null` if the member does not answer, or runs a version without TLS and roles.
+    pub(crate) security: Option<Security>,
+}
+
+/// The counts are those since the node started.
+#[derive(Serialize)]
+pub(crate) struct Security {
+    bridge: Port,
+    http: Port,
+    certificate_expires: Option<String>,
+    /// The number of access keys of each role.
+    access_keys: BTreeMap<String, u64>,
+    denied_requests: u64,
+}
+
+#[derive(Serialize)]
+struct Port {
+    tls: String,
+    plain_connections: u64,
+    failed_handshakes: u64,
+}
+
+impl Security {
+    pub(crate) fn from_metrics(metrics: &MetricsView) -> Option<Self> {
+        let all = |name| metrics.samples.iter().filter(move |it| it.name.strip_prefix("slipring_") == Some(name));
+        let sample = |name, port| all(name).find(|it| it.labels.get("port").map(String::as_str) == port);
+        let value = |name, port| sample(name, port)?.value.parse::<u64>().ok();
+        let port = |port| {
+            Some(Port {
+                tls: sample("tls_mode", Some(port))?.labels.get("mode")?.clone(),
+                plain_connections: value("tls_plain_connections_total", Some(port))?,
+                failed_handshakes: value("tls_failed_handshakes_total", Some(port))?,
+            })
+        };
+        let expiry_s = value("tls_certificate_expiry_seconds", None)?;
+        let keys = all("access_keys").filter_map(|it| Some((it.labels.get("role")?.clone(), it.value.parse().ok()?)));
+        Some(Self {
+            bridge: port("bridge")?,
+            http: port("http")?,
+            certificate_expires: (expiry_s > 0).then(|| utc(expiry_s.saturating_mul(1000))),
+            access_keys: keys.collect(),
+            denied_requests: value("access_denied_total", None)?,
+        })
+    }
+
+    fn cells(&self) -> Vec<Cell> {
+        let keys: Vec<String> = self.access_keys.iter().map(|(role, count)| format!("{count} {role}")).collect();
+        vec![
+            Cell::new(self.bridge.text()),
+            Cell::new(self.http.text()),
+            Cell::new(self.certificate_expires.as_deref().unwrap_or("-")),
+            Cell::new(if keys.is_empty() { "not required".to_owned() } else { keys.join(", ") }),
+            number(grouped(self.denied_requests)),
+        ]
+    }
+}
+
+impl Port {
+    fn text(&self) -> String {
+        let counts = [(self.plain_connections, "plain"), (self.failed_handshakes, "failed")];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        counts.fold(self.tls.clone(), |text, (count, kind)| format!("{text}, {} {kind}", grouped(count)))
+    }
+}
+
+impl View for SecurityView {
+    fn text(&self, paint: Paint) -> String {
+        let header = ["NODE", "BRIDGE TLS", "HTTP TLS", "CERTIFICATE EXPIRES", "ACCESS KEYS", "DENIED"];
+        let mut grid = Grid::new(&header, paint).numbers(&[5]);
+        for MemberSecurity { node, security } in &self.0 {
+            let cells = security.as_ref().map_or_else(|| vec![alarming("unknown", true)], Security::cells);
+            grid.row([Cell::new(node)].into_iter().chain(cells));
+        }
+        grid.text()
+    }
+}

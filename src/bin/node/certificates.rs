@@ -1,0 +1,116 @@
+//! Loads the files of `[tls]`, and loads them again when they change.
+//!
+//! The files are compared by content, because tools renew them in many ways: in place, by a rename,
+//! or by swapping a link to their folder. Files that do not work together, as in the middle of a
+//! renewal, leave the earlier ones in use.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::UnixTime;
+use slipring::calendar::utc;
+use slipring::config::{Config, TlsFileError, TlsFiles};
+use slipring::metrics::Metrics;
+use slipring::wire::tls::{Credentials, CurrentCredentials, TlsError, Trust};
+use thiserror::Error;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// How often the files are read.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The node warns this long before its certificate expires.
+const EXPIRY_NOTICE_S: u64 = 14 * 86_400;
+
+/// Why the files cannot be used.
+#[derive(Debug, Error)]
+pub enum CertificateError {
+    #[error(transparent)]
+    Unreadable(#[from] TlsFileError),
+    #[error("{key} = {path:?}: {source}")]
+    Invalid { key: &'static str, path: PathBuf, source: TlsError },
+}
+
+/// The files in use.
+pub struct Certificates {
+    config: Arc<Config>,
+    files: TlsFiles,
+    current: watch::Sender<Credentials>,
+}
+
+impl Certificates {
+    /// Returns `None` if the node has no TLS. A certificate that is not valid at this time only
+    /// causes a warning, because the clock may still be wrong after a boot.
+    pub fn load(config: &Config) -> Result<Option<Self>, CertificateError> {
+        let Some(files) = TlsFiles::read(config)? else { return Ok(None) };
+        let credentials = parse(config, &files)?;
+        match check(config, &credentials) {
+            Ok(()) | Err(TlsError::Expired { .. } | TlsError::NotYetValid { .. }) => {
+                Ok(Some(Self { config: Arc::new(config.clone()), files, current: watch::Sender::new(credentials) }))
+            }
+            Err(error) => Err(in_own_files(config, error)),
+        }
+    }
+
+    pub fn current(&self) -> CurrentCredentials {
+        self.current.subscribe()
+    }
+
+    /// Warns if the certificate in use is not valid, or will expire soon.
+    pub fn warning(&self) -> Option<String> {
+        let credentials = self.current.borrow();
+        let until_s = credentials.valid_until().as_secs();
+        let expires_soon = until_s < UnixTime::now().as_secs() + EXPIRY_NOTICE_S;
+        match check(&self.config, &credentials) {
+            Err(error) => Some(format!("new connections fail, because {error}")),
+            Ok(()) => expires_soon.then(|| format!("the certificate expires at {}: renew it", utc(until_s * 1000))),
+        }
+    }
+
+    /// Follows the files on a thread of its own, because a read from a network mount can hang.
+    pub fn keep_renewing(mut self, metrics: Metrics) -> std::io::Result<()> {
+        let mut known = Vec::new();
+        let follow = move || loop {
+            let refused = self.renew().err().map(|error| format!("the earlier files stay in use: {error}"));
+            let warnings: Vec<String> = refused.into_iter().chain(self.warning()).collect();
+            warnings.iter().filter(|warning| !known.contains(*warning)).for_each(|warning| warn!("TLS: {warning}"));
+            metrics.security.set_certificate(self.current.borrow().valid_until().as_secs(), &warnings);
+            known = warnings;
+            std::thread::sleep(LOOK_INTERVAL);
+        };
+        std::thread::Builder::new().name("certificates".to_owned()).spawn(follow).map(drop)
+    }
+
+    fn renew(&mut self) -> Result<(), CertificateError> {
+        let Some(files) = TlsFiles::read(&self.config)?.filter(|files| *files != self.files) else { return Ok(()) };
+        let credentials = parse(&self.config, &files)?;
+        check(&self.config, &credentials).map_err(|error| in_own_files(&self.config, error))?;
+        info!(valid_until = utc(credentials.valid_until().as_secs() * 1000), "new TLS files are in use");
+        self.current.send_replace(credentials);
+        self.files = files;
+        Ok(())
+    }
+}
+
+fn parse(config: &Config, files: &TlsFiles) -> Result<Credentials, CertificateError> {
+    let trust = files.authorities.as_deref().map(Trust::from_pem).transpose();
+    let trust = trust.map_err(|error| invalid("tls.ca_file", config.tls.ca_file.as_ref(), error))?;
+    Credentials::from_pem(&files.chain, &files.key, trust).map_err(|error| in_own_files(config, error))
+}
+
+fn check(config: &Config, credentials: &Credentials) -> Result<(), TlsError> {
+    credentials.check(&config.advertise_address(), UnixTime::now())
+}
+
+/// Blames the node's key or its certificate.
+fn in_own_files(config: &Config, error: TlsError) -> CertificateError {
+    match error {
+        TlsError::NoKey | TlsError::OtherKey => invalid("tls.key_file", config.tls.key_file.as_ref(), error),
+        _ => invalid("tls.certificate_file", config.tls.certificate_file.as_ref(), error),
+    }
+}
+
+fn invalid(key: &'static str, path: Option<&PathBuf>, source: TlsError) -> CertificateError {
+    CertificateError::Invalid { key, path: path.cloned().unwrap_or_default(), source }
+}

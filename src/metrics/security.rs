@@ -1,0 +1,79 @@
+//! Metrics of TLS and of access keys.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::registry::Registry;
+use crate::dynamo::node_id::NodeId;
+use crate::messages::admin::TLS_WARNING;
+
+type Labels<const N: usize> = [(&'static str, &'static str); N];
+
+/// Metrics that show how well the node's ports are protected.
+#[derive(Clone, Debug, Default)]
+pub struct SecurityMetrics {
+    pub(crate) denied_requests: Counter,
+    access_keys: Family<Labels<1>, Gauge>,
+    tls_mode: Family<Labels<2>, Gauge>,
+    plain_connections: Family<Labels<1>, Counter>,
+    failed_handshakes: Family<Labels<1>, Counter>,
+    certificate_expiry: Gauge,
+    certificate_problems: Gauge,
+    problems: Arc<Mutex<Vec<String>>>,
+}
+
+impl SecurityMetrics {
+    pub(super) fn new(registry: &mut Registry) -> Self {
+        let own = Self::default();
+        registry.register("access_denied", "Requests that their access key may not make", own.denied_requests.clone());
+        registry.register("access_keys", "Access keys, by role", own.access_keys.clone());
+        registry.register("tls_mode", "1 for the TLS mode of each port", own.tls_mode.clone());
+        registry.register(
+            "tls_plain_connections",
+            "Connections without TLS to a port that offers it",
+            own.plain_connections.clone(),
+        );
+        registry.register(
+            "tls_failed_handshakes",
+            "Incoming TLS handshakes that failed",
+            own.failed_handshakes.clone(),
+        );
+        registry.register(
+            "tls_certificate_expiry_seconds",
+            "The Unix time at which the certificate in use expires, or 0 without TLS",
+            own.certificate_expiry.clone(),
+        );
+        registry.register(
+            "tls_certificate_problems",
+            "Above 0 while the certificate is invalid or expires within 14 days, or its renewal is refused",
+            own.certificate_problems.clone(),
+        );
+        own
+    }
+
+    pub fn add_access_key(&self, role: &'static str) {
+        self.access_keys.get_or_create(&[("role", role)]).inc();
+    }
+
+    /// Shows a port's TLS mode. Returns its counters of plain connections and of failed handshakes.
+    pub fn add_port(&self, port: &'static str, mode: &'static str) -> (Counter, Counter) {
+        self.tls_mode.get_or_create(&[("port", port), ("mode", mode)]).set(1);
+        let labels = [("port", port)];
+        (self.plain_connections.get_or_create_owned(&labels), self.failed_handshakes.get_or_create_owned(&labels))
+    }
+
+    pub fn set_certificate(&self, valid_until_s: u64, problems: &[String]) {
+        *self.problems.lock().unwrap_or_else(PoisonError::into_inner) = problems.to_vec();
+        self.certificate_expiry.set(valid_until_s.cast_signed());
+        self.certificate_problems.set(i64::try_from(problems.len()).unwrap_or(i64::MAX));
+    }
+
+    /// The warnings name this node, because `status` shows them through every member.
+    pub(crate) fn warnings(&self, local: &NodeId) -> Vec<String> {
+        let problems = self.problems.lock().unwrap_or_else(PoisonError::into_inner);
+        problems.iter().map(|problem| format!("{TLS_WARNING}{local}: {problem}")).collect()
+    }
+}

@@ -1,0 +1,63 @@
+//! A node's certificate with its key, and the CAs that it trusts.
+
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio::sync::watch;
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
+
+use super::error::TlsError;
+use super::trust::{Trust, certificates_in, provider, without_marks};
+
+/// The credentials for new connections. A renewal replaces them, and leaves open connections alone.
+pub type CurrentCredentials = watch::Receiver<Credentials>;
+
+/// All that a node needs for TLS.
+#[derive(Debug)]
+pub struct Credentials {
+    chain: Vec<CertificateDer<'static>>,
+    valid_from: UnixTime,
+    valid_until: UnixTime,
+    pub(super) server: Arc<ServerConfig>,
+    /// `None` on a node that uses TLS only for HTTP.
+    pub(super) trust: Option<Trust>,
+}
+
+impl Credentials {
+    /// Reads a chain that begins with the node's own certificate, and the key of that one.
+    pub fn from_pem(chain: &[u8], key: &[u8], trust: Option<Trust>) -> Result<Self, TlsError> {
+        let (chain, provider) = (certificates_in(chain)?, provider());
+        let own = Certificate::from_der(&chain[0]).map_err(|_| TlsError::NoCertificate)?;
+        let validity = own.tbs_certificate().validity();
+        let [valid_from, valid_until] =
+            [validity.not_before, validity.not_after].map(|time| UnixTime::since_unix_epoch(time.to_unix_duration()));
+        let key = PrivateKeyDer::from_pem_slice(&without_marks(key)).map_err(|_| TlsError::NoKey)?;
+        provider.key_provider.load_private_key(key.clone_key()).map_err(|_| TlsError::NoKey)?;
+        let server = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let server = Arc::new(server.with_no_client_auth().with_single_cert(chain.clone(), key)?);
+        Ok(Self { chain, valid_from, valid_until, server, trust })
+    }
+
+    /// Returns when the node's own certificate expires.
+    pub fn valid_until(&self) -> UnixTime {
+        self.valid_until
+    }
+
+    /// Checks that a node with the same CAs would accept these credentials at `address`. A wrong
+    /// issuer or host is reported before a wrong time, because waiting cannot mend it.
+    pub fn check(&self, address: &str, now: UnixTime) -> Result<(), TlsError> {
+        if let Some(trust) = &self.trust {
+            trust.verify(&self.chain, address, now.max(self.valid_from).min(self.valid_until))?;
+        }
+        if now < self.valid_from {
+            return Err(TlsError::NotYetValid { until: self.valid_from });
+        }
+        if now > self.valid_until {
+            return Err(TlsError::Expired { at: self.valid_until });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,26 @@
+//! TLS under the bridge and under HTTP.
+//!
+//! ```text
+//!   dialler ── Trust: is the certificate from one of my CAs, and for the host that I dialled? ──┐
+//!   listener ◀── first byte ── a TLS record: answer with the current Credentials ◀──────────────┘
+//!                           └─ anything else: plain text, if that is still allowed
+//! ```
+//!
+//! One port takes both kinds of connection, so that a cluster can turn TLS on node by node. TLS
+//! authenticates only the listener. The dialler proves the cluster's secret inside it, or signs its
+//! requests.
+
+mod bridge;
+mod credentials;
+mod error;
+mod listener;
+#[cfg(test)]
+mod tests;
+mod trust;
+
+pub use bridge::{TlsAcceptor, TlsConnector};
+pub use credentials::{Credentials, CurrentCredentials};
+pub use error::TlsError;
+pub(crate) use listener::Accepted;
+pub use listener::TlsPort;
+pub use trust::Trust;

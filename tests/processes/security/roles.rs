@@ -1,0 +1,170 @@
+//! Every operation of both APIs is tried with each role. The manual's table of roles is the oracle,
+//! so an operation that it does not list fails the test.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use slipring::http::dynamodb::Operation;
+
+use super::write_private;
+use crate::cluster::{Cluster, Node, ask};
+use crate::http_client::{Answer, Connection};
+use crate::pages;
+
+const ROLES: [&str; 3] = ["read", "write", "admin"];
+const SECRET: &str = "the-secret-of-all-keys";
+
+/// The key `ROLE` has all tables, `ROLE-mine` has only `mine`, and `plain` names no role.
+fn started() -> Cluster {
+    let folder = tempfile::tempdir().expect("a folder");
+    let keys = ROLES.map(|role| format!("{role} {SECRET} {role}\n{role}-mine {SECRET} {role} mine\n")).concat();
+    let file = write_private(folder.path(), "keys", &format!("{keys}plain {SECRET}\n"));
+    let cluster = Cluster::start_with(1, &[("http.access_keys_file", &file), ("ring.partitions", "8")]);
+    for table in ["mine", "other"] {
+        ask(&cluster.nodes[0], &["create", table, "--key", "id", "--mode", "leader"]);
+    }
+    cluster
+}
+
+/// Sends a request with a signature of version 4.
+fn signed(node: &Node, key: &str, (method, path): (&str, &str), operation: &str, body: &str) -> Answer {
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() * 1000;
+    let date = slipring::calendar::utc(now_ms).replace(['-', ':'], "").replace(".000", "");
+    let (scope, names) = (format!("{}/here/dynamodb/aws4_request", &date[..8]), "host;x-amz-date;x-amz-target");
+    let headers = format!("host:localhost\nx-amz-date:{date}\nx-amz-target:DynamoDB_20120810.{operation}\n");
+    let hash = |text: &str| hex::encode(Sha256::digest(text));
+    let canonical = format!("{method}\n{path}\n\n{headers}\n{names}\n{}", hash(body));
+    let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));
+    let sign = |key: Vec<u8>, part: &str| {
+        Hmac::<Sha256>::new_from_slice(&key).expect("a key").chain_update(part).finalize().into_bytes().to_vec()
+    };
+    let signature = hex::encode(scope.split('/').chain([&*text]).fold(format!("AWS4{SECRET}").into_bytes(), sign));
+    let head = format!(
+        "{method} {path} HTTP/1.1\n{headers}content-type:application/json\ncontent-length:{}\nconnection:close\n\
+         authorization:AWS4-HMAC-SHA256 Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}\n\n",
+        body.len()
+    );
+    let connection = Connection::open(&node.http).expect("a connection");
+    connection.finish_with((head.replace('\n', "\r\n") + body).as_bytes()).expect("an answer")
+}
+
+fn call(node: &Node, key: &str, operation: &str, parameters: &Value) -> Answer {
+    signed(node, key, ("POST", "/"), operation, &parameters.to_string())
+}
+
+fn is_denied(answer: &Answer) -> bool {
+    answer.status == 400 && answer.body.contains("#AccessDeniedException")
+}
+
+/// Returns whether the manual lets this role use an operation or a method.
+fn manual_allows(role: &str, operation: &str) -> bool {
+    let page = pages::read("docs/security.md");
+    let lists = |role: &&str| {
+        let row = page.lines().find(|line| line.starts_with(&format!("| `{role}` |"))).expect("a row for each role");
+        row.split(['|', ',']).any(|name| name.trim() == operation)
+    };
+    let needed = ROLES.iter().position(lists).unwrap_or_else(|| panic!("docs/security.md gives {operation} no role"));
+    ROLES[needed..].contains(&role)
+}
+
+fn arn(table: &str) -> String {
+    format!("arn:aws:dynamodb:here:000000000000:table/{table}")
+}
+
+/// Returns well-formed parameters on a table. An operation ignores those that it does not know.
+fn parameters(operation: Operation, table: &str) -> Value {
+    let (key, arn) = (json!({"id": {"S": "a"}}), arn(table));
+    let definition = json!({
+        "TableName": table, "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+        "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+    });
+    match operation {
+        Operation::CreateTable => definition,
+        Operation::BatchGetItem => json!({"RequestItems": {arn: {"Keys": [key]}}}),
+        Operation::BatchWriteItem => json!({"RequestItems": {arn: [{"PutRequest": {"Item": key}}]}}),
+        Operation::TransactGetItems => json!({"TransactItems": [{"Get": {"TableName": table, "Key": key}}]}),
+        Operation::TransactWriteItems => json!({"TransactItems": [{"Put": {"TableName": table, "Item": key}}]}),
+        _ => json!({
+            "TableName": table, "SourceTableName": table, "TargetTableName": table, "Key": key, "Item": key,
+            "TableArn": arn, "ResourceArn": arn, "Tags": [{"Key": "a", "Value": "b"}], "TagKeys": ["a"],
+            "BackupName": "nightly", "BackupArn": format!("{arn}/backup/nightly"),
+            "ExportArn": format!("{arn}/export/1"), "ImportArn": format!("{arn}/import/1"),
+            "S3Bucket": "bucket", "S3BucketSource": {"S3Bucket": "bucket"},
+            "InputFormat": "CSV", "TableCreationParameters": definition,
+            "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"},
+            "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": false},
+        }),
+    }
+}
+
+#[test]
+fn every_dynamodb_operation_needs_its_role_and_its_table() {
+    let (cluster, mut denials) = (started(), 0);
+    for &operation in Operation::ALL {
+        let mut expect = |key: &str, table, is_allowed: bool| {
+            let answer = call(&cluster.nodes[0], key, operation.name(), &parameters(operation, table));
+            assert_eq!(!is_denied(&answer), is_allowed, "{operation:?} on {table} with {key}: {answer:?}");
+            denials += u64::from(!is_allowed);
+        };
+        let needs_all = matches!(operation, Operation::ImportTable | Operation::ExportTableToPointInTime);
+        let needs_none =
+            matches!(operation, Operation::ListTables | Operation::DescribeLimits | Operation::DescribeEndpoints);
+        for role in ROLES {
+            let has_role = manual_allows(role, operation.name());
+            expect(role, "other", has_role);
+            expect(&format!("{role}-mine"), "mine", has_role && !needs_all);
+            expect(&format!("{role}-mine"), "other", has_role && needs_none);
+        }
+        expect("plain", "other", true);
+    }
+    let shown = &ask(&cluster.nodes[0], &["security"])[0]["security"];
+    assert_eq!(shown["denied_requests"], denials);
+    assert_eq!(shown["access_keys"], json!({"admin": 3, "read": 2, "write": 2}));
+}
+
+#[test]
+fn every_kv_method_needs_its_role_and_its_table() {
+    let cluster = started();
+    for (method, rest) in [("PUT", "/a"), ("GET", "/a"), ("HEAD", "/a"), ("GET", ""), ("DELETE", "/a")] {
+        for (role, table) in ROLES.into_iter().flat_map(|role| [(role, "mine"), (role, "other")]) {
+            let (key, path) = (format!("{role}-mine"), format!("/kv/{table}{rest}"));
+            let answer = signed(&cluster.nodes[0], &key, (method, &path), "", "{}");
+            let status = if table == "mine" && manual_allows(role, method) { 200 } else { 403 };
+            assert_eq!(answer.status, status, "{method} {path} with {key}: {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn a_key_cannot_reach_another_table_beside_its_own() {
+    let cluster = started();
+    let call = |operation: &str, parameters: Value| call(&cluster.nodes[0], "admin-mine", operation, &parameters);
+    let refused = |operation: &str, parameters: Value| {
+        let answer = call(operation, parameters.clone());
+        assert!(is_denied(&answer), "{operation} {parameters}: {answer:?}");
+    };
+    let key = json!({"id": {"S": "a"}});
+    let puts = json!([{"PutRequest": {"Item": key}}]);
+    refused("BatchWriteItem", json!({"RequestItems": {"mine": puts, "other": puts}}));
+    let foreign = json!({"TableName": "other", "Key": key, "Item": key, "ConditionExpression": "a = b", "UpdateExpression": "REMOVE a"});
+    for kind in ["ConditionCheck", "Put", "Update", "Delete"] {
+        refused(
+            "TransactWriteItems",
+            json!({"TransactItems": [{"Put": {"TableName": "mine", "Item": key}}, {kind: foreign}]}),
+        );
+    }
+    for (source, target) in [(arn("other"), "mine"), (arn("mine"), "other")] {
+        refused(
+            "RestoreTableFromBackup",
+            json!({"BackupArn": format!("{source}/backup/b"), "TargetTableName": target}),
+        );
+        refused("RestoreTableToPointInTime", json!({"SourceTableArn": source, "TargetTableName": target}));
+    }
+    refused("ListTagsOfResource", json!({"ResourceArn": "arn:aws:dynamodb:table/mine/:0:table/other"}));
+    ["ListBackups", "ListExports", "ListImports"].into_iter().for_each(|list| refused(list, json!({})));
+    assert_eq!(call("ListTables", json!({"Limit": 1})).json(), json!({"TableNames": ["mine"]}));
+    assert_eq!(call("Scan", json!({"TableName": "mine", "ConsistentRead": true})).json()["Count"], 0);
+}
