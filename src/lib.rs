@@ -27,6 +27,8 @@ pub mod config;
 #[doc(hidden)]
 pub mod consensus;
 #[doc(hidden)]
+pub mod console;
+#[doc(hidden)]
 pub mod dynamo;
 #[doc(hidden)]
 pub mod http;

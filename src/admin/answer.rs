@@ -1,34 +1,26 @@
 //! The output of a command: the same value as text for people or as JSON for programs.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use serde::Serialize;
 
+use super::blocks::Block;
 use super::exit::Exit;
 use super::failure::Failure;
+pub use super::paint::Paint;
 
 /// A value that a command prints. Its serialized form is its JSON output.
+///
+/// A view implements `blocks`, or `text` if its output has no structure.
 pub trait View: Serialize {
-    /// Returns the value as text, ending with a newline.
-    fn text(&self, paint: Paint) -> String;
-}
-
-/// Whether text may be coloured.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Paint {
-    pub colours: bool,
-}
-
-impl Paint {
-    /// Enables colours on a terminal, unless `NO_COLOR` is set (no-color.org).
-    pub fn for_stream(stream: &impl IsTerminal) -> Self {
-        let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        Self { colours: stream.is_terminal() && !refused }
+    /// Returns the parts of the output.
+    fn blocks(&self) -> Vec<Block> {
+        vec![Block::Preformatted(self.text(Paint::default()))]
     }
 
-    /// Returns the text in red, if colours are enabled.
-    pub fn red(self, text: &str) -> String {
-        if self.colours { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
+    /// Returns the value as text, ending with a newline.
+    fn text(&self, paint: Paint) -> String {
+        self.blocks().iter().map(|block| block.text(paint)).collect()
     }
 }
 
@@ -45,6 +37,8 @@ pub struct Format {
 pub struct Answer {
     /// The text for standard output.
     pub output: String,
+    /// The same output, for the console.
+    pub blocks: Vec<Block>,
     /// The lines for standard error.
     pub notes: Vec<String>,
     pub exit: Exit,
@@ -54,17 +48,17 @@ impl Answer {
     /// An answer that shows a view.
     pub fn of<V: View>(view: &V, format: Format) -> Self {
         let output = if format.json { json_line(view) } else { view.text(format.paint) };
-        Self { output, notes: Vec::new(), exit: Exit::Ok }
+        Self { output, blocks: view.blocks(), notes: Vec::new(), exit: Exit::Ok }
     }
 
     /// An answer that is plain text in every format.
     pub fn shows(output: String) -> Self {
-        Self { output, notes: Vec::new(), exit: Exit::Ok }
+        Self { blocks: vec![Block::Preformatted(output.clone())], output, notes: Vec::new(), exit: Exit::Ok }
     }
 
     /// An answer without output.
     pub fn silent(exit: Exit) -> Self {
-        Self { output: String::new(), notes: Vec::new(), exit }
+        Self { output: String::new(), blocks: Vec::new(), notes: Vec::new(), exit }
     }
 
     /// Adds a line for standard error.

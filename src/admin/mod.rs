@@ -14,18 +14,20 @@
 //! | `connection` | the connection with reconnects and retries, and the state that commands share |
 //! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
 //! | `mode` | whether a table has leaders, keeps the latest write or keeps siblings |
-//! | `answer`, `view` | the output of commands, as text or JSON |
+//! | `answer`, `view`, `blocks`, `paint` | the output of commands, as text or JSON, or as blocks for the console |
 //! | `failure`, `exit`, `conclusion` | why a command failed, and the exit code for each reason |
 
 pub mod answer;
+pub mod blocks;
 mod cli;
-mod commands;
+pub(crate) mod commands;
 mod conclusion;
-mod connection;
+pub(crate) mod connection;
 pub mod exit;
 pub mod failure;
 mod files;
 pub mod mode;
+mod paint;
 mod program;
 mod repl;
 pub mod view;

@@ -1,6 +1,7 @@
 //! The program: one command, a script from the standard input, or a session at a terminal.
 
 use std::io::{self, BufRead, IsTerminal as _};
+use std::sync::Arc;
 
 use clap::Parser;
 
@@ -40,7 +41,7 @@ async fn start(program: Program) -> Exit {
         Err(failure) => return failed(&failure),
     };
     let format = Format { json: program.json, paint: Paint::for_stream(&io::stdout()) };
-    let mut session = Session::new(link, program.connection.timeout_ms);
+    let mut session = Session::new(Arc::new(link), program.connection.timeout_ms);
     match program.command {
         Some(command) => one(&session, &command, format).await,
         None if io::stdin().is_terminal() => {

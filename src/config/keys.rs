@@ -113,7 +113,7 @@ declare_config! {
                 largest item with all its siblings.";
     }
 
-    /// The HTTP port serves the DynamoDB API, the KV API, `/health` and `/metrics`.
+    /// The HTTP port serves the DynamoDB API, the KV API, the console, `/health` and `/metrics`.
     [http] HttpSection {
         /// The address that HTTP listens on.
         listen: SocketAddr = SocketAddr::from((Ipv4Addr::LOCALHOST, 8000)),
@@ -142,6 +142,21 @@ declare_config! {
                 names without a dot, private names (such as `.local`, `.internal` or `.test`) and the hosts in \
                 `http.cors_origins` or the cluster's addresses need no entry. Other names are refused, to prevent \
                 DNS rebinding.";
+    }
+
+    /// The web console at `/console` of the HTTP port.
+    [console] ConsoleSection {
+        /// Whether this node serves the console.
+        enabled: bool = true,
+            unit "", within Rule::Switch,
+            choose "The console can do what `slipring-admin` does, without the cluster's secret. Turn it off if \
+                clients that must not do that have `admin` keys, or reach a node that has no access keys.";
+        /// The URL at which browsers reach this node. Empty means the port of `http.listen`, on its
+        /// address or else on the host of `bridge.advertise`.
+        url: Option<String> = None,
+            unit "", within Rule::Server,
+            choose "When a node dies, its open pages link to this URL of the other members. Set it behind a proxy, \
+                or if the container's port is mapped to another one.";
     }
 
     /// TLS encrypts the bridge and HTTP on their usual ports. The node rereads the files every two

@@ -37,9 +37,9 @@ use std::path::Path;
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
 pub use bucket_key::BucketKey;
 pub use keys::{
-    AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, FailureDetectionSection,
-    GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection, ReplicationSection,
-    RingSection, RoutingSection, SECTIONS, StorageSection, TlsSection,
+    AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, ConsoleSection,
+    FailureDetectionSection, GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection,
+    ReplicationSection, RingSection, RoutingSection, SECTIONS, StorageSection, TlsSection,
 };
 #[doc(hidden)]
 pub use load::Document;
@@ -125,6 +125,19 @@ impl Config {
         match &self.bridge.advertise {
             Some(address) => address.clone(),
             None => self.bridge.listen.to_string(),
+        }
+    }
+
+    /// Returns the URL at which browsers reach this node.
+    pub(crate) fn console_url(&self) -> String {
+        if let Some(url) = &self.console.url {
+            return url.clone();
+        }
+        let (listen, bridge) = (self.http.listen, self.advertise_address());
+        let scheme = if self.tls.http == TlsMode::Off { "http" } else { "https" };
+        match bridge.rsplit_once(':').filter(|_| listen.ip().is_unspecified()) {
+            Some((host, _)) => format!("{scheme}://{host}:{}", listen.port()),
+            None => format!("{scheme}://{listen}"),
         }
     }
 

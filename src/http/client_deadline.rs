@@ -51,11 +51,21 @@ async fn expired(timeout: Duration) {
     }
 }
 
+/// Stops the deadline of the current connection, because the client waits for the server.
+pub(super) fn pause_deadline() {
+    WAITING_SINCE.with(|since| since.set(None));
+}
+
+/// Gives the client of the current connection its full time again.
+pub(super) fn restart_deadline() {
+    WAITING_SINCE.with(|since| since.set(Some(Instant::now())));
+}
+
 /// Suspends the deadline of the current connection while `handler` runs.
 pub(super) async fn suspend_deadline(
     handler: impl Future<Output = Result<ServiceResponse, Error>>,
 ) -> Result<ServiceResponse, Error> {
-    WAITING_SINCE.with(|since| since.set(None));
+    pause_deadline();
     let response = handler.await;
     let bytes = match response.as_ref().map(|response| response.response().body().size()) {
         Ok(BodySize::Sized(bytes)) => bytes,

@@ -11,7 +11,7 @@
 //! the configuration lists them. An attacker cannot own an IP address, or a name that no public DNS
 //! server resolves.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use crate::config::Config;
 
@@ -35,7 +35,8 @@ impl Hosts {
     #[must_use]
     pub fn known_to(config: &Config) -> Self {
         let (http, cluster) = (&config.http, &config.cluster);
-        let addresses = http.cors_origins.iter().chain(&cluster.seeds).chain(&cluster.founders);
+        let addresses =
+            http.cors_origins.iter().chain(&config.console.url).chain(&cluster.seeds).chain(&cluster.founders);
         let own = config.bridge.advertise.as_deref();
         let hosts = addresses.map(String::as_str).chain(own).map(without_port);
         Self::of(http.hosts.iter().map(String::as_str).chain(hosts))
@@ -53,6 +54,13 @@ impl Hosts {
         let name = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
         is_address(&name) || is_private(&name) || self.0.iter().any(|known| matches(known, &name))
     }
+}
+
+/// Returns whether a `Host` header names the browser's own machine.
+pub(crate) fn is_loopback(host: &str) -> bool {
+    let name = without_port(host).to_ascii_lowercase();
+    let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
+    name == "localhost" || is_below(&name, "localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Returns the host part of `host:port`, of an origin, or of a bare host.

@@ -1,5 +1,5 @@
-//! The HTTP port: the DynamoDB API at `/`, the KV API at `/kv`, `/health` and `/metrics`. Its
-//! worker threads also host the shards of the hot-path actors.
+//! The HTTP port: the DynamoDB API at `/`, the KV API at `/kv`, `/health`, `/metrics` and the
+//! way to `/console`. Its worker threads also host the shards of the hot-path actors.
 //!
 //! The APIs read every request's body, because an unread body closes the connection. `/health` and
 //! `/metrics` read none, so they never wait for a client.
@@ -20,6 +20,7 @@ pub mod item_counts;
 pub mod kv;
 mod origins;
 mod pages;
+pub(crate) mod relay;
 mod server;
 pub mod store;
 mod surface;
@@ -30,6 +31,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use actix_rt::ArbiterHandle;
+use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::{HttpResponse, web};
 use prometheus_client::metrics::counter::Counter;
@@ -41,11 +43,14 @@ use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 pub use hosts::Hosts;
+pub(crate) use hosts::is_loopback;
 // `census` is the module's released name.
 pub use item_counts as census;
 use kv::KvEndpoint;
 pub use origins::Origins;
 pub use pages::Pages;
+use relay::ConsoleEndpoint;
+pub use relay::Relay;
 pub use server::Server;
 use store::Store;
 
@@ -55,6 +60,8 @@ const CONNECTIONS_MAX: usize = 1024;
 /// A connection is closed if the head of its next request is not complete after this time. It may
 /// be idle for half of that time.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+const NOT_SERVING: &str = "the node does not serve yet: see /health";
 
 const TLS_REQUIRED: &str = "this node requires TLS: use an https:// endpoint";
 
@@ -95,7 +102,7 @@ impl Health {
     }
 
     /// Returns why the node is not serving, or `None` if it is.
-    fn held_up(&self) -> Option<String> {
+    pub(crate) fn held_up(&self) -> Option<String> {
         match self.stopping.load(Ordering::Relaxed) {
             true => Some("it is stopping".to_owned()),
             false => self.waiting_for(),
@@ -136,6 +143,16 @@ enum Closed {
     Full(Overloaded),
     /// The connection is not encrypted, and has to be.
     LacksTls,
+}
+
+impl Closed {
+    fn as_refusal(&self) -> (StatusCode, String) {
+        match self {
+            Self::NotServing => (StatusCode::SERVICE_UNAVAILABLE, NOT_SERVING.to_owned()),
+            Self::Full(limit) => (StatusCode::SERVICE_UNAVAILABLE, limit.to_string()),
+            Self::LacksTls => (StatusCode::FORBIDDEN, TLS_REQUIRED.to_owned()),
+        }
+    }
 }
 
 impl Door {
@@ -186,6 +203,8 @@ pub struct Admission {
     pub long_polls_max: usize,
     /// `None` serves only plain HTTP.
     pub tls: Option<TlsPort>,
+    /// `None` serves no console.
+    pub console: Option<Relay>,
 }
 
 impl Default for Admission {
@@ -197,6 +216,7 @@ impl Default for Admission {
             connections_max: CONNECTIONS_MAX,
             long_polls_max: 0,
             tls: None,
+            console: None,
         }
     }
 }
@@ -209,9 +229,7 @@ impl Api for Door {
             }),
             Err(Closed::LacksTls) => Err(ApiError::AccessDenied { message: TLS_REQUIRED.into() }),
             Err(Closed::Full(limit)) => Err(ApiError::Throttling { message: limit.to_string().into() }),
-            Err(Closed::NotServing) => {
-                Err(ApiError::ServiceUnavailable { message: "the node does not serve yet: see /health".into() })
-            }
+            Err(Closed::NotServing) => Err(ApiError::ServiceUnavailable { message: NOT_SERVING.into() }),
         }
     }
 
@@ -246,7 +264,7 @@ impl Site {
     /// has a single path and most of the requests, while the KV API's paths need regular
     /// expressions.
     fn register(&self, config: &mut web::ServiceConfig, door: Door) {
-        let Admission { keys, origins, hosts, long_polls_max, tls, .. } = self.admission.clone();
+        let Admission { keys, origins, hosts, long_polls_max, tls, console, .. } = self.admission.clone();
         let pages = Pages { origins, hosts, refused: self.metrics.process.http_refused_pages.clone() };
         let (health, scheme) = (self.health.clone(), if tls.is_some() { "https" } else { "http" });
         Endpoint::new(door.clone())
@@ -254,12 +272,17 @@ impl Site {
             .pages(pages.clone())
             .health(health)
             .scheme(scheme)
+            .console(console.is_some())
             .register(config);
+        let refusal = door.shut.as_ref().map(Closed::as_refusal);
         KvEndpoint::new(door, long_polls_max, self.metrics.kv.clone()).keys(keys).pages(pages).register(config);
         config.app_data(web::Data::new(self.health.clone())).app_data(web::Data::new(self.metrics.clone()));
         let health = web::resource("/health").route(web::get().to(show_health)).route(web::head().to(show_health));
         let metrics = web::resource("/metrics").route(web::get().to(show_metrics)).route(web::head().to(show_metrics));
         config.service(health).service(metrics);
+        if let Some(relay) = console {
+            ConsoleEndpoint { relay, refusal }.register(config);
+        }
     }
 }
 

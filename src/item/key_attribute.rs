@@ -16,6 +16,17 @@ pub struct KeyAttribute {
     pub kind: KeyKind,
 }
 
+impl KeyValue {
+    /// Returns the text that [`KeyAttribute::value_from_text`] reads.
+    pub(crate) fn to_text(&self) -> String {
+        match self {
+            Self::S(text) => text.clone(),
+            Self::N(number) => number.to_string(),
+            Self::B(bytes) => STANDARD.encode(bytes),
+        }
+    }
+}
+
 impl KeyAttribute {
     /// Sets this key attribute in `item`, unless the item already has the same value.
     ///

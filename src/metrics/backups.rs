@@ -15,6 +15,8 @@ pub struct BackupMetrics {
     taken: Counter,
     failed: Counter,
     last_taken: Gauge<u64, AtomicU64>,
+    /// `backup.interval_s`.
+    pub interval: Gauge<u64, AtomicU64>,
     /// The bytes of changes that wait to be archived. The shards compare this with their limit.
     pub log_bytes: Gauge,
     /// The age of the latest restorable time, in seconds.
@@ -38,6 +40,8 @@ impl BackupMetrics {
         registry.register("backups_failed", failed, metrics.failed.clone());
         let last = "When this node has taken its last backup, in seconds since the Unix epoch; 0: none is known";
         registry.register("backup_last_taken_seconds", last, metrics.last_taken.clone());
+        let interval = "The period of this node's scheduled backups; 0: it has no schedule";
+        registry.register("backup_interval_seconds", interval, metrics.interval.clone());
         let waiting = "Bytes of changes that this node keeps until they are archived";
         registry.register("archive_log_bytes", waiting, metrics.log_bytes.clone());
         let lag = "Age of the latest time that can be restored, of the archive that is furthest behind";

@@ -7,6 +7,7 @@
 mod backups;
 mod balancing;
 mod clocks;
+mod console;
 mod detection;
 mod disk;
 mod garbage;
@@ -48,6 +49,7 @@ use crate::messages::modify::{Modified, ModifyError};
 pub use backups::BackupMetrics;
 pub use balancing::BalancingMetrics;
 pub use clocks::ClockMetrics;
+use console::ConsoleMetrics;
 pub use detection::DetectionMetrics;
 use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;
@@ -307,6 +309,7 @@ pub struct Registered {
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
     pub(crate) leaders: LeaderMetrics,
+    pub(crate) console: ConsoleMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
     /// Bridge connections that were closed because of what the other side sent.
@@ -381,7 +384,7 @@ impl Metrics {
         let routing = RoutingMetrics::new(&mut registry);
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
-        let transactions = TransactionMetrics::new(&mut registry);
+        let (transactions, console) = (TransactionMetrics::new(&mut registry), ConsoleMetrics::new(&mut registry));
         let (leaders, security) = (LeaderMetrics::new(&mut registry), SecurityMetrics::new(&mut registry));
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
@@ -438,6 +441,7 @@ impl Metrics {
             routing,
             transactions,
             leaders,
+            console,
             connections,
             refused_connections,
             disk,

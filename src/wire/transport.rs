@@ -1,11 +1,16 @@
-//! The transport under the bridge, which is TCP or a simulation's replacement for it.
+//! The transport under the bridge, which is TCP, a pipe within the process, or a simulation's
+//! replacement for both.
 
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, mpsc};
+
+/// How many bytes a connection within the process buffers in each direction.
+const PIPE_BYTES: usize = 256 * 1024;
 
 /// A connection in both directions.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
@@ -63,6 +68,46 @@ impl Connector for TcpConnector {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as Box<dyn ByteStream>)
+        })
+    }
+}
+
+/// Connects to the bridge of this process without a socket. So it works even if the node's
+/// certificate has expired, or if its advertised address cannot be reached from its own machine.
+#[derive(Clone, Debug)]
+pub struct LocalDialler(mpsc::UnboundedSender<DuplexStream>);
+
+/// The connections that a [`LocalDialler`] makes.
+#[derive(Debug)]
+pub struct LocalListener(Mutex<mpsc::UnboundedReceiver<DuplexStream>>);
+
+impl LocalDialler {
+    /// Returns a dialler and its listener.
+    pub fn pair() -> (Self, LocalListener) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        (Self(sender), LocalListener(Mutex::new(receiver)))
+    }
+
+    /// Returns a connection, which is closed at once if the listener is gone.
+    pub(crate) fn connect(&self) -> DuplexStream {
+        let (near, far) = tokio::io::duplex(PIPE_BYTES);
+        let _ = self.0.send(far);
+        near
+    }
+}
+
+/// Accepts the connections of both a socket and a [`LocalDialler`].
+pub struct WithLocal(pub Box<dyn Acceptor>, pub LocalListener);
+
+impl Acceptor for WithLocal {
+    fn accept(&self) -> Accepting<'_> {
+        Box::pin(async {
+            let mut local = self.1.0.lock().await;
+            tokio::select! {
+                biased;
+                Some(stream) = local.recv() => Ok((Box::new(stream) as Box<dyn ByteStream>, "the console".to_owned())),
+                accepted = self.0.accept() => accepted,
+            }
         })
     }
 }

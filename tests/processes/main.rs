@@ -10,6 +10,7 @@ mod backups;
 mod backups_in_a_bucket;
 mod backups_under_faults;
 mod cluster;
+mod console;
 mod dynamodb;
 mod fault_proxy;
 mod history;
@@ -128,7 +129,7 @@ mod shipped {
     mod containers;
     mod kv_page;
     mod opening_examples;
-    mod playground;
+    pub mod playground;
     mod quickstart_page;
     mod shop;
     mod systemd;

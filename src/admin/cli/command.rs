@@ -615,7 +615,7 @@ pub struct PutArguments {
 }
 
 /// A hundred years, in seconds: more is a mistake, and would not fit the clock.
-const MAX_TTL_S: u64 = 100 * 366 * 24 * 3600;
+pub(crate) const MAX_TTL_S: u64 = 100 * 366 * 24 * 3600;
 
 /// The arguments of `get`.
 #[derive(Clone, Debug, PartialEq, Args)]

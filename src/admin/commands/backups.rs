@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{BackupCommand, TableAs};
 use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
@@ -80,7 +81,7 @@ pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answ
     notes.fold(answer, Answer::note)
 }
 
-async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
+pub(crate) async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
     let listed = session.link.ask(&ListBackups).await?;
     let mut foreign = unless_unknown(session.link.ask(&ListForeignBackups).await)?;
     let view = |backup: BackupSummary| BackupView { other_cluster: foreign.remove(&backup.name), ..backup.into() };
@@ -100,7 +101,8 @@ pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T
 pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Format) -> Result<BackupSummary, Failure> {
     let number = session.trace().0;
     session.link.ask(&StartBackupTask { number, task }).await?;
-    let progress_line = ProgressLine { shows: std::io::stderr().is_terminal() && !format.json };
+    let progress_line =
+        ProgressLine { shows: std::io::stderr().is_terminal() && !format.json, report: session.report.clone() };
     loop {
         let Some(progress) = session.link.ask(&DescribeBackupTask { number }).await? else {
             let reason = "the node was started anew meanwhile, and does not know it any more: see `backup list`, or `tasks` for a restore, which goes on";
@@ -116,22 +118,24 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
     }
 }
 
-/// Shows a task's progress on a terminal.
+/// Shows a task's progress on a terminal, or in the session's report.
 struct ProgressLine {
     shows: bool,
+    report: Option<Report>,
 }
 
 impl ProgressLine {
     fn show(&self, BackupProgress { items, percent, ended, .. }: &BackupProgress) {
-        if !self.shows {
-            return;
-        }
         let line = match (ended, percent) {
             (Some(_), _) => String::new(),
             (None, Some(percent)) => format!("{percent} %, {}", units::count(*items, "item")),
             (None, None) => units::count(*items, "item"),
         };
-        // The terminal may have been closed.
-        let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
+        if let Some(report) = &self.report {
+            report.advance(line, percent.map(|percent| (percent.into(), 100)));
+        } else if self.shows {
+            // The terminal may have been closed.
+            let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
+        }
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::import::progress::Progress;
-use crate::admin::answer::{Answer, Format, Paint, View, output_failure, say};
+use crate::admin::answer::{Answer, Format, View, output_failure};
+use crate::admin::blocks::Block;
 use crate::admin::cli::command::{ExportArguments, ExportForm};
 use crate::admin::connection::retry::{persist, send};
 use crate::admin::connection::session::Session;
@@ -43,7 +44,7 @@ pub struct ExportView {
 }
 
 impl View for ExportView {
-    fn text(&self, _: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let mut text = format!("{} written", count(self.items, "item"));
         if self.keys_with_siblings > 0 {
             text += &format!(", {} with siblings, each sibling a line", count(self.keys_with_siblings, "key"));
@@ -51,7 +52,7 @@ impl View for ExportView {
         if self.failed > 0 {
             text += &format!(", {} left out", count(self.failed, "item"));
         }
-        text + "\n"
+        vec![Block::Line(text)]
     }
 }
 
@@ -73,19 +74,32 @@ pub async fn run(session: &Session, arguments: &ExportArguments, format: Format)
     };
     match open(arguments.file.clone(), session.interactive).await.map_err(output_failure).map_err(failure)? {
         OutputFile::StandardOutput => {
-            let done = copy(session, arguments, io::stdout(), &table).await?;
+            let done = copy(session, arguments, io::stdout(), async || Ok(()), &table).await?;
             Ok(Answer::silent(done.exit()).note(done.text(format.paint).trim_end()))
         }
         OutputFile::Stream(file) => {
-            let done = copy(session, arguments, file, &table).await.map_err(failure)?;
+            let done = copy(session, arguments, file, async || Ok(()), &table).await.map_err(failure)?;
             Ok(Answer::of(&done, format).exit(done.exit()))
         }
         OutputFile::Part(part) => {
-            let done = copy(session, arguments, &*part, &table).await.map_err(failure)?;
+            let done = copy(session, arguments, &*part, async || Ok(()), &table).await.map_err(failure)?;
             part.complete().map_err(output_failure).map_err(failure)?;
             Ok(Answer::of(&done, format).exit(done.exit()))
         }
     }
+}
+
+/// Writes a table to `out`, and awaits `drain` after each page so that a slow reader can catch up.
+pub(crate) async fn stream(
+    session: &Session,
+    arguments: &ExportArguments,
+    out: impl Write,
+    drain: impl AsyncFnMut() -> io::Result<()>,
+) -> Result<Answer, Failure> {
+    let table = session.served_table(&arguments.table).await?;
+    let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
+    let done = copy(session, arguments, out, drain, &table).await?;
+    Ok(Answer::of(&done, Format::default()).exit(done.exit()))
 }
 
 /// Opens the file on its own thread, because opening a pipe blocks until it has a reader.
@@ -98,6 +112,7 @@ async fn copy<W: Write>(
     session: &Session,
     arguments: &ExportArguments,
     out: W,
+    mut drain: impl AsyncFnMut() -> io::Result<()>,
     table: &TableSchema,
 ) -> Result<ExportView, Failure> {
     let key = &table.partition_key.name;
@@ -112,13 +127,14 @@ async fn copy<W: Write>(
             formulas: Formulas::of(arguments.bare_cells),
         },
     };
-    let mut items = Items::new(Output::begin(out, form, is_packed).map_err(output_failure)?, keys);
-    let progress = Progress::new("exported", None);
+    let mut items = Items::new(session, Output::begin(out, form, is_packed).map_err(output_failure)?, keys);
+    let progress = Progress::reporting_to(session.report.clone(), "exported", None);
     let mut slices = Slices::new(session, arguments);
     while let Some(slice) = slices.next().await? {
         for versions in &slice {
             items.write(versions)?;
         }
+        drain().await.map_err(output_failure)?;
         progress.advance(0, items.done.items);
     }
     progress.finish();
@@ -158,7 +174,7 @@ async fn columns(
         }
     }
     types.retain(|name, _| name != key && name != rename_to);
-    notes_on_types(&types, table).for_each(|note| say(&note));
+    notes_on_types(&types, table).for_each(|note| session.say(&note));
     Ok(std::iter::once(rename_to.clone()).chain(types.into_keys()).collect())
 }
 
@@ -204,16 +220,17 @@ impl<'a> Slices<'a> {
     }
 }
 
-struct Items<W: Write> {
+struct Items<'a, W: Write> {
+    session: &'a Session,
     out: Output<W>,
     key: String,
     rename_to: String,
     done: ExportView,
 }
 
-impl<W: Write> Items<W> {
-    fn new(out: Output<W>, [key, rename_to]: [String; 2]) -> Self {
-        Self { out, key, rename_to, done: ExportView::default() }
+impl<'a, W: Write> Items<'a, W> {
+    fn new(session: &'a Session, out: Output<W>, [key, rename_to]: [String; 2]) -> Self {
+        Self { session, out, key, rename_to, done: ExportView::default() }
     }
 
     fn finish(self) -> io::Result<ExportView> {
@@ -246,7 +263,7 @@ impl<W: Write> Items<W> {
         };
         self.done.failed += 1;
         if self.done.failed <= REPORTED_MAX {
-            say(&format!("the item {key} {refused}: left out"));
+            self.session.say(&format!("the item {key} {refused}: left out"));
         }
         Ok(())
     }

@@ -16,12 +16,12 @@ use crate::client::CallError;
 use crate::dynamo::indexes::entry::EntryPlace;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{Access, Condition, Considered};
-use crate::item::item_to_json;
+use crate::item::{TableSchema, item_to_json};
 use crate::messages::index::QueryIndexError;
 use crate::messages::search::{Found, Search, Slice};
 
 /// How many items one request reads.
-const SLICE: u32 = 300;
+pub(crate) const SLICE: u32 = 300;
 
 /// The result of a query.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -146,7 +146,14 @@ pub(crate) async fn explain(session: &Session, arguments: &QueryArguments, forma
 }
 
 async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Searched, Vec<Considered>), Failure> {
-    let table = session.table(&arguments.table).await?;
+    let (search, considered) = plan(&session.table(&arguments.table).await?, arguments)?;
+    let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
+    searched.run(session, arguments).await?;
+    Ok((searched, considered))
+}
+
+/// Chooses the access path, and also returns those that were considered.
+pub(crate) fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(Search, Vec<Considered>), Failure> {
     let condition = match &arguments.condition {
         Some(text) => Condition::from_plain_text(text).map_err(UsageError::from)?,
         None => Condition::All(Vec::new()),
@@ -154,17 +161,37 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
     if let Some(index) = arguments.index.as_deref().filter(|index| table.settings.index(index).is_none()) {
         return Err(Failure::NoSuchIndex { table: arguments.table.clone(), index: index.to_owned() });
     }
-    let (search, considered) = Search::new(&table, &condition, arguments.index.as_deref(), arguments.descending);
+    let (search, considered) = Search::new(table, &condition, arguments.index.as_deref(), arguments.descending);
     if arguments.descending && *search.access() == Access::Scan {
         let text =
             "--descending: items have an order only by a partition key or an index; --index names one".to_owned();
         return Err(UsageError::Arguments { text }.into());
     }
-    let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
-    // A scan returns items in no order, so it cannot replace an ordered index.
-    let may_read_all = arguments.index.is_none() && !arguments.descending;
-    searched.run(session, arguments.limit as usize, may_read_all).await?;
-    Ok((searched, considered))
+    Ok((search, considered))
+}
+
+/// Reads about `limit` more items. If the index is still being built, the search starts again as a
+/// scan, provided that it `is_fresh` and no order is expected.
+pub(crate) async fn read_slice(
+    session: &Session,
+    arguments: &QueryArguments,
+    search: &mut Search,
+    limit: u32,
+    is_fresh: bool,
+) -> Result<Found, Failure> {
+    let may_read_all = is_fresh && arguments.index.is_none() && !arguments.descending;
+    loop {
+        match search.slice(session.trace(), limit, session.timeout_ms) {
+            Slice::Key(query) => return Ok(session.link.ask(&query).await?.into()),
+            Slice::Scan(scan) => return Ok(session.link.ask(&scan).await?.into()),
+            Slice::Index(query) => match session.link.ask(&query).await {
+                Err(Failure::Index(CallError::Refused(QueryIndexError::Building { .. }))) if may_read_all => {
+                    search.read_all();
+                }
+                answer => return Ok(answer?.into()),
+            },
+        }
+    }
 }
 
 /// A search with what it has found.
@@ -184,25 +211,12 @@ impl Searched {
         }
     }
 
-    /// Collects up to `limit` items. With `may_read_all` it falls back to a scan if the index is
-    /// still being built.
-    async fn run(&mut self, session: &Session, limit: usize, may_read_all: bool) -> Result<(), Failure> {
+    /// Collects items up to the limit.
+    async fn run(&mut self, session: &Session, arguments: &QueryArguments) -> Result<(), Failure> {
         loop {
-            let found: Found = match self.search.slice(session.trace(), SLICE, session.timeout_ms) {
-                Slice::Key(query) => session.link.ask(&query).await?.into(),
-                Slice::Index(query) => match session.link.ask(&query).await {
-                    Err(Failure::Index(CallError::Refused(QueryIndexError::Building { .. })))
-                        if may_read_all && self.items.is_empty() =>
-                    {
-                        self.search.read_all();
-                        continue;
-                    }
-                    answer => answer?.into(),
-                },
-                Slice::Scan(scan) => session.link.ask(&scan).await?.into(),
-            };
+            let found = read_slice(session, arguments, &mut self.search, SLICE, self.items.is_empty()).await?;
             self.read += found.items.len() as u64;
-            if self.take(found.items, limit)? {
+            if self.take(found.items, arguments.limit as usize)? {
                 return Ok(());
             }
             match found.next {

@@ -35,7 +35,7 @@ async fn control(session: &Session, action: RepairAction) -> Result<RepairView, 
 
 /// Waits until every range has been verified or anti-entropy is paused.
 async fn wait(session: &Session) -> Result<RepairView, Failure> {
-    let bar = io::stderr().is_terminal().then(new_bar);
+    let bar = (session.report.is_none() && io::stderr().is_terminal()).then(new_bar);
     loop {
         let view = RepairView::from(session.link.ask(&DescribeRepair).await?);
         let is_over = view.paused || view.run.as_ref().is_none_or(RunView::is_over);
@@ -43,6 +43,9 @@ async fn wait(session: &Session) -> Result<RepairView, Failure> {
             bar.set_length(run.total);
             bar.set_position(run.done);
             bar.set_message(format!("{} records repaired", view.keys_repaired));
+        }
+        if let (Some(report), Some(run)) = (&session.report, &view.run) {
+            report.advance(format!("{} of {} ranges", run.done, run.total), Some((run.done, run.total)));
         }
         if is_over {
             bar.iter().for_each(ProgressBar::finish_and_clear);

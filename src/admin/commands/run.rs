@@ -41,7 +41,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         }
         Command::Top(arguments) => top::run(session, arguments, format).await,
         Command::Repair(command) => repair::run(session, command, format).await,
-        Command::Nodes => nodes(session, format).await,
+        Command::Nodes => Ok(Answer::of(&nodes(session).await?, format)),
         Command::Links => Ok(Answer::of(&LinksView::from(session.link.ask(&DescribeLinks).await?), format)),
         Command::Security => security::run(session, format).await,
         Command::Ring { all } => {
@@ -69,7 +69,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Put(arguments) => put(session, arguments, format).await,
         Command::Get(arguments) => get(session, arguments, format).await,
         Command::Delete(arguments) => delete(session, arguments, format).await,
-        Command::Where(arguments) => place(session, arguments, format).await,
+        Command::Where(arguments) => Ok(Answer::of(&place(session, arguments).await?, format)),
         Command::Cluster(command) => members::run(session, command, format).await,
         Command::Tasks => tasks::list(session, format).await,
         Command::Task(command) => tasks::run(session, command, format).await,
@@ -79,10 +79,10 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
     }
 }
 
-async fn nodes(session: &Session, format: Format) -> Result<Answer, Failure> {
+pub(crate) async fn nodes(session: &Session) -> Result<NodesView, Failure> {
     let nodes = NodesView::from(session.link.ask(&DescribeNodes).await?);
     let load = session.link.ask(&DescribeLoad { keys: 0, partitions: 0 }).await?;
-    Ok(Answer::of(&nodes.loaded(&load), format))
+    Ok(nodes.loaded(&load))
 }
 
 async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Result<Answer, Failure> {
@@ -190,7 +190,7 @@ async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) 
     })
 }
 
-async fn place(session: &Session, arguments: &KeyArguments, format: Format) -> Result<Answer, Failure> {
+pub(crate) async fn place(session: &Session, arguments: &KeyArguments) -> Result<PlaceView, Failure> {
     let (table, key) = key_of(session, arguments).await?;
     let message = Where { trace: session.trace(), table: arguments.table.clone(), key: key.to_bytes() };
     let reply = session.link.ask(&message).await?;
@@ -199,7 +199,7 @@ async fn place(session: &Session, arguments: &KeyArguments, format: Format) -> R
         let asked = DescribeLeaders { table: Some(arguments.table.clone()), partition: Some(reply.partition) };
         view = view.with_leader(&session.link.ask(&asked).await?);
     }
-    Ok(Answer::of(&view, format))
+    Ok(view)
 }
 
 async fn watch(session: &Session, arguments: &WatchArguments, format: Format) -> Result<Answer, Failure> {

@@ -14,9 +14,13 @@ use crate::messages::admin::{
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
+pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
+    Ok(Answer::of(&view(session).await?, format))
+}
+
 /// Clock offsets come from the node's metrics, because the status reply of an earlier version has
 /// no field for them.
-pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
+pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let mut status = session.link.ask(&DescribeStatus).await?;
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
@@ -33,7 +37,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let mut view = StatusView { clocks: clocks(&metrics), disks, advice, ..status.into() };
     view.warnings.extend(refills.into_iter().flatten());
     view.warnings.extend(too_few_voters(view.members, session.link.ask(&DescribeMetadata).await?.voters.len()));
-    Ok(Answer::of(&view, format))
+    Ok(view)
 }
 
 /// A node with a new disk votes again only once it has caught up with the metadata log.

@@ -1,6 +1,7 @@
 //! The connection to the cluster. It opens on demand, reopens when it is lost, and moves to the
 //! next address when one does not respond.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -15,6 +16,7 @@ use crate::messages::metadata::CHANGE_PATIENCE;
 use crate::messages::ring::NEWCOMER_PATIENCE;
 use crate::wire::handshake::{self, Role};
 use crate::wire::operation::BridgeRequest;
+use crate::wire::transport::LocalDialler;
 
 /// The bridge port for an address without a port.
 const DEFAULT_PORT: u16 = 7400;
@@ -31,7 +33,11 @@ pub struct Link {
     connect_timeout: Duration,
     change_timeout: Duration,
     options: ConnectOptions,
+    /// Reaches the node of this process, in place of `addresses`.
+    local: Option<LocalDialler>,
     state: Mutex<State>,
+    /// The open connections to other members, by address.
+    members: Mutex<BTreeMap<String, Client>>,
 }
 
 #[derive(Default)]
@@ -61,7 +67,22 @@ impl Link {
             options.tls = Some(trust.map_err(|source| Failure::CaFile { path: path.display().to_string(), source })?);
         }
         let addresses = arguments.connect.iter().map(|address| with_port(address)).collect();
-        Ok(Self { addresses, connect_timeout, change_timeout, options, state: Mutex::default() })
+        let (state, members) = Default::default();
+        Ok(Self { addresses, connect_timeout, change_timeout, options, local: None, state, members })
+    }
+
+    /// Creates a link to the node of this process. Only connections to other members use `tls`.
+    pub(crate) fn local(dialler: LocalDialler, secret: Option<handshake::Secret>, tls: Option<Trust>) -> Self {
+        let options = ConnectOptions { role: Role::Admin, secret, tls, ..ConnectOptions::default() };
+        Self {
+            addresses: vec!["this node".to_owned()],
+            connect_timeout: options.timeout,
+            change_timeout: CHANGE_TIMEOUT,
+            options,
+            local: Some(dialler),
+            state: Mutex::default(),
+            members: Mutex::default(),
+        }
     }
 
     /// Returns the open connection, or connects to the first address that responds. Fails with
@@ -77,7 +98,7 @@ impl Link {
         let mut errors = Vec::new();
         for turn in 0..self.addresses.len() {
             let at = (state.next + turn) % self.addresses.len();
-            match self.connect(&self.addresses[at]).await {
+            match self.connect(&self.addresses[at], self.local.as_ref()).await {
                 Ok(client) => {
                     state.next = at;
                     state.open = Some(client.clone());
@@ -89,16 +110,31 @@ impl Link {
         Err(Failure::Connect { errors })
     }
 
-    async fn connect(&self, address: &str) -> Result<Client, ConnectError> {
-        timeout(self.connect_timeout, Client::connect(address, self.options.clone())).await.unwrap_or_else(|_| {
+    async fn connect(&self, address: &str, local: Option<&LocalDialler>) -> Result<Client, ConnectError> {
+        let connecting = async {
+            let Some(local) = local else { return Client::connect(address, self.options.clone()).await };
+            let options = ConnectOptions { tls: None, ..self.options.clone() };
+            Client::introduce(local.connect(), address, options, uuid::Uuid::new_v4().into_bytes()).await
+        };
+        timeout(self.connect_timeout, connecting).await.unwrap_or_else(|_| {
             let timeout_ms = millis(self.connect_timeout);
             Err(ConnectError::TimedOut { address: address.to_owned(), timeout_ms })
         })
     }
 
-    /// Opens a separate connection to another node.
+    /// Returns a separate connection to another node. It stays open for later requests.
     pub async fn elsewhere(&self, address: &str) -> Result<Client, ConnectError> {
-        self.connect(address).await
+        if let Some(open) = self.members.lock().await.get(address).filter(|open| !open.is_closed()) {
+            return Ok(open.clone());
+        }
+        let client = self.connect(address, None).await?;
+        self.members.lock().await.insert(address.to_owned(), client.clone());
+        Ok(client)
+    }
+
+    /// Closes the connection to another node, because it may be dead without showing it.
+    pub(super) async fn forget(&self, address: &str) {
+        self.members.lock().await.remove(address);
     }
 
     /// Moves on to the next address, unless another request has already replaced `failed`. Requests

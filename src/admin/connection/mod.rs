@@ -1,5 +1,6 @@
 //! The connection to the cluster, with reconnects and retries.
 
-pub(super) mod link;
+pub(crate) mod link;
+pub(crate) mod report;
 pub(super) mod retry;
-pub(super) mod session;
+pub(crate) mod session;

@@ -4,9 +4,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::link::Link;
+use super::report::Report;
+use crate::admin::answer::say;
 use crate::admin::failure::Failure;
 use crate::calendar::millis;
 use crate::client::CallError;
+use crate::config::Rights;
 use crate::dynamo::versions::context::Context;
 use crate::item::{TableBinding, TableSchema};
 use crate::messages::TraceId;
@@ -19,7 +22,7 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One run of the program.
 pub struct Session {
-    pub link: Link,
+    pub link: Arc<Link>,
     /// The request timeout, if the user set one.
     pub timeout_ms: Option<u32>,
     /// Whether standard input supplies the commands, so that no command can read a file from it.
@@ -27,6 +30,10 @@ pub struct Session {
     /// Whether a person types the commands. Ctrl-C then cancels one command and does not end the
     /// program.
     pub interactive: bool,
+    /// Takes the progress and the remarks of a command, in place of standard error.
+    pub(crate) report: Option<Report>,
+    /// The session sees only the tables that these rights cover.
+    pub(crate) rights: Rights,
     tables: TableNames,
     seen: Mutex<Option<Context>>,
 }
@@ -54,12 +61,14 @@ impl TableNames {
 }
 
 impl Session {
-    pub fn new(link: Link, timeout_ms: Option<u32>) -> Self {
+    pub fn new(link: Arc<Link>, timeout_ms: Option<u32>) -> Self {
         Self {
             link,
             timeout_ms,
             input_taken: false,
             interactive: false,
+            report: None,
+            rights: Rights::default(),
             tables: TableNames::default(),
             seen: Mutex::default(),
         }
@@ -68,6 +77,11 @@ impl Session {
     /// Whether the program runs a single command, so that `--context last` cannot follow.
     pub fn is_one_command(&self) -> bool {
         !self.interactive && !self.input_taken
+    }
+
+    /// Makes a remark while a command runs.
+    pub(crate) fn say(&self, line: &str) {
+        self.report.as_ref().map_or_else(|| say(line), |report| report.say(line));
     }
 
     /// Stores the context that the last command received.
@@ -117,10 +131,11 @@ impl Session {
 
     /// Fetches all tables from the node.
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
-        let tables = match self.link.ask_if_known(&DescribeTables).await? {
+        let mut tables = match self.link.ask_if_known(&DescribeTables).await? {
             Some(tables) => tables,
             None => self.link.send(&ListTables).await?,
         };
+        tables.retain(|table| self.rights.covers(table.name.as_str()));
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
     }
@@ -135,7 +150,11 @@ impl Session {
             };
             client.request(message).await.ok()
         };
-        tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok()?
+        let reply = tokio::time::timeout(MEMBER_TIMEOUT, asked).await.ok().flatten();
+        if reply.is_none() {
+            self.link.forget(&member.address).await;
+        }
+        reply
     }
 
     /// Returns a shared handle on the most recently listed tables.

@@ -1,11 +1,10 @@
 //! `archive …` and `restore`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units;
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::messages::archive::ArchiveSummary;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -64,12 +63,12 @@ impl From<ArchiveSummary> for ArchiveView {
 }
 
 impl View for ArchivesView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "no archives on this node: `archive on TABLE` begins one\n".to_owned();
+            return vec![Block::line("no archives on this node: `archive on TABLE` begins one")];
         }
-        let mut grid = Grid::new(&["TABLE", "STATE", "DAYS", "CAN BE RESTORED"], paint).numbers(&[2]);
-        let mut problems = String::new();
+        let mut grid = Grid::new(&["TABLE", "STATE", "DAYS", "CAN BE RESTORED"]).numbers(&[2]);
+        let mut problems = Vec::new();
         for archive in &self.0 {
             let spans: Vec<String> =
                 archive.spans.iter().map(|span| format!("{} to {}", span.from, span.until)).collect();
@@ -80,17 +79,19 @@ impl View for ArchivesView {
             grid.row([
                 Cell::new(name),
                 alarming(state, !archive.problems.is_empty()),
-                number(archive.days.to_string()),
+                Cell::new(archive.days.to_string()),
                 Cell::new(if spans.is_empty() { "nothing".to_owned() } else { spans.join("\n") }),
             ]);
-            problems.extend(archive.problems.iter().map(|problem| format!("{}: {problem}\n", archive.table)));
+            problems
+                .extend(archive.problems.iter().map(|problem| Block::Line(format!("{}: {problem}", archive.table))));
         }
-        grid.text() + &problems
+        [vec![grid.into()], problems].concat()
     }
 }
 
 impl View for RestoredView {
-    fn text(&self, _: Paint) -> String {
-        format!("{} is {} as it was at {}: {}\n", self.table, self.source, self.at, units::count(self.items, "item"))
+    fn blocks(&self) -> Vec<Block> {
+        let items = units::count(self.items, "item");
+        vec![Block::Line(format!("{} is {} as it was at {}: {items}", self.table, self.source, self.at))]
     }
 }

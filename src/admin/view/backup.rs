@@ -1,11 +1,10 @@
 //! `backup …`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units;
 use crate::admin::answer::{Paint, View};
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::messages::backup::BackupSummary;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -66,19 +65,18 @@ impl BackupView {
 }
 
 impl View for BackupsView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "no backups on this node\n".to_owned();
+            return vec![Block::line("no backups on this node")];
         }
-        let mut grid =
-            Grid::new(&["BACKUP", "TAKEN AT", "TABLES", "ITEMS", "SIZE", "STATE"], paint).numbers(&[2, 3, 4]);
+        let mut grid = Grid::new(&["BACKUP", "TAKEN AT", "TABLES", "ITEMS", "SIZE", "STATE"]).numbers(&[2, 3, 4]);
         for backup in &self.0 {
             grid.row([
                 Cell::new(&backup.name),
                 Cell::new(&backup.taken_at),
-                number(backup.tables.len().to_string()),
-                number(units::count(backup.items(), "").trim_end_matches([' ', 's']).to_owned()),
-                number(units::bytes(backup.bytes)),
+                Cell::new(backup.tables.len().to_string()),
+                Cell::new(units::count(backup.items(), "").trim_end_matches([' ', 's']).to_owned()),
+                Cell::new(units::bytes(backup.bytes)),
                 match backup.problems.first() {
                     Some(problem) => alarming(problem, true),
                     None if backup.other_cluster.is_some() => Cell::new("of another cluster"),
@@ -87,7 +85,7 @@ impl View for BackupsView {
                 },
             ]);
         }
-        grid.text()
+        vec![grid.into()]
     }
 }
 

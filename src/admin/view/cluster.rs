@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::messages::admin::{NodeRow, RingDescription};
 use crate::messages::load::ClusterLoad;
 
@@ -86,10 +85,10 @@ impl NodesView {
 }
 
 impl View for NodesView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let header =
             ["NODE", "STATE", "REACHABLE", "ADDRESS", "ZONE", "WEIGHT", "PARTITIONS", "SHARE", "REQUESTS/S", "OF MEAN"];
-        let mut grid = Grid::new(&header, paint).numbers(&[5, 6, 7, 8, 9]);
+        let mut grid = Grid::new(&header).numbers(&[5, 6, 7, 8, 9]);
         for node in &self.0 {
             let of_mean = node.of_mean_percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.1} %"));
             let mark = if node.this_node { " (answers)" } else { "" };
@@ -99,14 +98,14 @@ impl View for NodesView {
                 alarming(if node.reachable { "yes" } else { "no" }, !node.reachable),
                 Cell::new(&node.address),
                 Cell::new(node.zone.as_deref().unwrap_or("-")),
-                number(node.weight),
-                number(node.partitions),
-                number(format!("{:.1} %", node.share_percent)),
-                number(node.requests_per_s.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"))),
+                Cell::new(node.weight),
+                Cell::new(node.partitions),
+                Cell::new(format!("{:.1} %", node.share_percent)),
+                Cell::new(node.requests_per_s.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"))),
                 alarming(&of_mean, node.in_balance == Some(false)),
             ]);
         }
-        grid.text()
+        vec![grid.into()]
     }
 }
 
@@ -178,28 +177,28 @@ fn ranges(ring: &RingDescription) -> Vec<OwnerRange> {
 }
 
 impl View for RingView {
-    fn text(&self, paint: Paint) -> String {
-        let mut text = format!(
-            "{} partitions, {} nodes, epoch {}, balance {:.3} (1 is perfect)\n\n",
+    fn blocks(&self) -> Vec<Block> {
+        let summary = format!(
+            "{} partitions, {} nodes, epoch {}, balance {:.3} (1 is perfect)",
             self.partitions,
             self.nodes.len(),
             self.epoch,
             self.balance
         );
-        let mut shares = Grid::new(&["NODE", "PARTITIONS", "SHARE"], paint).numbers(&[1, 2]);
+        let mut shares = Grid::new(&["NODE", "PARTITIONS", "SHARE"]).numbers(&[1, 2]);
         for node in &self.nodes {
             let share = format!("{:.1} %", node.share_percent);
-            shares.row([Cell::new(&node.node), number(node.partitions), number(share)]);
+            shares.row([Cell::new(&node.node), Cell::new(node.partitions), Cell::new(share)]);
         }
-        text += &shares.text();
+        let mut blocks = vec![Block::Line(summary), Block::Gap, shares.into()];
         if let Some(ranges) = &self.ranges {
-            let mut owners = Grid::new(&["PARTITIONS", "OWNER"], paint);
+            let mut owners = Grid::new(&["PARTITIONS", "OWNER"]);
             for OwnerRange { first, last, owner } in ranges {
                 let range = if first == last { first.to_string() } else { format!("{first}-{last}") };
-                owners.row([range.as_str(), owner]);
+                owners.row([range, owner.clone()]);
             }
-            text += &format!("\n{}", owners.text());
+            blocks.extend([Block::Gap, owners.into()]);
         }
-        text
+        blocks
     }
 }

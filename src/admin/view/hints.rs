@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units::{bytes, count, duration, grouped};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::messages::admin::{HintState, HintsRow};
 
 /// The hints that the connected node holds, by target.
@@ -53,33 +53,34 @@ impl From<Vec<HintsRow>> for HintsView {
 }
 
 impl View for HintsView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "no hints: this node keeps no write for another one. Other nodes may: ask each of them\n"
-                .to_owned();
+            return vec![Block::line(
+                "no hints: this node keeps no write for another one. Other nodes may: ask each of them",
+            )];
         }
         let header = ["FOR", "STATE", "KEYS", "SIZE", "OLDEST", "PER SECOND", "READY IN"];
-        let mut grid = Grid::new(&header, paint).numbers(&[2, 3, 4, 5, 6]);
+        let mut grid = Grid::new(&header).numbers(&[2, 3, 4, 5, 6]);
         for row in &self.0 {
             grid.row([
-                number(&row.target),
+                Cell::new(&row.target),
                 alarming(&row.state.replace('_', " "), matches!(row.state, "failing" | "overflow")),
-                number(grouped(row.keys)),
-                number(bytes(row.bytes)),
-                number(if row.keys == 0 { "-".to_owned() } else { duration(row.oldest_s) }),
-                number(grouped(row.per_s)),
-                number(row.eta_s.map_or("-".to_owned(), duration)),
+                Cell::new(grouped(row.keys)),
+                Cell::new(bytes(row.bytes)),
+                Cell::new(if row.keys == 0 { "-".to_owned() } else { duration(row.oldest_s) }),
+                Cell::new(grouped(row.per_s)),
+                Cell::new(row.eta_s.map_or("-".to_owned(), duration)),
             ]);
         }
-        let mut text = grid.text();
+        let mut blocks = vec![grid.into()];
         for row in self.0.iter().filter(|row| row.dirty_ranges > 0) {
             let ranges = count(row.dirty_ranges.into(), "partition");
-            text += &format!(
-                "{} misses writes of {ranges} that no hint will bring: comparing replicas repairs them\n",
+            blocks.push(Block::Line(format!(
+                "{} misses writes of {ranges} that no hint will bring: comparing replicas repairs them",
                 row.target
-            );
+            )));
         }
-        text
+        blocks
     }
 }
 

@@ -1,12 +1,11 @@
 //! `index …`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::grid::{Grid, alarming, number};
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::admin::cli::command::IndexName;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, item_to_json};
@@ -92,12 +91,11 @@ impl IndexesView {
 }
 
 impl View for IndexesView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "no indexes\n".to_owned();
+            return vec![Block::line("no indexes")];
         }
-        let mut grid =
-            Grid::new(&["TABLE", "INDEX", "KIND", "KEY", "SHOWS", "STATE", "BUILT", "LAG"], paint).numbers(&[6, 7]);
+        let mut grid = Grid::new(&["TABLE", "INDEX", "KIND", "KEY", "SHOWS", "STATE", "BUILT", "LAG"]).numbers(&[6, 7]);
         for index in &self.0 {
             let DefinitionView { kind, partition_key, sort_key, projection } = &index.definition;
             let sort = sort_key.as_ref().map_or_else(String::new, |sort| format!(", {sort}"));
@@ -108,11 +106,11 @@ impl View for IndexesView {
                 Cell::new(format!("{partition_key}{sort}")),
                 Cell::new(projection),
                 alarming(index.state, index.state == "unknown"),
-                number(format!("{} %", index.percent)),
-                number(index.lag_s.map_or_else(|| "-".to_owned(), duration)),
+                Cell::new(format!("{} %", index.percent)).with_progress(index.percent, 100),
+                Cell::new(index.lag_s.map_or_else(|| "-".to_owned(), duration)),
             ]);
         }
-        grid.text()
+        vec![grid.into()]
     }
 }
 

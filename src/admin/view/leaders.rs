@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units::{count, grouped};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::hints::HintsPending;
 use crate::messages::leaders::{LeaderRow, LogsSummary};
@@ -61,11 +60,11 @@ impl LeadersView {
     }
 
     /// Hints are counted by node and not by table, so they stand below the rows.
-    fn hints(&self) -> String {
+    fn hints(&self) -> Vec<Block> {
         let followers = self.0.iter().flat_map(|row| &row.followers).filter(|follower| follower.hints > 0);
         let by_node: BTreeMap<&String, u64> = followers.map(|follower| (&follower.node, follower.hints)).collect();
-        let line = |(node, hints)| format!("{node} also lacks {}, counted over all tables\n", count(hints, "hint"));
-        by_node.into_iter().map(line).collect()
+        let line = |(node, hints)| format!("{node} also lacks {}, counted over all tables", count(hints, "hint"));
+        by_node.into_iter().map(line).map(Block::Line).collect()
     }
 }
 
@@ -97,24 +96,24 @@ impl LeaderView {
 }
 
 impl View for LeadersView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "no leaders: only leader tables have them\n".to_owned();
+            return vec![Block::line("no leaders: only leader tables have them")];
         }
         let header = ["TABLE", "LEADER", "PARTITIONS", "TERM", "TAKEN OVER", "UNCOMMITTED", "LAG OF FOLLOWERS"];
-        let mut grid = Grid::new(&header, paint).numbers(&[2, 3, 4, 5]);
-        let known = |value: Option<u64>| number(value.map_or_else(|| "-".to_owned(), grouped));
+        let mut grid = Grid::new(&header).numbers(&[2, 3, 4, 5]);
+        let known = |value: Option<u64>| Cell::new(value.map_or_else(|| "-".to_owned(), grouped));
         for row in &self.0 {
             grid.row([
                 Cell::new(&row.table),
                 alarming(row.leader.as_deref().unwrap_or("(none)"), row.leader.is_none()),
-                number(row.partitions),
-                number(row.term),
+                Cell::new(row.partitions),
+                Cell::new(row.term),
                 known(row.taken_over.map(u64::from)),
                 known(row.uncommitted),
                 row.lags(),
             ]);
         }
-        grid.text() + &self.hints()
+        [vec![grid.into()], self.hints()].concat()
     }
 }

@@ -1,10 +1,9 @@
 //! `links`: which nodes can reach which.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::failure_detection::link_matrix::LinkCell;
 
 /// All directed links between members.
@@ -61,23 +60,23 @@ impl LinkView {
 }
 
 impl View for LinksView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let mut nodes: Vec<&str> = self.0.iter().map(|link| link.from.as_str()).collect();
         nodes.dedup();
         if nodes.is_empty() {
-            return "a cluster of one node has no links\n".to_owned();
+            return vec![Block::line("a cluster of one node has no links")];
         }
         let header: Vec<&str> = std::iter::once("FROM / TO").chain(nodes.iter().copied()).collect();
-        let mut grid = Grid::new(&header, paint);
+        let mut grid = Grid::new(&header);
         for from in &nodes {
             let link = |to: &&str| self.0.iter().find(|link| link.from == *from && link.to == **to);
             let cells = nodes.iter().map(|to| link(to).map_or_else(|| Cell::new("-"), LinkView::cell));
             grid.row(std::iter::once(Cell::new(from)).chain(cells));
         }
-        let mut text = grid.text();
+        let mut blocks = vec![grid.into()];
         if self.0.iter().any(|link| link.asymmetric) {
-            text += "\n! works in one direction and not in the other\n";
+            blocks.extend([Block::Gap, Block::line("! works in one direction and not in the other")]);
         }
-        text
+        blocks
     }
 }

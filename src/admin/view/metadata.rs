@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::Block;
 use crate::messages::metadata::MetadataStatus;
 
 /// The state of the metadata log on the connected node.
@@ -48,7 +49,7 @@ impl From<MetadataStatus> for MetadataView {
 }
 
 impl View for MetadataView {
-    fn text(&self, _: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let or_none = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         let leader = self.leader.clone().unwrap_or_else(|| "none: tables cannot be changed now".to_owned());
         let part = if self.takes_part { "takes part" } else { "does not take part yet" };
@@ -64,6 +65,6 @@ impl View for MetadataView {
             ("log", log),
             ("this node", part.to_owned()),
         ];
-        lines.iter().map(|(name, value)| format!("{name:<9}  {value}\n")).collect()
+        vec![Block::fields(11, lines)]
     }
 }

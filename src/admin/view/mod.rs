@@ -4,7 +4,6 @@
 pub mod archive;
 pub mod backup;
 pub mod cluster;
-mod grid;
 pub mod hints;
 pub mod index;
 pub mod item;

@@ -4,13 +4,12 @@
 //! still have different clocks, because a clock also records the superseded writes that a replica
 //! has seen.
 
-use comfy_table::Cell;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::grid::{Grid, alarming};
 use super::units::{duration, shortened, utc};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::ring::preference_list::Role;
 use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{Conflict, Item, item_to_json};
@@ -150,7 +149,7 @@ impl PlaceView {
         if let Some(LeadershipView { leader, term }) = &self.leadership {
             parts.push(format!("{} leads in term {term}", leader.as_deref().unwrap_or("no node")));
         }
-        format!("partition {}: {}\n\n", self.partition, parts.join("; "))
+        format!("partition {}: {}", self.partition, parts.join("; "))
     }
 }
 
@@ -252,11 +251,11 @@ impl VersionView {
 }
 
 impl View for PlaceView {
-    fn text(&self, paint: Paint) -> String {
-        let mut grid = Grid::new(&["NODE", "ROLE", "STATE", "DOT", "WRITTEN", "HOLDS"], paint);
+    fn blocks(&self) -> Vec<Block> {
+        let mut grid = Grid::new(&["NODE", "ROLE", "STATE", "DOT", "WRITTEN", "HOLDS"]);
         for row in self.replicas.iter().flat_map(|replica| replica.rows(self.leadership.as_ref())) {
             grid.row(row);
         }
-        self.summary() + &grid.text()
+        vec![Block::Line(self.summary()), Block::Gap, grid.into()]
     }
 }

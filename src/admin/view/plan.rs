@@ -1,11 +1,10 @@
 //! `cluster plan`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, number};
 use super::units::{bytes, duration};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid};
 use crate::messages::ring::PlanDescription;
 use crate::metadata::StagedChange;
 
@@ -42,8 +41,8 @@ pub struct NothingStagedView {
 }
 
 impl View for NothingStagedView {
-    fn text(&self, _: Paint) -> String {
-        "nothing is staged any more\n".to_owned()
+    fn blocks(&self) -> Vec<Block> {
+        vec![Block::line("nothing is staged any more")]
     }
 }
 
@@ -106,37 +105,37 @@ fn sentence(change: &StagedChange) -> String {
 }
 
 impl View for PlanView {
-    fn text(&self, paint: Paint) -> String {
-        let mut text: String = self.staged.iter().map(|change| format!("{change}\n")).collect();
-        text.push('\n');
+    fn blocks(&self) -> Vec<Block> {
+        let mut blocks: Vec<Block> = self.staged.iter().map(Block::line).collect();
         let header = ["NODE", "PARTITIONS", "AFTER", "COPIES", "AFTER", "FETCHES"];
-        let mut grid = Grid::new(&header, paint).numbers(&[1, 2, 3, 4, 5]);
+        let mut grid = Grid::new(&header).numbers(&[1, 2, 3, 4, 5]);
         for node in &self.nodes {
             grid.row([
                 Cell::new(&node.node),
-                number(node.partitions_before),
-                number(node.partitions_after),
-                number(node.copies_before),
-                number(node.copies_after),
-                number(node.fetches),
+                Cell::new(node.partitions_before),
+                Cell::new(node.partitions_after),
+                Cell::new(node.copies_before),
+                Cell::new(node.copies_after),
+                Cell::new(node.fetches),
             ]);
         }
-        text.push_str(&grid.text());
+        blocks.extend([Block::Gap, grid.into(), Block::Gap]);
         // The minimum is 0 if owners are only exchanged, and is not shown then.
         let [least, copies_least] = match self.partitions_moved_least {
             0 => [String::new(), String::new()],
             least => [format!(" (the least possible is {least})"), format!(" (least {})", self.copies_moved_least)],
         };
-        text.push_str(&format!(
-            "\n{} partitions get another owner{least}, {} copies are fetched{copies_least}: about {}, {} at full speed\n\
-             each partition has at least {} replicas meanwhile; balance afterwards {:.3}\n",
+        blocks.push(Block::Line(format!(
+            "{} partitions get another owner{least}, {} copies are fetched{copies_least}: about {}, {} at full speed",
             self.partitions_moved,
             self.copies_moved,
             bytes(self.bytes_moved),
             duration(self.seconds),
-            self.fewest_replicas,
-            self.balance,
-        ));
-        text
+        )));
+        blocks.push(Block::Line(format!(
+            "each partition has at least {} replicas meanwhile; balance afterwards {:.3}",
+            self.fewest_replicas, self.balance,
+        )));
+        blocks
     }
 }

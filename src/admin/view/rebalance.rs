@@ -1,11 +1,10 @@
 //! `cluster rebalance`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::plan::PlanView;
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::load::BAND;
 use crate::messages::balancing::{BorneLoad, Rebalancing, Verdict};
 use crate::messages::ring::PlanDescription;
@@ -85,24 +84,30 @@ fn sentence(told: &Rebalancing) -> String {
 }
 
 impl View for RebalanceView {
-    fn text(&self, paint: Paint) -> String {
-        let mut grid = Grid::new(&["NODE", "OF MEAN", "RECKONED", "AFTER"], paint).numbers(&[1, 2, 3]);
+    fn blocks(&self) -> Vec<Block> {
+        let mut grid = Grid::new(&["NODE", "OF MEAN", "RECKONED", "AFTER"]).numbers(&[1, 2, 3]);
         for node in &self.nodes {
             let shown = |percent: f64| format!("{percent:.1} %");
             let cell = |percent: f64| alarming(&shown(percent), (percent / 100.0 - 1.0).abs() > BAND);
             grid.row([
                 Cell::new(&node.node),
                 cell(node.of_mean_percent),
-                number(shown(node.before_percent)),
+                Cell::new(shown(node.before_percent)),
                 cell(node.after_percent),
             ]);
         }
+        let mut blocks = vec![Block::line(&self.says), Block::Gap, grid.into()];
         let hot: Vec<String> = self.too_hot.iter().map(ToString::to_string).collect();
-        let hot = match hot.as_slice() {
-            [] => String::new(),
-            hot => format!("more than a node should bear by themselves: partitions {}\n", hot.join(", ")),
-        };
-        let plan = self.plan.as_ref().map(|plan| format!("\n{}", plan.text(paint))).unwrap_or_default();
-        format!("{}\n\n{}{hot}{plan}", self.says, grid.text())
+        if !hot.is_empty() {
+            blocks.push(Block::Line(format!(
+                "more than a node should bear by themselves: partitions {}",
+                hot.join(", ")
+            )));
+        }
+        if let Some(plan) = &self.plan {
+            blocks.push(Block::Gap);
+            blocks.extend(plan.blocks());
+        }
+        blocks
     }
 }

@@ -1,10 +1,9 @@
 //! `cluster recover`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::consensus::VoterState;
 use crate::messages::metadata::Recovery;
 
@@ -56,14 +55,15 @@ fn name(state: VoterState) -> &'static str {
 }
 
 impl View for RecoveryView {
-    fn text(&self, paint: Paint) -> String {
-        let mut grid = Grid::new(&["VOTER", "STATE"], paint);
+    fn blocks(&self) -> Vec<Block> {
+        let mut grid = Grid::new(&["VOTER", "STATE"]);
         for VoterView { node, state } in &self.voters {
             let is_there = matches!(*state, "here" | "answers");
             let node = node.as_deref().unwrap_or("(no member any more)");
             grid.row([Cell::new(node), alarming(&state.replace('_', " "), !is_there)]);
         }
         let goes_on = if self.done { "decides on metadata now" } else { "would decide on metadata" };
-        format!("{} {goes_on}, with all that is known: epoch {}\n\n{}", self.node, self.epoch, grid.text())
+        let summary = format!("{} {goes_on}, with all that is known: epoch {}", self.node, self.epoch);
+        vec![Block::Line(summary), Block::Gap, grid.into()]
     }
 }

@@ -2,13 +2,10 @@
 
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units::{bytes, count, duration, grouped};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus};
-
-/// How many characters a bar of 100 % has.
-const BAR: u64 = 30;
 
 /// Anti-entropy on the connected node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -103,23 +100,22 @@ impl RunView {
         self.done >= self.total
     }
 
-    fn text(&self) -> String {
+    fn cell(&self) -> Cell {
         if self.is_over() {
-            return format!("done, {} in {}", count(self.total, "range"), duration(self.elapsed_s));
+            return format!("done, {} in {}", count(self.total, "range"), duration(self.elapsed_s)).into();
         }
-        let filled = self.done * BAR / self.total;
-        let bar: String = (0..BAR).map(|at| if at < filled { '#' } else { '.' }).collect();
         let eta = self.eta_s.map_or_else(|| "unknown".to_owned(), duration);
-        format!("[{bar}] {} of {}, ETA {eta}", grouped(self.done), grouped(self.total))
+        let text = format!("{} of {}, ETA {eta}", grouped(self.done), grouped(self.total));
+        Cell::new(text).with_progress(self.done, self.total)
     }
 }
 
 impl RepairView {
-    fn state(&self, paint: Paint) -> String {
+    fn state(&self) -> Cell {
         match (self.enabled, self.paused) {
-            (false, _) => paint.red("off (anti_entropy.enabled = false)"),
-            (true, true) => paint.red("paused: `repair resume` goes on"),
-            (true, false) => format!("running at {} % of its rates", self.speed_percent),
+            (false, _) => alarming("off (anti_entropy.enabled = false)", true),
+            (true, true) => alarming("paused: `repair resume` goes on", true),
+            (true, false) => format!("running at {} % of its rates", self.speed_percent).into(),
         }
     }
 }
@@ -131,33 +127,33 @@ fn refill_text(RefillStatus { partitions_left, waits_for }: &RefillStatus) -> St
 }
 
 impl View for RepairView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let moved = format!("{} ({}) since the start", count(self.keys_repaired, "record"), bytes(self.bytes_repaired));
         let mut lines = vec![
-            ("state", self.state(paint)),
-            ("interval", duration(self.interval_s)),
-            ("repaired", moved),
-            ("audited", format!("{} since the start", count(self.records_audited, "record"))),
+            ("state", self.state()),
+            ("interval", duration(self.interval_s).into()),
+            ("repaired", moved.into()),
+            ("audited", format!("{} since the start", count(self.records_audited, "record")).into()),
         ];
-        lines.extend(self.refill.as_ref().map(|refill| ("refill", paint.red(&refill_text(refill)))));
-        lines.extend(self.run.as_ref().map(|run| ("run", run.text())));
-        let mut text: String = lines.iter().map(|(name, value)| format!("{name:<11} {value}\n")).collect();
+        lines.extend(self.refill.as_ref().map(|refill| ("refill", alarming(&refill_text(refill), true))));
+        lines.extend(self.run.as_ref().map(|run| ("run", run.cell())));
+        let mut blocks = vec![Block::fields(12, lines)];
         let header = ["PEER", "STATE", "RANGES", "VERIFIED", "DIRTY", "OLDEST", "REPAIRING"];
-        let mut grid = Grid::new(&header, paint).numbers(&[2, 3, 4, 5]);
+        let mut grid = Grid::new(&header).numbers(&[2, 3, 4, 5]);
         for row in &self.peers {
             grid.row([
-                number(&row.peer),
+                Cell::new(&row.peer),
                 alarming(if row.reachable { "up" } else { "down" }, !row.reachable),
-                number(row.ranges),
+                Cell::new(row.ranges),
                 alarming(&row.verified.to_string(), row.verified < row.ranges),
                 alarming(&row.dirty.to_string(), row.dirty > 0),
-                number(duration(row.oldest_unverified_s)),
-                number(row.repairing.map_or_else(|| "-".to_owned(), |partition| partition.to_string())),
+                Cell::new(duration(row.oldest_unverified_s)),
+                Cell::new(row.repairing.map_or_else(|| "-".to_owned(), |partition| partition.to_string())),
             ]);
         }
         if !self.peers.is_empty() {
-            text += &format!("\n{}", grid.text());
+            blocks.extend([Block::Gap, grid.into()]);
         }
-        text
+        blocks
     }
 }

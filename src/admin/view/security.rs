@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::metrics::MetricsView;
 use super::units::{grouped, utc};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 
 /// One row for each member.
 #[derive(Serialize)]
@@ -70,7 +69,7 @@ impl Security {
             Cell::new(self.http.text()),
             Cell::new(self.certificate_expires.as_deref().unwrap_or("-")),
             Cell::new(if keys.is_empty() { "not required".to_owned() } else { keys.join(", ") }),
-            number(grouped(self.denied_requests)),
+            Cell::new(grouped(self.denied_requests)),
         ]
     }
 }
@@ -84,13 +83,13 @@ impl Port {
 }
 
 impl View for SecurityView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let header = ["NODE", "BRIDGE TLS", "HTTP TLS", "CERTIFICATE EXPIRES", "ACCESS KEYS", "DENIED"];
-        let mut grid = Grid::new(&header, paint).numbers(&[5]);
+        let mut grid = Grid::new(&header).numbers(&[5]);
         for MemberSecurity { node, security } in &self.0 {
             let cells = security.as_ref().map_or_else(|| vec![alarming("unknown", true)], Security::cells);
             grid.row([Cell::new(node)].into_iter().chain(cells));
         }
-        grid.text()
+        vec![grid.into()]
     }
 }

@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::metrics::MetricsView;
 use super::units::{bytes, count, duration};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, alarming};
 use crate::admin::mode::Mode;
 use crate::item::TableSchema;
 use crate::messages::admin::{BACKUP_WARNING, Status, TLS_WARNING};
@@ -115,7 +116,7 @@ impl From<Status> for StatusView {
 
 impl StatusView {
     /// Summarizes the cluster's health in one sentence.
-    fn health(&self, paint: Paint) -> String {
+    pub(crate) fn health(&self) -> Cell {
         let mut troubles = Vec::new();
         if self.reachable < self.members {
             troubles.push(format!("{} of {} unreachable", self.members - self.reachable, count_nodes(self.members)));
@@ -138,9 +139,9 @@ impl StatusView {
             troubles.push("certificates need attention".to_owned());
         }
         match self.members {
-            _ if !troubles.is_empty() => paint.red(&troubles.join("; ")),
-            1 => "the only node is up".to_owned(),
-            members => format!("all {members} nodes are up"),
+            _ if !troubles.is_empty() => alarming(&troubles.join("; "), true),
+            1 => Cell::new("the only node is up"),
+            members => format!("all {members} nodes are up").into(),
         }
     }
 
@@ -165,14 +166,9 @@ impl StatusView {
             targets => format!("{} ({}) for {}", count(keys, "key"), bytes(size), count(targets as u64, "node")),
         }
     }
-}
 
-fn count_nodes(nodes: u32) -> String {
-    count(nodes.into(), "node")
-}
-
-impl View for StatusView {
-    fn text(&self, paint: Paint) -> String {
+    /// Returns the settings and figures, without any verdict.
+    pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
         let QuorumView { n, r, w } = self.quorum;
         let rule = if self.sloppy { "sloppy" } else { "strict" };
         let mut quorum = format!("n {n}, r {r}, w {w}, {rule}");
@@ -182,7 +178,6 @@ impl View for StatusView {
         }
         let disk = format!("{} used, {} free", bytes(self.disk_used_bytes), bytes(self.disk_free_bytes));
         let lines = [
-            ("health", self.health(paint)),
             ("cluster", format!("{} ({})", self.cluster, self.cluster_uuid)),
             ("node", format!("{}, version {}, up {}", self.node, self.version, duration(self.uptime_s))),
             ("members", format!("{} reachable of {}", self.reachable, self.members)),
@@ -192,15 +187,21 @@ impl View for StatusView {
             ("hints", self.hints_in_short()),
         ];
         let lines = lines.into_iter().chain(self.clocks_in_short().map(|clocks| ("clocks", clocks)));
-        let lines = lines.chain(self.disks_in_short().map(|disks| ("other disks", disks)));
-        let mut text: String = lines.map(|(name, value)| format!("{name:<11} {value}\n")).collect();
-        for warning in &self.warnings {
-            text += &format!("{} {warning}\n", paint.red("warning    "));
-        }
-        if let Some(advice) = &self.advice {
-            text += &format!("advice      {advice}\n");
-        }
-        text
+        lines.chain(self.disks_in_short().map(|disks| ("other disks", disks))).collect()
+    }
+}
+
+fn count_nodes(nodes: u32) -> String {
+    count(nodes.into(), "node")
+}
+
+impl View for StatusView {
+    fn blocks(&self) -> Vec<Block> {
+        let mut rows = vec![("health", self.health())];
+        rows.extend(self.facts().into_iter().map(|(label, fact)| (label, fact.into())));
+        rows.extend(self.warnings.iter().map(|warning| ("warning", alarming(warning, true))));
+        rows.extend(self.advice.iter().map(|advice| ("advice", Cell::new(advice))));
+        vec![Block::fields(12, rows)]
     }
 }
 

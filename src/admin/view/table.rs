@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::grid::Grid;
 use super::index::DefinitionView;
 use super::restore::RestoreView;
 use super::status::QuorumView;
 use super::tasks::stage_of;
 use super::units::duration;
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Grid};
 use crate::admin::mode::Mode;
 use crate::item::{Conflict, KeyAttribute, TableSchema};
 use crate::messages::index::IndexRow;
@@ -156,7 +156,7 @@ impl TableView {
 }
 
 impl View for TableView {
-    fn text(&self, _: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let own = match self.own_quorum.as_slice() {
             [] if self.mode == Mode::Leader => "a majority of the cluster's n".to_owned(),
             [] => "the cluster's".to_owned(),
@@ -176,7 +176,7 @@ impl View for TableView {
         let indexes = self.indexes.iter().map(|(name, index)| ("index", self.index_text(name, index)));
         let lines = lines.into_iter().chain(self.mode_lines()).chain(expiry).chain(indexes);
         let lines = lines.chain(self.restore.iter().flat_map(RestoreView::lines));
-        lines.map(|(name, value)| format!("{name:<13}  {value}\n")).collect()
+        vec![Block::fields(15, lines)]
     }
 }
 
@@ -185,8 +185,8 @@ impl View for TableView {
 pub struct TablesView(pub Vec<TableView>);
 
 impl View for TablesView {
-    fn text(&self, paint: Paint) -> String {
-        let mut grid = Grid::new(&["TABLE", "PARTITION KEY", "SORT KEY", "MODE", "QUORUM"], paint);
+    fn blocks(&self) -> Vec<Block> {
+        let mut grid = Grid::new(&["TABLE", "PARTITION KEY", "SORT KEY", "MODE", "QUORUM"]);
         for table in &self.0 {
             let is_restoring = table.restore.as_ref().is_some_and(|restore| restore.in_progress);
             grid.row([
@@ -197,6 +197,6 @@ impl View for TablesView {
                 table.quorum_text(),
             ]);
         }
-        grid.text()
+        vec![grid.into()]
     }
 }

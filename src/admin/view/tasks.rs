@@ -1,11 +1,10 @@
 //! `tasks` and `task`.
 
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::node_id::NodeId;
 use crate::item::{Conversion, ConversionStage, TableSchema};
 use crate::messages::index::{IndexRow, IndexState};
@@ -186,31 +185,31 @@ impl TaskView {
 }
 
 impl View for TasksView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.0.is_empty() {
-            return "nothing moves\n".to_owned();
+            return vec![Block::line("nothing moves")];
         }
         let header = ["TASK", "OWNER", "STATE", "DONE", "OF", "PER MINUTE", "ETA", "IDLE", "NEXT TRY", "LAST ERROR"];
-        let mut grid = Grid::new(&header, paint).numbers(&[3, 4, 5, 6, 7, 8]);
+        let mut grid = Grid::new(&header).numbers(&[3, 4, 5, 6, 7, 8]);
         for task in &self.0 {
             grid.row([
                 Cell::new(&task.id),
                 Cell::new(&task.owner),
                 alarming(task.state, task.state == "stalled"),
-                number(task.done),
-                number(task.total),
-                number(format!("{:.0}", task.per_minute)),
-                number(task.eta()),
-                number(duration(task.idle_s)),
-                number(task.next_try()),
+                Cell::new(task.done).with_progress(task.done.into(), task.total.into()),
+                Cell::new(task.total),
+                Cell::new(format!("{:.0}", task.per_minute)),
+                Cell::new(task.eta()),
+                Cell::new(duration(task.idle_s)),
+                Cell::new(task.next_try()),
                 Cell::new(task.trouble()),
             ]);
         }
-        let mut text = grid.text();
+        let mut blocks = vec![grid.into()];
         for task in self.0.iter().filter(|task| !task.waits_for.is_empty()) {
-            text += &format!("{} waits for {}\n", task.id, task.waits_for.join(", "));
+            blocks.push(Block::Line(format!("{} waits for {}", task.id, task.waits_for.join(", "))));
         }
-        text
+        blocks
     }
 }
 

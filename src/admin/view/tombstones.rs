@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::grid::{Grid, number};
 use super::units::{count, duration, grouped};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid};
 use crate::dynamo::tombstones::collection::Kept;
 use crate::messages::garbage::{KeptRow, TombstoneReport};
 
@@ -76,20 +76,25 @@ impl KeptView {
 }
 
 impl View for TombstonesView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let walked = match self.walked_s_ago {
             Some(ago) => format!("found by the walk that ended {} ago", duration(ago)),
             None => "no walk has ended yet: see garbage.walk_interval_s".to_owned(),
         };
         let collected = format!("{} collected since the start", count(self.collected, "tombstone"));
         if self.kept.is_empty() {
-            return format!("no tombstones; {walked}\n{collected}\n");
+            return vec![Block::Line(format!("no tombstones; {walked}")), Block::Line(collected)];
         }
-        let mut grid = Grid::new(&["KIND", "RECORDS", "OLDEST", "KEPT BECAUSE"], paint).numbers(&[1, 2]);
+        let mut grid = Grid::new(&["KIND", "RECORDS", "OLDEST", "KEPT BECAUSE"]).numbers(&[1, 2]);
         for row in &self.kept {
             let why = row.why(self.min_age_s);
-            grid.row([number(row.kind), number(grouped(row.records)), number(duration(row.oldest_s)), number(why)]);
+            grid.row([
+                Cell::new(row.kind),
+                Cell::new(grouped(row.records)),
+                Cell::new(duration(row.oldest_s)),
+                Cell::new(why),
+            ]);
         }
-        format!("{}{walked}\n{collected}\n", grid.text())
+        vec![grid.into(), Block::Line(walked), Block::Line(collected)]
     }
 }

@@ -1,13 +1,10 @@
 //! `top keys`, `top partitions` and `top nodes`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use comfy_table::Cell;
 use serde::Serialize;
 
-use super::grid::{Grid, alarming, number};
 use super::units::{bytes, shortened};
-use crate::admin::answer::{Paint, View};
+use crate::admin::answer::View;
+use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::load::LoadRates;
 use crate::dynamo::load::ranking::Ranked;
 use crate::dynamo::record_key::RecordKey;
@@ -129,7 +126,7 @@ impl HotKeyView {
     fn new(ranked: &Ranked<RecordKey>, total_per_s: f64) -> Self {
         let place = &ranked.key;
         let (key, sort) = match Key::from_bytes(place.key()) {
-            Ok(key) => (words_of(&key.partition), key.sort.as_ref().map(words_of)),
+            Ok(key) => (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text)),
             // A later version may have other kinds of key.
             Err(_) => (place.key().escape_ascii().to_string(), None),
         };
@@ -148,14 +145,6 @@ impl HotKeyView {
     fn text(&self) -> String {
         let sort = self.sort.as_ref().map(|sort| format!(" --sort {}", quoted(sort))).unwrap_or_default();
         shortened(&format!("{}{sort}", quoted(&self.key)), KEY_CHARS_MAX)
-    }
-}
-
-fn words_of(value: &KeyValue) -> String {
-    match value {
-        KeyValue::S(text) => text.clone(),
-        KeyValue::N(number) => number.to_string(),
-        KeyValue::B(bytes) => STANDARD.encode(bytes),
     }
 }
 
@@ -241,50 +230,51 @@ fn percent_of(part: f64, total: f64) -> f64 {
 }
 
 fn rate(per_s: f64) -> Cell {
-    number(format!("{per_s:.1}"))
+    Cell::new(format!("{per_s:.1}"))
 }
 
 fn percent(percent: f64) -> Cell {
-    number(format!("{percent:.1} %"))
+    Cell::new(format!("{percent:.1} %"))
 }
 
 fn byte_rate(per_s: f64) -> Cell {
-    number(bytes(per_s as u64))
+    Cell::new(bytes(per_s as u64))
 }
 
 impl View for TopKeysView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.keys.is_empty() {
-            return "no client has asked for a key lately\n".to_owned();
+            return vec![Block::line("no client has asked for a key lately")];
         }
         let header = ["TABLE", "KEY", "PARTITION", "REQUESTS/S", "AT MOST", "SHARE"];
-        let mut grid = Grid::new(&header, paint).numbers(&[2, 3, 4, 5]);
+        let mut grid = Grid::new(&header).numbers(&[2, 3, 4, 5]);
         for key in &self.keys {
             grid.row([
-                number(&key.table),
-                number(key.text()),
-                number(key.partition),
+                Cell::new(&key.table),
+                Cell::new(key.text()),
+                Cell::new(key.partition),
                 rate(key.requests_per_s),
                 rate(key.at_most_per_s),
                 percent(key.share_percent),
             ]);
         }
         let (all, others) = (self.requests_per_s, self.others_at_most_per_s);
-        format!("{}{all:.1} requests of clients per second in all; any other key at most {others:.1}\n", grid.text())
+        let total = format!("{all:.1} requests of clients per second in all; any other key at most {others:.1}");
+        vec![grid.into(), Block::Line(total)]
     }
 }
 
 impl View for TopPartitionsView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         if self.partitions.is_empty() {
-            return "no copy has been asked for lately\n".to_owned();
+            return vec![Block::line("no copy has been asked for lately")];
         }
         let header = ["PARTITION", "OWNER", "REQUESTS/S", "READS/S", "WRITES/S", "BYTES/S", "SHARE"];
-        let mut grid = Grid::new(&header, paint).numbers(&[0, 2, 3, 4, 5, 6]);
+        let mut grid = Grid::new(&header).numbers(&[0, 2, 3, 4, 5, 6]);
         for row in &self.partitions {
             grid.row([
-                number(row.partition),
-                number(&row.owner),
+                Cell::new(row.partition),
+                Cell::new(&row.owner),
                 rate(row.requests_per_s),
                 rate(row.reads_per_s),
                 rate(row.writes_per_s),
@@ -292,34 +282,34 @@ impl View for TopPartitionsView {
                 percent(row.share_percent),
             ]);
         }
-        format!("{}{:.1} requests for copies per second in all\n", grid.text(), self.requests_per_s)
+        vec![grid.into(), Block::Line(format!("{:.1} requests for copies per second in all", self.requests_per_s))]
     }
 }
 
 impl View for TopNodesView {
-    fn text(&self, paint: Paint) -> String {
+    fn blocks(&self) -> Vec<Block> {
         let header =
             ["NODE", "REQUESTS/S", "READS/S", "WRITES/S", "BYTES/S", "CLIENTS/S", "CPU", "SHARE", "OF MEAN", "BALANCE"];
-        let mut grid = Grid::new(&header, paint).numbers(&[1, 2, 3, 4, 5, 6, 7, 8]);
+        let mut grid = Grid::new(&header).numbers(&[1, 2, 3, 4, 5, 6, 7, 8]);
         for row in &self.0 {
             let Some(load) = &row.load else {
-                let unknown = (2..header.len()).map(|_| number("-"));
-                grid.row([number(&row.node)].into_iter().chain(unknown).chain([alarming("no answer", true)]));
+                let unknown = (2..header.len()).map(|_| Cell::new("-"));
+                grid.row([Cell::new(&row.node)].into_iter().chain(unknown).chain([alarming("no answer", true)]));
                 continue;
             };
             grid.row([
-                number(&row.node),
+                Cell::new(&row.node),
                 rate(load.requests_per_s),
                 rate(load.reads_per_s),
                 rate(load.writes_per_s),
                 byte_rate(load.bytes_per_s),
                 rate(load.clients_per_s),
-                load.cpu_percent.map_or_else(|| number("-"), percent),
+                load.cpu_percent.map_or_else(|| Cell::new("-"), percent),
                 percent(load.share_percent),
                 percent(load.of_mean_percent),
                 alarming(if load.in_balance { "inside" } else { "outside" }, !load.in_balance),
             ]);
         }
-        grid.text()
+        vec![grid.into()]
     }
 }

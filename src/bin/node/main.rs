@@ -40,6 +40,9 @@ struct Arguments {
     /// End when the program that started this one does, also where it is killed
     #[arg(long, hide = true)]
     with_parent: bool,
+    /// The standard input is a socket to the playground that has started this node
+    #[arg(long, hide = true)]
+    in_playground: bool,
     #[command(subcommand)]
     command: Option<Command>,
 }
@@ -81,7 +84,7 @@ fn main() -> ExitCode {
             };
         }
     };
-    match process::run(config, metrics) {
+    match process::run(config, metrics, arguments.in_playground) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("{error}");

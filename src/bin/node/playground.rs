@@ -3,12 +3,16 @@
 
 use std::fmt::Write as _;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use slipring::console::playground::{Order, OrderReply, PlaygroundNode, take_orders};
+use tokio::sync::{mpsc, oneshot};
 
 use super::log::{complain, show};
 use super::ports::{PortArguments, Ports};
@@ -134,10 +138,10 @@ async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, Stri
     let saved = ports.keep(dir).and_then(|()| plan.save(dir));
     saved.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
     wait_for_former_nodes(dir, plan.numbers.clone()).await;
+    let (orders, ordered) = mpsc::unbounded_channel();
+    let starter = Starter { dir, ports, plan: &plan, orders };
     for number in plan.numbers.clone() {
-        let started = start(number, dir, ports, plan.membership(number, ports));
-        let child = started.map_err(|error| format!("cannot start node {}: {error}", name(number)))?;
-        nodes.0.push(Node { number, child, is_waiting: arguments.add });
+        nodes.0.push(Node { is_waiting: arguments.add, ..starter.start(number)? });
     }
     if arguments.add {
         show(&greeting_of_added_node(&nodes.0, ports));
@@ -145,7 +149,7 @@ async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, Stri
         wait_until_ready(&mut nodes.0, dir, ports, &plan).await?;
         show(&greeting(dir, &nodes.0, ports));
     }
-    Ok(watch(&mut nodes.0, dir).await)
+    Ok(Supervisor { starter, running: &mut nodes.0, stopped: Vec::new(), is_clean: true }.run(ordered).await)
 }
 
 /// The nodes of a killed playground exit a moment after it, and keep their folders locked until
@@ -185,26 +189,47 @@ impl Drop for Nodes {
     }
 }
 
-fn start(number: u16, dir: &Path, ports: Ports, (key, value): (&str, String)) -> std::io::Result<Child> {
-    std::fs::create_dir_all(dir)?;
-    let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(dir, number))?;
-    Command::new(std::env::current_exe()?)
-        .arg("--with-parent")
-        .env("SLIPRING__NODE__NAME", name(number))
-        .env("SLIPRING__NODE__DATA_DIR", format!("{:?}", dir.join(name(number)).display().to_string()))
-        .env("SLIPRING__NODE__WORKERS", "1")
-        .env("SLIPRING__BACKUP__DIRECTORY", format!("{:?}", dir.join("backups").display().to_string()))
-        .env("SLIPRING__CLUSTER__NAME", "playground")
-        .env(key, value)
-        .env("SLIPRING__BRIDGE__LISTEN", ports.bridge_of(number))
-        .env("SLIPRING__HTTP__LISTEN", ports.http_of(number))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log)
-        // Ctrl-C must reach only the playground, which then stops its nodes. A second signal would
-        // abort their graceful shutdown.
-        .process_group(0)
-        .spawn()
+/// An order from the console of a node, and the channel for its reply.
+type Ordered = (Order, oneshot::Sender<OrderReply>);
+
+/// Starts the processes of nodes.
+struct Starter<'a> {
+    dir: &'a Path,
+    ports: Ports,
+    plan: &'a Plan,
+    orders: mpsc::UnboundedSender<Ordered>,
+}
+
+impl Starter<'_> {
+    fn start(&self, number: u16) -> Result<Node, String> {
+        let child = self.spawn(number).map_err(|error| format!("cannot start node {}: {error}", name(number)))?;
+        Ok(Node { number, child, is_waiting: false })
+    }
+
+    fn spawn(&self, number: u16) -> std::io::Result<Child> {
+        let (dir, ports, (key, value)) = (self.dir, self.ports, self.plan.membership(number, self.ports));
+        std::fs::create_dir_all(dir)?;
+        let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(dir, number))?;
+        let (near, far) = UnixStream::pair()?;
+        tokio::spawn(take_orders(near, self.orders.clone()));
+        Command::new(std::env::current_exe()?)
+            .args(["--with-parent", "--in-playground"])
+            .env("SLIPRING__NODE__NAME", name(number))
+            .env("SLIPRING__NODE__DATA_DIR", format!("{:?}", dir.join(name(number)).display().to_string()))
+            .env("SLIPRING__NODE__WORKERS", "1")
+            .env("SLIPRING__BACKUP__DIRECTORY", format!("{:?}", dir.join("backups").display().to_string()))
+            .env("SLIPRING__CLUSTER__NAME", "playground")
+            .env(key, value)
+            .env("SLIPRING__BRIDGE__LISTEN", ports.bridge_of(number))
+            .env("SLIPRING__HTTP__LISTEN", ports.http_of(number))
+            .stdin(OwnedFd::from(far))
+            .stdout(Stdio::null())
+            .stderr(log)
+            // Ctrl-C must reach only the playground, which then stops its nodes. A second signal
+            // would abort their graceful shutdown.
+            .process_group(0)
+            .spawn()
+    }
 }
 
 /// Returns once every node is serving or waiting to be joined. A node of an existing playground may
@@ -249,7 +274,7 @@ fn exit_message(dir: &Path, number: u16, status: ExitStatus) -> String {
     let why = match (status.success(), status.code()) {
         (true, _) => "it was stopped, or has left the cluster".to_owned(),
         // A signal killed the node, so its log does not say why.
-        (false, None) => "restart the playground to bring it back".to_owned(),
+        (false, None) => "start it again in the console, or restart the playground".to_owned(),
         (false, Some(_)) => last_error(dir, number),
     };
     format!("node {} has exited ({status}): {why}", name(number))
@@ -306,7 +331,9 @@ fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
     let members = || nodes.iter().filter(|node| !node.is_waiting);
     let first = ports.bridge_of(members().next().map_or(0, |node| node.number));
     let count = members().count();
-    let mut text = format!("a cluster of {count} node(s) is serving; its data is in {}\n\n", dir.display());
+    let console = ports.http_of(members().next().map_or(0, |node| node.number));
+    let mut text = format!("open the console:  http://{console}/console\n\n");
+    let _ = writeln!(text, "a cluster of {count} node(s) is serving; its data is in {}\n", dir.display());
     for Node { number, child, is_waiting } in nodes {
         let (name, own, http, pid) = (name(*number), ports.bridge_of(*number), ports.http_of(*number), child.id());
         let note = if *is_waiting { "   waits to be joined" } else { "" };
@@ -320,21 +347,85 @@ fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
     text + "stop:                   Ctrl-C\n"
 }
 
-/// Reports each node that exits while the others keep running. Returns when all have exited.
-async fn watch(nodes: &mut Vec<Node>, dir: &Path) -> ExitCode {
-    let mut clean = true;
-    while !nodes.is_empty() {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        nodes.retain_mut(|node| match node.child.try_wait() {
-            Ok(Some(status)) => {
-                clean &= status.success();
-                show(&format!("{}\n", exit_message(dir, node.number, status)));
-                false
+/// Watches the nodes of a playground that has started, and obeys their consoles.
+struct Supervisor<'a> {
+    starter: Starter<'a>,
+    running: &'a mut Vec<Node>,
+    stopped: Vec<u16>,
+    /// No node has failed or was killed.
+    is_clean: bool,
+}
+
+impl Supervisor<'_> {
+    /// Returns when all nodes have exited.
+    async fn run(mut self, mut ordered: mpsc::UnboundedReceiver<Ordered>) -> ExitCode {
+        while !self.running.is_empty() {
+            let order = tokio::time::timeout(Duration::from_millis(100), ordered.recv()).await;
+            self.report_exits();
+            if let Ok(Some((order, reply))) = order {
+                // The node that has asked may be the one that was killed.
+                let _ = reply.send(self.obey(order).map(|()| self.list()));
             }
-            _ => true,
+        }
+        if self.is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+
+    fn report_exits(&mut self) {
+        self.running.retain_mut(|node| {
+            let Ok(Some(status)) = node.child.try_wait() else { return true };
+            self.is_clean &= status.success();
+            self.stopped.push(node.number);
+            show(&format!("{}\n", exit_message(self.starter.dir, node.number, status)));
+            false
         });
     }
-    if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+
+    fn obey(&mut self, order: Order) -> Result<(), String> {
+        match order {
+            Order::List => Ok(()),
+            Order::Add => {
+                // A node that has only just started has no folder yet.
+                let known = self.running.iter().map(|node| node.number + 1).max().unwrap_or(0);
+                self.start(Plan::new(self.starter.dir, None, true)?.numbers.start.max(known))
+            }
+            Order::Start(wanted) => {
+                let stopped = self.stopped.iter().find(|number| name(**number) == wanted);
+                self.start(*stopped.ok_or_else(|| format!("{wanted} is not a stopped node of this playground"))?)
+            }
+            Order::Kill(_) if self.running.len() == 1 => {
+                Err("the last node keeps running, because no console would be left to start it".to_owned())
+            }
+            Order::Kill(wanted) => {
+                let node = self.running.iter_mut().find(|node| name(node.number) == wanted);
+                let child =
+                    &mut node.ok_or_else(|| format!("{wanted} is not a running node of this playground"))?.child;
+                child.kill().and_then(|()| child.wait()).map_err(|error| format!("cannot kill {wanted}: {error}"))?;
+                self.report_exits();
+                Ok(())
+            }
+        }
+    }
+
+    fn start(&mut self, number: u16) -> Result<(), String> {
+        if number >= NODES_MAX {
+            return Err(format!("a playground has at most {NODES_MAX} nodes"));
+        }
+        self.starter.ports.check_free(number..number + 1)?;
+        let node = self.starter.start(number)?;
+        show(&format!("node {} is starting   pid {}\n", name(number), node.child.id()));
+        self.running.push(node);
+        self.stopped.retain(|stopped| *stopped != number);
+        Ok(())
+    }
+
+    fn list(&self) -> Vec<PlaygroundNode> {
+        let running = self.running.iter().map(|node| (node.number, Some(node.child.id())));
+        let mut all: Vec<_> = running.chain(self.stopped.iter().map(|number| (*number, None))).collect();
+        all.sort_unstable();
+        let node =
+            |(number, pid)| PlaygroundNode { name: name(number), bridge: self.starter.ports.bridge_of(number), pid };
+        all.into_iter().map(node).collect()
+    }
 }
 
 fn name(number: u16) -> String {

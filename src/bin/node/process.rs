@@ -22,6 +22,8 @@ use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
 use slipring::config::{Config, Durability};
+use slipring::console::playground::Playground;
+use slipring::console::{Console, ConsoleParts};
 use slipring::dynamo::node_id::{NodeId, NodeIdError};
 use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
@@ -42,6 +44,7 @@ use slipring::storage::{
 };
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::wire::handshake::Secret;
+use slipring::wire::transport::{LocalDialler, LocalListener, WithLocal};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
@@ -118,7 +121,8 @@ impl StartError {
 }
 
 /// Runs a node until it is told to stop.
-pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
+pub fn run(mut config: Config, metrics: Metrics, in_playground: bool) -> Result<(), StartError> {
+    metrics.backups.interval.set(config.backup.interval_s);
     let files = divide_files(&mut config, &metrics);
     let certificates = Certificates::load(&config)?;
     let transport = Transport::new(&config, certificates.as_ref().map(Certificates::current), &metrics);
@@ -146,6 +150,7 @@ pub fn run(mut config: Config, metrics: Metrics) -> Result<(), StartError> {
         metrics,
         transport,
         http_connections_max,
+        in_playground,
     };
     // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
     // is gone.
@@ -205,6 +210,7 @@ struct Opened {
     metrics: Metrics,
     transport: Transport,
     http_connections_max: usize,
+    in_playground: bool,
 }
 
 impl Opened {
@@ -212,19 +218,9 @@ impl Opened {
         let (health, metrics, mut signals) = (Health::starting(), self.metrics.clone(), StopSignals::listen());
         actix_rt::spawn(count_files(metrics.clone()));
         let workers = self.config.worker_threads(cores());
-        let pairs = self.config.access_keys()?;
-        pairs.iter().for_each(|pair| metrics.security.add_access_key(pair.rights.role().name()));
-        let keys =
-            pairs.into_iter().map(|pair| AccessKey::new(pair.id, pair.secret).with_rights(pair.rights)).collect();
+        let (console, local_bridge) = self.console(&health)?;
+        let admission = self.admission(console.as_ref())?;
         let (tell, mut started) = mpsc::unbounded_channel();
-        let admission = Admission {
-            keys,
-            origins: Origins::of(&self.config.http.cors_origins),
-            hosts: Hosts::known_to(&self.config),
-            connections_max: self.http_connections_max,
-            long_polls_max: self.config.limits.long_polls,
-            tls: self.transport.http.clone(),
-        };
         let server = http::serve(http, workers, health.clone(), metrics.clone(), admission, tell)?;
         let mut handles: Vec<Worker> = Vec::new();
         while handles.len() < workers {
@@ -240,7 +236,9 @@ impl Opened {
         };
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
-        let (listeners, hand_over) = start_actors(&blueprint, &view, &handles, bridge, &self.transport).await?;
+        let (listeners, hand_over) =
+            start_actors(&blueprint, &view, &handles, (bridge, local_bridge), &self.transport).await?;
+        console.inspect(|console| console.use_clock(Arc::clone(&blueprint.wall)));
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
@@ -263,6 +261,39 @@ impl Opened {
             reason = failed_sync(&self.commit) => Err(StartError::StorageFailed { reason }),
             () = stopped => Ok(()),
         }
+    }
+
+    /// Starts the console, if it is enabled. Also returns the listener for its connections.
+    fn console(&self, health: &Health) -> Result<(Option<Console>, LocalListener), StartError> {
+        let (bridge, listener) = LocalDialler::pair();
+        if !self.config.console.enabled {
+            return Ok((None, listener));
+        }
+        let parts = ConsoleParts {
+            config: Arc::clone(&self.config),
+            keys: self.config.access_keys()?,
+            secret: self.config.secret()?.map(|secret| Secret::new(secret.as_bytes().to_vec())),
+            credentials: self.transport.dialling.clone(),
+            bridge,
+            health: health.clone(),
+            metrics: self.metrics.clone(),
+            playground: self.in_playground.then(Playground::on_standard_input).transpose()?,
+        };
+        Ok((Some(Console::start(parts)?), listener))
+    }
+
+    fn admission(&self, console: Option<&Console>) -> Result<Admission, StartError> {
+        let pairs = self.config.access_keys()?;
+        pairs.iter().for_each(|pair| self.metrics.security.add_access_key(pair.rights.role().name()));
+        Ok(Admission {
+            keys: pairs.into_iter().map(|pair| AccessKey::new(pair.id, pair.secret).with_rights(pair.rights)).collect(),
+            origins: Origins::of(&self.config.http.cors_origins),
+            hosts: Hosts::known_to(&self.config),
+            connections_max: self.http_connections_max,
+            long_polls_max: self.config.limits.long_polls,
+            tls: self.transport.http.clone(),
+            console: console.map(Console::relay),
+        })
     }
 
     /// Returns the cluster of the data directory. If there is none, founds or joins one and stores
@@ -343,7 +374,7 @@ async fn start_actors(
     blueprint: &Blueprint,
     view: &Arc<View>,
     workers: &[Worker],
-    bridge: StdListener,
+    (bridge, local): (StdListener, LocalListener),
     transport: &Transport,
 ) -> Result<(Vec<Recipient<TakeLeave>>, Recipient<HandOverLeadership>), StartError> {
     let mut shards: Vec<Shard> = Vec::new();
@@ -359,11 +390,17 @@ async fn start_actors(
     }
     let mut listeners = Vec::new();
     let foundation = Foundation { blueprint: blueprint.clone(), view: Arc::clone(view), shards, sequencers, control };
-    let (mut stores, census) = (Vec::new(), Census::default());
+    let (mut stores, census, mut local) = (Vec::new(), Census::default(), Some(local));
     for (number, worker) in workers.iter().enumerate() {
         let (foundation, listener, transport) = (foundation.clone(), bridge.try_clone()?, transport.clone());
+        // The first worker also serves the console.
+        let local = local.take();
         let start = move || -> std::io::Result<WorkerDoors> {
-            Ok(start_worker(&foundation, number, transport.acceptor(listener)?, &transport.connector(), &mut rng()))
+            let mut acceptor = transport.acceptor(listener)?;
+            if let Some(local) = local {
+                acceptor = Box::new(WithLocal(acceptor, local));
+            }
+            Ok(start_worker(&foundation, number, acceptor, &transport.connector(), &mut rng()))
         };
         let doors = on_worker(&worker.arbiter, start).await??;
         listeners.push(doors.leave.clone());

@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 pub struct Transport {
     pub http: Option<TlsPort>,
     bridge: Option<TlsPort>,
-    dialling: Option<CurrentCredentials>,
+    pub dialling: Option<CurrentCredentials>,
 }
 
 impl Transport {

@@ -40,6 +40,12 @@ pub const MAX_MEMBERS: usize = 1024;
 pub struct PartitionId(pub u32);
 
 impl PartitionId {
+    /// Like [`Ring::partition_of`], in any ring with this many partitions.
+    pub(crate) fn of_key(key_bytes: &[u8], partitions: usize) -> Self {
+        let slice = xxh3_64(key_bytes).checked_shr(u64::BITS - partitions.trailing_zeros()).unwrap_or(0);
+        Self(slice as u32)
+    }
+
     /// Returns which of a node's `shards` stores this partition.
     pub(crate) fn shard_of(self, shards: usize) -> usize {
         self.0 as usize % shards
@@ -191,9 +197,7 @@ impl Ring {
 
     /// The partition of a key: the top bits of the xxh3 hash (64 bits, seed 0) of its bytes.
     pub fn partition_of(&self, key_bytes: &[u8]) -> PartitionId {
-        let bits = self.owners.len().trailing_zeros();
-        let slice = xxh3_64(key_bytes).checked_shr(u64::BITS - bits).unwrap_or(0);
-        PartitionId(slice as u32)
+        PartitionId::of_key(key_bytes, self.owners.len())
     }
 
     /// The partitions that a node owns, in order; none if it is no member.

@@ -23,7 +23,7 @@ pub struct Credentials {
     valid_until: UnixTime,
     pub(super) server: Arc<ServerConfig>,
     /// `None` on a node that uses TLS only for HTTP.
-    pub(super) trust: Option<Trust>,
+    pub(crate) trust: Option<Trust>,
 }
 
 impl Credentials {

@@ -33,6 +33,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("client", 4),
     ("http", 4),
     ("admin", 4),
+    ("console", 4),
     ("sim", 4),
     ("bin", 5),
 ];

@@ -1,7 +1,7 @@
 //! Roles and TLS on real nodes.
 
-mod authority;
-mod roles;
+pub mod authority;
+pub mod roles;
 mod tls;
 mod wiretap;
 

@@ -13,15 +13,24 @@ use crate::cluster::{Cluster, Node, ask};
 use crate::http_client::{Answer, Connection};
 use crate::pages;
 
-const ROLES: [&str; 3] = ["read", "write", "admin"];
-const SECRET: &str = "the-secret-of-all-keys";
+pub const ROLES: [&str; 3] = ["read", "write", "admin"];
+pub const SECRET: &str = "the-secret-of-all-keys";
 
-/// The key `ROLE` has all tables, `ROLE-mine` has only `mine`, and `plain` names no role.
-fn started() -> Cluster {
-    let folder = tempfile::tempdir().expect("a folder");
+/// Prepares nodes on which the key `ROLE` has all tables, `ROLE-mine` has only `mine`, and `plain`
+/// names no role.
+pub fn with_keys(count: usize) -> Cluster {
+    let mut cluster = Cluster::prepare(count, &[("ring.partitions", "8")]);
     let keys = ROLES.map(|role| format!("{role} {SECRET} {role}\n{role}-mine {SECRET} {role} mine\n")).concat();
-    let file = write_private(folder.path(), "keys", &format!("{keys}plain {SECRET}\n"));
-    let cluster = Cluster::start_with(1, &[("http.access_keys_file", &file), ("ring.partitions", "8")]);
+    let folder = cluster.nodes[0].log.parent().expect("the cluster's folder");
+    let file = write_private(folder, "keys", &format!("{keys}plain {SECRET}\n"));
+    cluster.nodes.iter_mut().for_each(|node| node.set("http.access_keys_file", &file));
+    cluster
+}
+
+/// Starts one such node, with the tables `mine` and `other`.
+pub fn started() -> Cluster {
+    let mut cluster = with_keys(1);
+    cluster.start_all();
     for table in ["mine", "other"] {
         ask(&cluster.nodes[0], &["create", table, "--key", "id", "--mode", "leader"]);
     }
@@ -58,12 +67,12 @@ fn is_denied(answer: &Answer) -> bool {
     answer.status == 400 && answer.body.contains("#AccessDeniedException")
 }
 
-/// Returns whether the manual lets this role use an operation or a method.
-fn manual_allows(role: &str, operation: &str) -> bool {
+/// Returns whether the manual lets this role use an operation, a method or a command.
+pub fn manual_allows(role: &str, operation: &str) -> bool {
     let page = pages::read("docs/security.md");
     let lists = |role: &&str| {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{role}` |"))).expect("a row for each role");
-        row.split(['|', ',']).any(|name| name.trim() == operation)
+        row.split(['|', ',']).any(|name| name.trim_matches([' ', '`']) == operation)
     };
     let needed = ROLES.iter().position(lists).unwrap_or_else(|| panic!("docs/security.md gives {operation} no role"));
     ROLES[needed..].contains(&role)

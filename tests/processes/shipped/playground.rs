@@ -13,18 +13,18 @@ use crate::machine;
 use crate::pages::Terminal;
 
 /// Consecutive ports for the nodes of a playground: first the bridge ports, then the HTTP ports.
-pub(super) struct Nodes(Vec<PortLease>);
+pub struct Nodes(Vec<PortLease>);
 
 impl Nodes {
-    pub(super) fn new(count: usize) -> Self {
+    pub fn new(count: usize) -> Self {
         Self(lease_port_range(2 * count))
     }
 
-    fn bridge(&self, node: usize) -> String {
+    pub fn bridge(&self, node: usize) -> String {
         format!("127.0.0.1:{}", self.0[node].port)
     }
 
-    fn http(&self, node: usize) -> String {
+    pub fn http(&self, node: usize) -> String {
         format!("127.0.0.1:{}", self.0[self.0.len() / 2 + node].port)
     }
 
@@ -32,18 +32,18 @@ impl Nodes {
         self.start_with(dir, &["--nodes", &(self.0.len() / 2).to_string()])
     }
 
-    pub(super) fn start_with(&self, dir: &Path, arguments: &[&str]) -> Playground {
+    pub fn start_with(&self, dir: &Path, arguments: &[&str]) -> Playground {
         let [bridge, http] = [0, self.0.len() / 2].map(|at| self.0[at].port.to_string());
         Playground::start(dir, &[arguments, &["--bridge-port", &bridge, "--http-port", &http]].concat())
     }
 
     /// A terminal in which the documented addresses lead to these nodes.
-    pub(super) fn terminal(&self) -> Terminal {
+    pub fn terminal(&self) -> Terminal {
         Terminal::open((0..self.0.len() / 2).map(|node| (self.bridge(node), self.http(node))))
     }
 }
 
-pub(super) struct Playground {
+pub struct Playground {
     process: Child,
     /// The output goes to a file, so that the playground never blocks on a full pipe.
     said: NamedTempFile,
@@ -59,11 +59,11 @@ impl Playground {
         Self { process: command.spawn().expect("the playground starts"), said }
     }
 
-    pub(super) fn said(&self) -> String {
+    pub fn said(&self) -> String {
         std::fs::read_to_string(&self.said).expect("what it said")
     }
 
-    pub(super) fn wait_until_it_says(&self, text: &str) {
+    pub fn wait_until_it_says(&self, text: &str) {
         wait_until(|| self.said().contains(text), || format!("{text:?} never came: {}", self.said()));
     }
 

@@ -21,6 +21,7 @@ mod source;
 mod store;
 mod summary;
 
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -37,7 +38,7 @@ pub use self::source::Contents;
 use self::source::{Input, Kind, Options, Source};
 use self::store::{Candidate, Store};
 pub use self::summary::{FailureRow, ImportView, Prepared, Preparer, Refused};
-use crate::admin::answer::{Answer, Format, say};
+use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::ImportArguments;
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
@@ -59,11 +60,28 @@ pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Res
 /// Imports a file. Fails if the table does not exist or the file cannot be read at all. Failures of
 /// single records are reported in the answer.
 pub async fn run(session: &Session, arguments: &ImportArguments, format: Format) -> Result<Answer, Failure> {
+    load(session, arguments, None, format).await
+}
+
+/// A file that the console has received. The arguments' path is then only its name in messages.
+pub(crate) struct Upload {
+    pub(crate) file: File,
+    /// The import stops after this many records, because each key takes memory until the end.
+    pub(crate) records_max: usize,
+}
+
+/// Imports the `upload`, or else the file that the arguments name.
+pub(crate) async fn load(
+    session: &Session,
+    arguments: &ImportArguments,
+    upload: Option<Upload>,
+    format: Format,
+) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
     let binding = session.bind(&table).await?;
     let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
-    let source = open(session, arguments, attribute.clone()).await?;
-    let progress = Progress::new("done", source.total_bytes);
+    let source = open(session, arguments, upload, attribute.clone()).await?;
+    let progress = Progress::reporting_to(session.report.clone(), "done", source.total_bytes);
     let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress).bound_to(binding);
     let preparer = Preparer::new(table, attribute).with_types(&arguments.types, decimal_mark(arguments, &source));
     let (mut candidates, mut preparer) = read_ahead(source.contents, preparer);
@@ -87,19 +105,28 @@ pub async fn run(session: &Session, arguments: &ImportArguments, format: Format)
     })
 }
 
-async fn open(session: &Session, arguments: &ImportArguments, key: String) -> Result<Source, Failure> {
+async fn open(
+    session: &Session,
+    arguments: &ImportArguments,
+    upload: Option<Upload>,
+    key: String,
+) -> Result<Source, Failure> {
     if arguments.file == Path::new("-") && session.input_taken {
         return Err(UsageError::InputTaken.into());
     }
     let (file, path) = (arguments.file.clone(), arguments.file.display().to_string());
     let options = Options { encoding: arguments.encoding, key, formulas: Formulas::of(arguments.bare_cells) };
-    let opened = tokio::task::spawn_blocking(move || Source::open(&file, &options)).await;
+    let opened = tokio::task::spawn_blocking(move || match upload {
+        Some(upload) => upload.open(&options),
+        None => Source::open(&file, &options),
+    })
+    .await;
     let opened = opened.unwrap_or_else(|error| Err(FileError::Io(error.into())));
     let source = opened.map_err(|error| file_failure(path.clone(), error))?;
     let names = match &source.kind {
         Kind::Csv { names, layout, .. } => {
             if layout.title_rows > 0 {
-                say(&format!("the header is in line {}: the lines above it are skipped", layout.header_line));
+                session.say(&format!("the header is in line {}: the lines above it are skipped", layout.header_line));
             }
             names.as_slice()
         }
@@ -110,6 +137,17 @@ async fn open(session: &Session, arguments: &ImportArguments, key: String) -> Re
         return Err(UsageError::BadColumns { path, reason }.into());
     }
     Ok(source)
+}
+
+impl Upload {
+    fn open(self, options: &Options) -> Result<Source, FileError> {
+        let (mut source, max) = (Source::of_file(self.file, options)?, self.records_max);
+        let too_many = move || io::Error::other(format!("more than {max} records need `slipring-admin import`"));
+        let records = source.contents.records.take(max + 1).enumerate();
+        source.contents.records =
+            Box::new(records.map(move |(at, record)| if at < max { record } else { Err(too_many()) }));
+        Ok(source)
+    }
 }
 
 fn decimal_mark(arguments: &ImportArguments, source: &Source) -> DecimalMark {

@@ -1,5 +1,5 @@
 //! Shows the progress of a long command on standard error: a bar on a terminal, and otherwise a
-//! periodic line.
+//! periodic line. In the console, it goes to the session's report instead.
 
 use std::cell::Cell;
 use std::io::{self, IsTerminal as _};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::admin::answer::say;
+use crate::admin::connection::report::Report;
 use crate::admin::view::units::{count, duration, grouped};
 use crate::calendar::millis;
 
@@ -16,6 +17,7 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 
 pub struct Progress {
     bar: Option<ProgressBar>,
+    report: Option<Report>,
     verb: &'static str,
     total_bytes: Option<u64>,
     started: Instant,
@@ -26,8 +28,13 @@ impl Progress {
     /// Starts a display. `verb` describes finished records, and `total_bytes` is the file's size if
     /// known.
     pub fn new(verb: &'static str, total_bytes: Option<u64>) -> Self {
+        Self::reporting_to(None, verb, total_bytes)
+    }
+
+    /// Like [`new`](Self::new), but a `report` takes the place of standard error.
+    pub(crate) fn reporting_to(report: Option<Report>, verb: &'static str, total_bytes: Option<u64>) -> Self {
         let now = Instant::now();
-        let bar = io::stderr().is_terminal().then(|| {
+        let bar = (report.is_none() && io::stderr().is_terminal()).then(|| {
             let bar = ProgressBar::with_draw_target(total_bytes, ProgressDrawTarget::stderr());
             let template = match total_bytes {
                 Some(_) => "{bar:30} {percent:>3} %  {msg}  ETA {eta}",
@@ -39,10 +46,13 @@ impl Progress {
             bar.enable_steady_tick(Duration::from_millis(200));
             bar
         });
-        Self { bar, verb, total_bytes, started: now, last_line: Cell::new(now) }
+        Self { bar, report, verb, total_bytes, started: now, last_line: Cell::new(now) }
     }
 
     pub fn advance(&self, done_bytes: u64, records: u64) {
+        if let Some(report) = &self.report {
+            return report.advance(self.message(records), self.total_bytes.map(|total| (done_bytes, total)));
+        }
         match &self.bar {
             Some(bar) => {
                 bar.set_position(done_bytes);
@@ -66,9 +76,10 @@ impl Progress {
 
     /// Writes a line without disturbing the bar.
     pub fn say(&self, line: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| say(line)),
-            None => say(line),
+        match (&self.report, &self.bar) {
+            (Some(report), _) => report.say(line),
+            (None, Some(bar)) => bar.suspend(|| say(line)),
+            (None, None) => say(line),
         }
     }
 

@@ -46,14 +46,16 @@ pub(super) struct Source {
 
 impl Source {
     /// Opens a file, or the standard input for `-`.
-    ///
-    /// In CSV and in a JSON document one error can spoil all that follows. So a regular file of
-    /// these kinds is read to its end first. A pipe cannot be read twice, and stops at the error.
     pub(super) fn open(path: &Path, options: &Options) -> Result<Self, FileError> {
         if path == Path::new("-") {
             return Self::read(Box::new(BufReader::new(io::stdin())), options);
         }
-        let mut file = File::open(path)?;
+        Self::of_file(File::open(path)?, options)
+    }
+
+    /// In CSV and in a JSON document one error can spoil all that follows. So a regular file of
+    /// these kinds is read to its end first. A pipe cannot be read twice, and stops at the error.
+    pub(super) fn of_file(mut file: File, options: &Options) -> Result<Self, FileError> {
         let metadata = file.metadata()?;
         if metadata.is_file() {
             check_if_packed(&mut file)?;

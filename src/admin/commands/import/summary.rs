@@ -14,6 +14,7 @@ use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::{attributes, typed};
 use super::record::{Place, Record, RecordError};
 use crate::admin::answer::{Paint, View};
+use crate::admin::blocks::Block;
 use crate::admin::exit::Exit;
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::rename::{RenameError, rename};
@@ -174,6 +175,10 @@ impl ImportView {
 }
 
 impl View for ImportView {
+    fn blocks(&self) -> Vec<Block> {
+        vec![Block::line(self.text(Paint::default()).trim_end())]
+    }
+
     fn text(&self, paint: Paint) -> String {
         let total = count(self.succeeded() + self.failed, "record");
         let failed = format!("{} failed", grouped(self.failed));

@@ -112,6 +112,8 @@ pub struct Endpoint<A> {
     health: Health,
     /// The scheme of the URLs on the front page.
     scheme: &'static str,
+    /// Whether browsers are sent on to the console.
+    has_console: bool,
     body_deadline: Duration,
     clock: Option<fn() -> SystemTime>,
     request_ids: RefCell<StdRng>,
@@ -126,6 +128,7 @@ impl<A: Api + 'static> Endpoint<A> {
             pages: Pages::default(),
             health: Health::default(),
             scheme: "http",
+            has_console: false,
             body_deadline: BODY_DEADLINE,
             clock: None,
             request_ids: RefCell::new(StdRng::from_seed(seed())),
@@ -161,6 +164,10 @@ impl<A: Api + 'static> Endpoint<A> {
         Self { scheme, ..self }
     }
 
+    pub(crate) fn console(self, has_console: bool) -> Self {
+        Self { has_console, ..self }
+    }
+
     /// Sets the timeout for receiving a body.
     #[must_use]
     pub fn body_deadline(self, body_deadline: Duration) -> Self {
@@ -190,11 +197,13 @@ impl<A: Api + 'static> Endpoint<A> {
         }
     }
 
-    /// Answers `GET /` with an HTML page for browsers, and with DynamoDB's health line otherwise.
+    /// Answers `GET /` with the console or a page for browsers, and with DynamoDB's health line
+    /// otherwise.
     fn status_reply(&self, request: &HttpRequest) -> HttpReply {
         let (host, held_up) = (host(request), self.health.held_up());
         let is_person = value(request, &header::ACCEPT).is_some_and(|types| types.starts_with(b"text/html"));
         match (is_person, held_up) {
+            (true, None) if self.has_console => HttpReply::to_console(),
             (true, held_up) => {
                 HttpReply::page(held_up.is_none(), front_page(&format!("{}://{host}", self.scheme), held_up.as_deref()))
             }

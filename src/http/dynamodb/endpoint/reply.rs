@@ -42,6 +42,7 @@ enum Kind {
     Json,
     Plain,
     Page,
+    ToConsole,
     Preflight,
 }
 
@@ -72,6 +73,10 @@ impl HttpReply {
         Self { status: if serves { 200 } else { 503 }, kind: Kind::Page, body: html.into_bytes() }
     }
 
+    pub(super) fn to_console() -> Self {
+        Self { status: 303, kind: Kind::ToConsole, body: Vec::new() }
+    }
+
     pub(super) fn not_found() -> Self {
         Self { status: 404, kind: Kind::Plain, body: b"<UnknownOperationException/>\n".to_vec() }
     }
@@ -97,6 +102,9 @@ impl HttpReply {
             }
             Kind::Plain => {
                 response.insert_header((header::CONTENT_TYPE, "text/plain; charset=utf-8"));
+            }
+            Kind::ToConsole => {
+                response.insert_header((header::LOCATION, "console/"));
             }
             Kind::Page => {
                 response.insert_header((header::CONTENT_TYPE, "text/html; charset=utf-8"));

@@ -1,0 +1,86 @@
+//! Runs the command that a form spells.
+
+use std::rc::Rc;
+
+use maud::html;
+
+use super::command_line::CommandLine;
+use super::html::outcome::{Detail, Outcome};
+use super::html::parts::command;
+use super::jobs::Job;
+use super::permissions::needs;
+use super::playground::Order;
+use super::visit::{Problem, Visit};
+use crate::admin::answer::Format;
+use crate::admin::blocks::Block;
+use crate::admin::command::Command;
+use crate::admin::commands;
+use crate::admin::parse::Request;
+use crate::http::relay::Reply;
+
+pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
+    let form = visit.form().await?;
+    let line = CommandLine::of_form(&form)?;
+    let (command, json) = match line.request()? {
+        Request::Run { command, json } => (command, json),
+        Request::Help(text) => return Ok(Outcome::of_blocks(&[Block::Preformatted(text)]).reply()),
+        _ => return Err(Problem::Refused("this is not a command: `help` lists them".to_owned())),
+    };
+    let (role, scope) = needs(&command)?;
+    visit.check(role, &scope)?;
+    let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
+    let running = job.run(visit.session(), async move |session| {
+        let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;
+        if json {
+            answer.blocks = vec![Block::Preformatted(answer.output.clone())];
+        }
+        if matches!(*command, Command::Backup(_)) {
+            state.backups.outdate();
+        }
+        Ok(answer)
+    });
+    running.await;
+    Ok(reply_about(visit, &job, if form.get("line").is_some() { Detail::All } else { Detail::Sentences }))
+}
+
+/// Shows the command line of a form that is being filled in.
+pub(super) async fn preview(visit: &Visit) -> Result<Reply, Problem> {
+    let line = CommandLine::of_form(&visit.form().await?)?;
+    Ok(Reply::html(html! { div.check { (command(&line)) } }))
+}
+
+pub(super) fn show_job(visit: &Visit) -> Result<Reply, Problem> {
+    let detail = if visit.query.get("all").is_some() { Detail::All } else { Detail::Sentences };
+    Ok(reply_about(visit, &*find_job(visit)?, detail))
+}
+
+pub(super) fn add_job(visit: &Visit, line: CommandLine) -> Result<Rc<Job>, Problem> {
+    visit.state.jobs.add(visit.key_id(), line).map_err(|busy| Problem::Refused(busy.to_string()))
+}
+
+pub(super) fn find_job(visit: &Visit) -> Result<Rc<Job>, Problem> {
+    let unknown = "the outcome of this command is not known any more, perhaps because the node has restarted";
+    visit.state.jobs.find(visit.key_id(), visit.query.text("id")).ok_or_else(|| Problem::Refused(unknown.to_owned()))
+}
+
+pub(super) fn reply_about(visit: &Visit, job: &Job, detail: Detail) -> Reply {
+    visit.state.jobs.forget_if_ended(job);
+    Outcome::of_job(job, detail).reply()
+}
+
+/// Passes an order to the playground.
+pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
+    let refused = |text: &str| Problem::Refused(text.to_owned());
+    let playground =
+        visit.state.parts.playground.as_ref().ok_or_else(|| refused("this node is not in a playground"))?;
+    let form = visit.form().await?;
+    let node = form.text("node");
+    let (order, done) = match form.text("order") {
+        "add" => (Order::Add, "a new node is starting: join it to give it a share of the data".to_owned()),
+        "kill" => (Order::Kill(node.to_owned()), format!("`{node}` was killed with `kill -9`")),
+        "start" => (Order::Start(node.to_owned()), format!("`{node}` is starting")),
+        _ => return Err(refused("the playground can add, kill and start a node")),
+    };
+    playground.ask(order).await.map_err(Problem::Refused)?;
+    Ok(Outcome::of_blocks(&[Block::Line(done)]).reply())
+}

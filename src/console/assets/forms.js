@@ -1,0 +1,151 @@
+// Opens dialogs, checks forms while they are edited, and sends them without leaving the page.
+
+import { one, parse } from "./dom.js";
+import { refresh } from "./live.js";
+import { carryOver, follow, ownOutcome, toast } from "./toasts.js";
+
+/** A form is checked once its visitor has stopped typing for this long. */
+const CHECK_DELAY_MS = 200;
+
+let checkTimer = 0;
+let latestCheck = 0;
+
+/**
+ * Returns a form's fields. A file is represented by its name.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} [submitter]
+ */
+function fieldsOf(form, submitter) {
+  const fields = [...new FormData(form, submitter)];
+  return new URLSearchParams(fields.map(([name, value]) => [name, value instanceof File ? value.name : value]));
+}
+
+/**
+ * @param {string} address
+ * @param {URLSearchParams} body
+ */
+async function post(address, body) {
+  return parse(await (await fetch(address, { method: "POST", body })).text());
+}
+
+/**
+ * Sends a file as the body, and shows the progress, which `fetch` cannot report.
+ * @param {string} address
+ * @param {File} file
+ * @param {Element} result
+ * @returns {Promise<Document>}
+ */
+function upload(address, file, result) {
+  const bar = Object.assign(document.createElement("progress"), { max: file.size || 1, value: 0, ariaLabel: "Upload" });
+  result.replaceChildren(ownOutcome("running", "Uploading", file.name));
+  result.firstElementChild?.append(bar);
+  return new Promise((resolve, reject) => {
+    const request = new XMLHttpRequest();
+    request.upload.onprogress = ({ loaded }) => (bar.value = loaded);
+    request.onload = () => resolve(parse(request.responseText));
+    request.onerror = reject;
+    request.open("POST", address);
+    request.send(file);
+  });
+}
+
+/** @param {HTMLFormElement} form */
+async function check(form) {
+  if (!form.dataset.check) return;
+  const number = ++latestCheck;
+  const reply = await post(form.dataset.check, fieldsOf(form)).catch(() => null);
+  if (number !== latestCheck) return;
+  form.querySelector(".check")?.replaceChildren(...(reply?.querySelector(".check")?.childNodes ?? []));
+}
+
+/**
+ * Sends a form, and replaces the parts of the page that the reply supplies.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} submitter
+ * @returns {Promise<HTMLElement | null>} the outcome, if the reply is one
+ */
+async function send(form, submitter) {
+  const address = submitter?.getAttribute("formaction") ?? form.getAttribute("action") ?? "";
+  const fields = fieldsOf(form, submitter);
+  const input = /** @type {HTMLInputElement | null} */ (form.querySelector("input[type=file]"));
+  const file = input?.files?.[0];
+  if (file && file.size > Number(input.dataset.bytesMax)) {
+    return ownOutcome("failed", "Failed", "This file is too large for the console. Use slipring-admin import.");
+  }
+  const reply = await (file ? upload(`${address}&${fields}`, file, one(form, ".result", Element)) : post(address, fields));
+  const swapped = reply.querySelector(".swap");
+  if (!swapped) return one(reply, ".outcome", HTMLElement);
+  document.getElementById(swapped.id)?.replaceWith(swapped);
+  if (submitter) document.getElementById(submitter.id)?.focus();
+  return null;
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement} outcome
+ */
+function conclude(form, outcome) {
+  const result = form.querySelector(".result");
+  if (result && (outcome.matches(".failed") || form.matches(".inline"))) {
+    result.replaceChildren(outcome);
+    outcome.scrollIntoView({ block: "nearest" });
+    return void follow(outcome);
+  }
+  form.closest("dialog")?.close();
+  const next = outcome.dataset.then ?? (outcome.matches(".failed") ? undefined : form.dataset.then);
+  if (next !== undefined) {
+    document.dispatchEvent(new Event("saved"));
+    if (next === "") return location.reload();
+    carryOver(outcome);
+    return location.assign(next);
+  }
+  if (outcome.dataset.download) {
+    Object.assign(document.createElement("a"), { href: outcome.dataset.download, download: "" }).click();
+  }
+  if (!outcome.matches(".failed")) form.reset();
+  toast(outcome);
+  void refresh();
+}
+
+/** @param {SubmitEvent} event */
+async function submit(event) {
+  const form = event.target;
+  if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
+  event.preventDefault();
+  if (form.ariaBusy) return;
+  form.ariaBusy = "true";
+  const unknown = "The node has not answered, so this may or may not have been done. Check before you repeat it.";
+  const outcome = await send(form, event.submitter).catch(() => ownOutcome("failed", "No answer", unknown));
+  form.ariaBusy = null;
+  form.querySelector(".result")?.replaceChildren();
+  if (outcome) conclude(form, outcome);
+}
+
+/** @param {HTMLButtonElement} opener */
+function open(opener) {
+  const dialog = one(document, `#${opener.dataset.opens}-dialog`, HTMLDialogElement);
+  const form = one(dialog, "form", HTMLFormElement);
+  const subject = form.querySelector(".subject");
+  // A confirmation that was typed for another subject must not count for this one.
+  form.reset();
+  if (subject instanceof HTMLInputElement) subject.value = opener.value;
+  form.querySelector(".result")?.replaceChildren();
+  dialog.showModal();
+  const first = form.querySelector("input:not([type=hidden], [readonly]), select") ?? form.querySelector(".cancel");
+  if (first instanceof HTMLElement) first.focus();
+  void check(form);
+}
+
+export function startForms() {
+  document.addEventListener("submit", submit);
+  document.addEventListener("click", ({ target }) => {
+    if (!(target instanceof HTMLButtonElement)) return;
+    if (target.dataset.opens) open(target);
+    if (target.matches(".cancel")) target.closest("dialog")?.close();
+  });
+  document.addEventListener("input", ({ target }) => {
+    const form = target instanceof Element ? target.closest("form") : null;
+    clearTimeout(checkTimer);
+    if (form) checkTimer = setTimeout(() => check(form), CHECK_DELAY_MS);
+  });
+}

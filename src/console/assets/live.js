@@ -1,0 +1,78 @@
+// Keeps the page up to date, and says so when its node does not answer.
+
+import { load, morph, one } from "./dom.js";
+
+/** A page without live content only checks that its node is there. */
+const PULSE_S = 3;
+
+/** A node that takes longer than this to answer counts as gone until it does. */
+const SLOW_MS = 5000;
+
+let updatedAt = Date.now();
+let isPaused = false;
+let latestRequest = 0;
+
+/** Brings the whole page up to date, for example after an action. */
+export function refresh() {
+  return update(location.href);
+}
+
+/** @param {string} address */
+async function update(address) {
+  const request = ++latestRequest;
+  const slow = setTimeout(() => showOffline(true), SLOW_MS);
+  const fresh = await load(address).catch(() => null);
+  clearTimeout(slow);
+  if (request !== latestRequest) return;
+  showOffline(!fresh);
+  if (!fresh) return;
+  const isSignedOut = fresh.getElementById("sign-in") !== null;
+  one(document, "#signed-out", HTMLElement).hidden = !isSignedOut;
+  document.body.classList.toggle("stale", isSignedOut);
+  if (!isSignedOut) updatedAt = Date.now();
+  for (const wanted of fresh.querySelectorAll(".live")) {
+    const present = document.getElementById(wanted.id);
+    if (present) morph(present, wanted);
+  }
+}
+
+/** @param {boolean} isOffline */
+function showOffline(isOffline) {
+  one(document, "#offline", HTMLElement).hidden = !isOffline;
+  document.body.classList.toggle("stale", isOffline);
+  if (!isOffline) return;
+  showAge();
+  const page = location.pathname.split("/").at(-1) + location.search;
+  for (const link of one(document, "#peers", HTMLElement).querySelectorAll("a")) {
+    link.href = new URL(page || "./", link.href).href;
+  }
+}
+
+function showAge() {
+  const seconds = Math.round((Date.now() - updatedAt) / 1000);
+  const age = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+  one(document, "#stale", HTMLElement).textContent = age;
+  const isLive = !isPaused && !document.body.classList.contains("stale");
+  document.getElementById("age")?.replaceChildren(isLive ? "live" : `${age} ago`);
+}
+
+/** A hidden or paused page asks for nothing, so that it costs the node nothing. */
+async function poll() {
+  const main = one(document, "#page", HTMLElement);
+  for (;;) {
+    const seconds = main.dataset.refresh;
+    await new Promise((resolve) => setTimeout(resolve, 1000 * Number(seconds ?? PULSE_S)));
+    if (!document.hidden && !isPaused) await update(seconds ? location.href : "pulse");
+  }
+}
+
+export function startRefreshing() {
+  const pause = document.getElementById("pause");
+  pause?.addEventListener("click", () => {
+    isPaused = !isPaused;
+    pause.textContent = isPaused ? "Resume" : "Pause";
+    showAge();
+  });
+  setInterval(showAge, 1000);
+  void poll();
+}

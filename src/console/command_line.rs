@@ -1,0 +1,128 @@
+//! Turns a form into a command of `slipring-admin`, and shows it as a shell would take it.
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `command` | fixed words, such as `index create` or `--full` |
+//! | `argument` | the next positional argument |
+//! | `--name` | an option, which is left out if its value is empty |
+//! | `:` and `=` | appends this sign and the value to the option before it, as in `--key id:N` |
+//! | `line` | a whole command, as typed in a session |
+
+use std::fmt;
+
+use super::fields::Fields;
+use crate::admin::command::Command;
+use crate::admin::parse::{Request, parse_words};
+use crate::admin::usage::UsageError;
+use crate::admin::view::units::shortened;
+use crate::admin::words;
+
+/// A longer word is shortened for display.
+const WORD_CHARS_MAX: usize = 300;
+
+/// The words of a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CommandLine(Vec<String>);
+
+impl CommandLine {
+    /// No argument is ever taken for an option, and no value of an option for another one.
+    pub(crate) fn new(command: &str, arguments: &[&str], options: &[(&str, &str)]) -> Self {
+        let mut words: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
+        let options = options.iter().filter(|(_, value)| !value.is_empty()).flat_map(|(name, value)| {
+            if value.starts_with('-') {
+                vec![format!("{name}={value}")]
+            } else {
+                vec![(*name).to_owned(), (*value).to_owned()]
+            }
+        });
+        let positional = arguments.iter().map(ToString::to_string);
+        if arguments.iter().any(|argument| argument.starts_with('-')) {
+            words.extend(options.chain(["--".to_owned()]).chain(positional));
+        } else {
+            let flags = words.split_off(words.iter().position(|word| word.starts_with('-')).unwrap_or(words.len()));
+            words.extend(positional.chain(options).chain(flags));
+        }
+        Self(words)
+    }
+
+    pub(crate) fn of_form(fields: &Fields) -> Result<Self, UsageError> {
+        if let Some(line) = fields.get("line").map(str::trim) {
+            return Ok(Self(words::split(line.strip_prefix("slipring-admin ").unwrap_or(line))?));
+        }
+        let all = |wanted| fields.iter().filter(move |(name, _)| *name == wanted).map(|(_, value)| value);
+        let mut options: Vec<(&str, String)> = Vec::new();
+        for (name, value) in fields.iter() {
+            match (name, options.last_mut()) {
+                (":" | "=", Some((_, last))) if !last.is_empty() && !value.is_empty() => last.extend([name, value]),
+                _ if name.starts_with("--") => options.push((name, value.to_owned())),
+                _ => {}
+            }
+        }
+        let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        Ok(Self::new(&all("command").collect::<Vec<_>>().join(" "), &all("argument").collect::<Vec<_>>(), &options))
+    }
+
+    pub(crate) fn request(&self) -> Result<Request, UsageError> {
+        parse_words(self.0.clone())
+    }
+
+    pub(crate) fn command(&self) -> Result<Command, UsageError> {
+        match self.request()? {
+            Request::Run { command, .. } => Ok(*command),
+            _ => Err(UsageError::Arguments { text: format!("`{self}` is not a command") }),
+        }
+    }
+}
+
+impl From<&str> for CommandLine {
+    fn from(command: &str) -> Self {
+        Self::new(command, &[], &[])
+    }
+}
+
+impl fmt::Display for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("slipring-admin")?;
+        self.0.iter().try_for_each(|word| write!(f, " {}", quoted(&shortened(word, WORD_CHARS_MAX))))
+    }
+}
+
+fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:,/=@+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::{Command, CommandLine, Fields, words};
+
+    #[test]
+    fn a_form_spells_its_command() {
+        let form = b"command=create&argument=people&--key=id&:=N&--sort=&:=S&--mode=leader&other=x";
+        let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
+        assert_eq!(line.to_string(), "slipring-admin create people --key id:N --mode leader");
+        let form = b"command=backup+create&argument=it's&command=--full";
+        let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
+        assert_eq!(line.to_string(), r"slipring-admin backup create 'it'\''s' --full");
+    }
+
+    fn text() -> impl Strategy<Value = String> {
+        prop_oneof!["-{0,2}[a-z=]{1,4}", "--help|--json|-h|--|-", "[ '\"\\\\$`\n;*é]{1,6}"]
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_stays_the_value_that_it_was_given_as(table in text(), key in text(), sort in text()) {
+            let line = CommandLine::new("where", &[&table, &key], &[("--sort", &sort)]);
+            let Ok(Command::Where(parsed)) = line.command() else { panic!("{line} is not `where`") };
+            prop_assert_eq!((parsed.table, parsed.key, parsed.sort), (table, key, Some(sort)));
+            prop_assert_eq!(&words::split(&line.to_string()).unwrap()[1..], &line.0);
+        }
+    }
+}

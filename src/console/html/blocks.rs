@@ -1,0 +1,71 @@
+//! Renders the output of a command.
+
+use maud::{Markup, html};
+
+use super::parts::{phrase, sentence};
+use crate::admin::blocks::{Block, Cell, Grid};
+use crate::admin::view::units::shortened;
+
+/// Longer output would freeze the browser.
+const TEXT_CHARS_MAX: usize = 500_000;
+
+/// What a page adds to the rows of a grid. Both functions get the name in the row's first cell.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Rows<'a> {
+    /// Returns the address to which that name links.
+    pub(crate) link: Option<&'a dyn Fn(&str) -> String>,
+    /// Also gets the whole row, and returns its buttons.
+    pub(crate) actions: Option<Actions<'a>>,
+}
+
+type Actions<'a> = &'a dyn Fn(&str, &[Cell]) -> Markup;
+
+pub(crate) fn blocks(blocks: &[Block], rows: Rows<'_>) -> Markup {
+    html! {
+        @for block in blocks {
+            @match block {
+                Block::Line(text) => p { (sentence(text)) },
+                Block::Fields { rows, .. } => dl {
+                    @for (label, value) in rows { dt { (label) } dd.alarming[value.is_alarming] { (cell(value)) } }
+                },
+                Block::Grid(shown) => (grid(shown, rows)),
+                Block::Preformatted(text) => pre tabindex="0" { (shortened(text, TEXT_CHARS_MAX)) },
+                Block::Gap => {},
+            }
+        }
+    }
+}
+
+fn grid(grid: &Grid, rows: Rows<'_>) -> Markup {
+    let is_number = |column: usize| grid.numbers.contains(&column);
+    html! {
+        div.scroll tabindex="0" { table {
+            thead { tr {
+                @for (column, label) in grid.header.iter().enumerate() { th.number[is_number(column)] { (label) } }
+                @if rows.actions.is_some() { th { span.unseen { "Actions" } } }
+            } }
+            tbody { @for row in &grid.rows {
+                @let name = row.first().and_then(|first| first.text.split(' ').next()).unwrap_or_default();
+                tr {
+                    @for (column, value) in row.iter().enumerate() {
+                        td.number[is_number(column)].alarming[value.is_alarming] {
+                            @match rows.link.filter(|_| column == 0) {
+                                Some(link) => a href=(link(name)) { (value.text) },
+                                None => { (bar(value)) bdi { (value.text) } },
+                            }
+                        }
+                    }
+                    @if let Some(actions) = rows.actions { td { div.tools { (actions(name, row)) } } }
+                }
+            } }
+        } }
+    }
+}
+
+fn cell(cell: &Cell) -> Markup {
+    html! { (bar(cell)) (phrase(&cell.text)) }
+}
+
+fn bar(cell: &Cell) -> Markup {
+    html! { @if let Some((done, total)) = cell.progress { progress value=(done) max=(total) aria-label="Progress" {} } }
+}

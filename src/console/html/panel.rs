@@ -1,0 +1,55 @@
+//! A titled part of a page, which names the command that prints the same.
+
+use maud::{Markup, html};
+
+use super::blocks::{Rows, blocks};
+use super::parts::{command, error, sentence};
+use crate::console::command_line::CommandLine;
+use crate::console::visit::Visit;
+
+pub(crate) struct Panel {
+    title: &'static str,
+    line: Option<CommandLine>,
+    tools: Markup,
+}
+
+impl Panel {
+    pub(crate) fn new(title: &'static str) -> Self {
+        Self { title, line: None, tools: html! {} }
+    }
+
+    pub(crate) fn of(title: &'static str, line: impl Into<CommandLine>) -> Self {
+        Self { line: Some(line.into()), ..Self::new(title) }
+    }
+
+    /// Adds buttons beside the title, if the visitor may use them.
+    pub(crate) fn tools(self, is_allowed: bool, tools: Markup) -> Self {
+        if is_allowed { Self { tools, ..self } } else { self }
+    }
+
+    pub(crate) fn around(self, body: &Markup) -> Markup {
+        html! {
+            section.panel id=(self.title.to_lowercase().replace(' ', "-")) {
+                header { h2 { (self.title) } div.tools { (self.tools) } }
+                (body)
+                @if let Some(line) = &self.line { footer { (command(line)) } }
+            }
+        }
+    }
+
+    /// Fills the panel with the output of its command, or with the reason why that has failed.
+    pub(crate) async fn run(self, visit: &Visit) -> Markup {
+        self.run_with(visit, Rows::default()).await
+    }
+
+    pub(crate) async fn run_with(self, visit: &Visit, rows: Rows<'_>) -> Markup {
+        let body = match visit.run(&self.line.clone().unwrap_or_default()).await {
+            Ok(answer) => html! {
+                (blocks(&answer.blocks, rows))
+                @for note in &answer.notes { p.note { (sentence(note)) } }
+            },
+            Err(problem) => error(&problem),
+        };
+        self.around(&body)
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads one page of the items that match a condition.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::command::QueryArguments;
+use crate::admin::commands::query::{SLICE, plan, read_slice};
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::console::visit::Problem;
+use crate::dynamo::ring::PartitionId;
+use crate::item::expression::Access;
+use crate::item::{Item, Key, TableId, TableSchema};
+use crate::messages::admin::DescribeRing;
+use crate::messages::search::{Search, SearchPlace};
+
+/// A page ends after this many items were read, however few have matched.
+const READ_MAX: usize = 3_000;
+
+pub(crate) struct ItemPage {
+    /// The first matching sibling of each key, and how many siblings the key has.
+    pub(crate) items: Vec<(Item, usize)>,
+    pub(crate) read: usize,
+    pub(crate) access: Access,
+    /// The cursor of the next page.
+    pub(crate) next: Option<String>,
+}
+
+/// Where a page begins. A position means nothing in another table or another index.
+#[derive(Serialize, Deserialize)]
+struct Cursor {
+    table: TableId,
+    index: Option<String>,
+    place: SearchPlace,
+}
+
+pub(crate) async fn browse(
+    session: &Session,
+    table: &TableSchema,
+    arguments: &QueryArguments,
+    cursor: Option<&str>,
+) -> Result<ItemPage, Problem> {
+    let (mut search, _) = plan(table, arguments)?;
+    let partitions = session.link.ask(&DescribeRing).await?.owners.len();
+    if let Some(cursor) = cursor {
+        let outdated = "this page does not exist any more, because the table or its indexes have changed";
+        resume(&mut search, table, partitions, cursor).ok_or_else(|| Problem::Refused(outdated.to_owned()))?;
+    }
+    let partition_of = |key: &Key| PartitionId::of_key(&key.partition_bytes(), partitions);
+    // Without a condition, one more item shows whether there is another page.
+    let slice = if arguments.condition.is_some() { SLICE } else { arguments.limit + 1 };
+    let (mut items, mut read) = (Vec::new(), 0);
+    let next = 'page: loop {
+        let found = read_slice(session, arguments, &mut search, slice, cursor.is_none() && read == 0).await?;
+        let mut left = found.items.len();
+        for (place, versions) in found.items {
+            (read, left) = (read + 1, left - 1);
+            let siblings = versions.len();
+            let matches = search.matches(place.as_ref(), versions).map_err(Failure::from)?;
+            let Some((_, item)) = matches.into_iter().next() else { continue };
+            let is_full = items.len() + 1 == arguments.limit as usize && (left > 0 || found.next.is_some());
+            let after = is_full.then(|| search.place_after(table, partition_of, place.as_ref(), &item));
+            items.push((item, siblings));
+            if let Some(after) = after {
+                break 'page after;
+            }
+        }
+        match found.next {
+            Some(next) if read < READ_MAX => search.go_on(next),
+            next => break next,
+        }
+    };
+    let next =
+        next.and_then(|place| rmp_serde::to_vec(&Cursor { table: table.id, index: index_of(&search), place }).ok());
+    Ok(ItemPage { items, read, access: search.access().clone(), next: next.map(|bytes| URL_SAFE_NO_PAD.encode(bytes)) })
+}
+
+fn resume(search: &mut Search, table: &TableSchema, partitions: usize, cursor: &str) -> Option<()> {
+    let cursor: Cursor = rmp_serde::from_slice(&URL_SAFE_NO_PAD.decode(cursor).ok()?).ok()?;
+    let fits = match &cursor.place {
+        // The first page was a scan, perhaps because the index was still being built.
+        SearchPlace::Scanned(scanned) => {
+            search.read_all();
+            (scanned.partition.0 as usize) < partitions
+        }
+        SearchPlace::Begin | SearchPlace::After(_) => {
+            cursor.index == index_of(search) && *search.access() != Access::Scan
+        }
+    };
+    (fits && cursor.table == table.id).then(|| search.go_on(cursor.place))
+}
+
+fn index_of(search: &Search) -> Option<String> {
+    match search.access() {
+        Access::Index(index, _) => Some(index.clone()),
+        Access::Key(_) | Access::Scan => None,
+    }
+}

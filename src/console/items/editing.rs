@@ -1,0 +1,178 @@
+//! The editor's form, and the requests that it makes.
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `binding` | the table that the editor was opened for |
+//! | `stored-key` | the bytes of the item's key, which a text field could not carry unchanged |
+//! | `key`, `sort` | the key of a new item, unless the JSON has it |
+//! | `seen` | the [tag](Stored::tag) of what the visitor has seen |
+//! | `json`, `dialect`, `ttl` | the draft |
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use maud::{Markup, html};
+
+use super::dialect::Dialect;
+use super::item_address;
+use super::stored::{Stored, Written, bound};
+use crate::admin::blocks::Block;
+use crate::admin::command::{KeyArguments, MAX_TTL_S};
+use crate::admin::connection::session::Session;
+use crate::admin::usage::UsageError;
+use crate::admin::view::units::bytes;
+use crate::admin::with_key;
+use crate::console::command_line::CommandLine;
+use crate::console::fields::{Fields, address};
+use crate::console::html::forms::hidden;
+use crate::console::html::outcome::Outcome;
+use crate::console::html::parts::{command, error};
+use crate::console::visit::{Problem, Visit};
+use crate::http::relay::Reply;
+use crate::item::{Item, Key, KeyValue, TableSchema, item_to_json};
+
+/// The fields that say which item the editor shows. `stored` is `None` for a new item.
+pub(crate) fn identity(table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
+    html! {
+        (hidden("binding", &bound(table)))
+        (hidden("seen", &stored.map_or_else(|| "absent".to_owned(), Stored::tag)))
+        @if let Some(stored) = stored { (hidden("stored-key", &URL_SAFE_NO_PAD.encode(stored.key.to_bytes()))) }
+    }
+}
+
+/// The text of the draft, and the buttons that convert it.
+pub(crate) fn editor(table: &TableSchema, item: &Item, dialect: Dialect, is_writable: bool) -> Markup {
+    let convert = address("convert", &[("table", table.name.as_str())]);
+    html! {
+        div.swap #json {
+            (hidden("dialect", dialect.name()))
+            div.switch role="group" aria-label="Form of the JSON" {
+                @for (other, label) in [(Dialect::Plain, "Plain JSON"), (Dialect::DynamoDb, "DynamoDB JSON")] {
+                    button id=(other.name()) formaction=(convert) formnovalidate name="to" value=(other.name())
+                        aria-pressed=(other == dialect) { (label) }
+                }
+            }
+            textarea name="json" aria-label="The item as JSON" rows="14" readonly[!is_writable] dir="ltr"
+                autocomplete="off" autocapitalize="off" spellcheck="false" { (dialect.write(item)) }
+        }
+    }
+}
+
+/// Says that an item can be saved, and how large it is.
+pub(crate) fn verdict(table: &TableSchema, key: &Key, item: &Item, ttl: &str) -> Markup {
+    html! { p.valid { "Valid, " (bytes(item.size() as u64)) } (command(&put_line(table, key, item, ttl))) }
+}
+
+pub(crate) async fn check(visit: &Visit) -> Result<Reply, Problem> {
+    let (form, session) = (visit.form().await?, visit.session());
+    let checked = table_of(visit, &session, &form).await.and_then(|table| {
+        let (key, item) = draft(&table, &form)?;
+        Ok(verdict(&table, &key, &item, form.text("ttl")))
+    });
+    Ok(Reply::html(html! { div.check { (checked.unwrap_or_else(|problem| error(&problem))) } }))
+}
+
+pub(crate) async fn convert(visit: &Visit) -> Result<Reply, Problem> {
+    let (form, table) = (visit.form().await?, visit.session().table(visit.table()).await?);
+    let item = Dialect::named(form.text("dialect")).read(form.text("json"))?;
+    let is_writable = visit.is_on(crate::config::Role::Write, &[visit.table()]);
+    Ok(Reply::html(editor(&table, &item, Dialect::named(form.text("to")), is_writable)))
+}
+
+pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
+    let (form, session) = (visit.form().await?, visit.session());
+    let table = table_of(visit, &session, &form).await?;
+    let ((key, item), ttl_ms) = (draft(&table, &form)?, ttl_ms(&form)?);
+    let (line, page) = (put_line(&table, &key, &item, form.text("ttl")), item_address("item", &table, &key));
+    let stored = Stored::read(&session, &table, key.clone()).await?;
+    let is_seen = stored.tag() == form.text("seen");
+    // Not even the item's version or its time to live changes then.
+    if is_seen && stored.is_exactly(&item) && ttl_ms.is_none() {
+        return Ok(said("the item is unchanged, so nothing was written").then(page).reply());
+    }
+    let written = if is_seen { stored.replace(item, ttl_ms, visit.state.now_ms()).await? } else { Written::Refused };
+    let outcome = match written {
+        Written::Alone => said("the item is saved"),
+        Written::BesideAnother => said("the item is saved beside a version that another client has just written"),
+        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, "saved")),
+    };
+    Ok(outcome.of_command(line).then(page).reply())
+}
+
+pub(crate) async fn delete(visit: &Visit) -> Result<Reply, Problem> {
+    let (form, session) = (visit.form().await?, visit.session());
+    let table = table_of(visit, &session, &form).await?;
+    let key = stored_key(&form).ok_or_else(|| Problem::Refused("the form names no item".to_owned()))?;
+    let stored = Stored::read(&session, &table, key.clone()).await?;
+    let written = if stored.tag() == form.text("seen") { stored.delete().await? } else { Written::Refused };
+    let outcome = match written {
+        Written::Alone => said("the item is deleted").then(address("items", &[("table", visit.table())])),
+        Written::BesideAnother => said("the item is deleted, but a version that another client has just written stays")
+            .then(item_address("item", &table, &key)),
+        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, "deleted")),
+    };
+    Ok(outcome.of_command(key_line("delete", &table, &key, &[], "")).reply())
+}
+
+fn said(text: &str) -> Outcome {
+    Outcome::of_blocks(&[Block::line(text)])
+}
+
+/// Shows the other client's version beside the draft, with a button that replaces exactly that.
+fn conflict(stored: &Stored<'_>, form: &Fields, verb: &str) -> Reply {
+    let cause = match (form.text("seen"), stored.siblings.is_empty()) {
+        ("absent", _) => "an item with this key exists",
+        (_, true) => "another client has deleted the item, or it has expired",
+        (_, false) => "another client has changed the item",
+    };
+    let dialect = Dialect::named(form.text("dialect"));
+    let theirs = html! {
+        @for (_, item) in &stored.siblings { p { "Stored now:" } pre tabindex="0" { (dialect.write(item)) } }
+        @if verb == "saved" { button.danger name="seen" value=(stored.tag()) { "Save my draft anyway" } }
+        @else if !stored.siblings.is_empty() { button.danger name="seen" value=(stored.tag()) { "Delete this version" } }
+    };
+    Outcome::failed(&format!("nothing was {verb}, because {cause}")).with(&theirs).reply()
+}
+
+async fn table_of(visit: &Visit, session: &Session, form: &Fields) -> Result<TableSchema, Problem> {
+    let table = session.served_table(visit.table()).await?;
+    if bound(&table) != form.text("binding") {
+        return Err(Problem::Refused(format!(
+            "the table `{}` was dropped and created again since this page was opened",
+            table.name
+        )));
+    }
+    Ok(table)
+}
+
+fn stored_key(form: &Fields) -> Option<Key> {
+    Key::from_bytes(&URL_SAFE_NO_PAD.decode(form.get("stored-key")?).ok()?).ok()
+}
+
+fn draft(table: &TableSchema, form: &Fields) -> Result<(Key, Item), Problem> {
+    let mut item = Dialect::named(form.text("dialect")).read(form.text("json"))?;
+    let typed = form.get("key").map(|key| (key.to_owned(), form.get("sort").map(str::to_owned)));
+    let stored = stored_key(form).map(|key| (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text)));
+    if let Some((key, sort)) = stored.or(typed) {
+        item = with_key(item, table, &KeyArguments { table: table.name.to_string(), key, sort }).map_err(|error| {
+            let UsageError::OtherKey { attribute, given } = error else { return error.into() };
+            Problem::Refused(format!("the key attribute {attribute:?} must be {given}: another key needs a new item"))
+        })?;
+    }
+    item.validate().map_err(UsageError::from)?;
+    Ok((table.key_of(&item).map_err(UsageError::from)?, item))
+}
+
+fn ttl_ms(form: &Fields) -> Result<Option<u64>, Problem> {
+    let parse = |text: &str| text.parse::<u64>().ok().filter(|seconds| (1..=MAX_TTL_S).contains(seconds));
+    let invalid = || Problem::Refused(format!("the time to live is a whole number of seconds, from 1 to {MAX_TTL_S}"));
+    form.get("ttl").map(|text| parse(text).map(|seconds| seconds * 1000).ok_or_else(invalid)).transpose()
+}
+
+fn put_line(table: &TableSchema, key: &Key, item: &Item, ttl: &str) -> CommandLine {
+    key_line("put", table, key, &[&item_to_json(item).to_string()], ttl)
+}
+
+pub(crate) fn key_line(verb: &str, table: &TableSchema, key: &Key, rest: &[&str], ttl: &str) -> CommandLine {
+    let (partition, sort) = (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text).unwrap_or_default());
+    CommandLine::new(verb, &[&[table.name.as_str(), &partition], rest].concat(), &[("--sort", &sort), ("--ttl", ttl)])
+}

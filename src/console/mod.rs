@@ -1,0 +1,102 @@
+//! The web console. The node renders HTML, and a few scripts keep it up to date.
+//!
+//! ```text
+//!   browser ──▶ http::relay ──▶ routes ── gate ──▶ pages ──┐
+//!               (a worker)      (the console's thread)     ├─▶ admin::run ── Link ──▶ the bridge
+//!                                      └─▶ actions ── jobs ┘
+//! ```
+//!
+//! The console is a client of its own node, like `slipring-admin`, and runs the same commands. A
+//! form is a command line in pieces, and a panel shows the blocks that a command prints.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `routes` | every address, with the role that it needs |
+//! | `gate`, `ticket`, `permissions` | who may come in; the cookie; the role of each command |
+//! | `state`, `visit` | what all requests share; one request |
+//! | `fields`, `command_line` | the fields of a form, and the command that they spell |
+//! | `actions`, `transfers`, `jobs` | run commands, imports and exports in the background |
+//! | `items` | pages of items, and saving without overwriting another client's change |
+//! | `survey`, `traffic`, `recent` | the metrics of all members, and the history of the charts |
+//! | `advice` | what the overview recommends |
+//! | `playground` | the orders to kill, start and add the playground's nodes |
+//! | `pages`, `html`, `assets` | the pages; their parts; the stylesheet and the scripts |
+
+mod actions;
+mod advice;
+mod assets;
+mod command_line;
+mod fields;
+mod gate;
+mod html;
+mod items;
+mod jobs;
+mod pages;
+mod permissions;
+pub mod playground;
+mod recent;
+mod reply;
+mod routes;
+mod state;
+mod survey;
+mod ticket;
+mod traffic;
+mod transfers;
+mod visit;
+
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+
+use actix_rt::Arbiter;
+use actix_web::http::Method;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+pub use self::routes::addresses;
+pub use self::state::ConsoleParts;
+use self::state::{Clock, State};
+use crate::http::Relay;
+use crate::http::relay::Exchange;
+
+/// A running console.
+pub struct Console {
+    relay: Relay,
+    clock: Arc<OnceLock<Clock>>,
+}
+
+impl Console {
+    /// Starts the console's thread. It sleeps while no page is open.
+    pub fn start(parts: ConsoleParts) -> std::io::Result<Self> {
+        parts.metrics.console.publish(parts.config.console_url());
+        let ((sender, exchanges), clock) = (unbounded_channel(), Arc::default());
+        let console = Self { relay: Relay(sender), clock: Arc::clone(&clock) };
+        Arbiter::try_new()?.spawn_fn(|| drop(actix_rt::spawn(serve(State::new(parts, clock), exchanges))));
+        Ok(console)
+    }
+
+    /// Returns the way by which HTTP's workers reach this console.
+    pub fn relay(&self) -> Relay {
+        self.relay.clone()
+    }
+
+    /// Replaces the system's clock by the cluster's, once the node serves.
+    pub fn use_clock(&self, clock: Clock) {
+        self.clock.get_or_init(|| clock);
+    }
+}
+
+async fn serve(state: State, mut exchanges: UnboundedReceiver<Exchange>) {
+    let state = Rc::new(state);
+    while let Some(Exchange { request, body, mut reply }) = exchanges.recv().await {
+        let (state, only_reads) = (Rc::clone(&state), request.method != Method::POST);
+        actix_rt::spawn(async move {
+            // A change runs to its end even if the browser has gone.
+            let answer = tokio::select! {
+                biased;
+                answer = routes::answer(&state, request, body) => answer,
+                () = reply.closed(), if only_reads => return,
+            };
+            state.parts.metrics.console.answered(answer.status.as_u16());
+            let _ = reply.send(answer);
+        });
+    }
+}

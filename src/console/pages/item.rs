@@ -1,0 +1,120 @@
+//! One item: its siblings, the editor, and its replicas. Without a key, the editor of a new item.
+
+use maud::{Markup, html};
+
+use crate::admin::usage::UsageError;
+use crate::admin::view::units::{duration, shortened, utc};
+use crate::config::Role;
+use crate::console::fields::address;
+use crate::console::html::forms::{field, opener};
+use crate::console::html::layout::Page;
+use crate::console::html::panel::Panel;
+use crate::console::html::parts::command;
+use crate::console::items::dialect::Dialect;
+use crate::console::items::editing::{editor, identity, key_line, verdict};
+use crate::console::items::item_address;
+use crate::console::items::stored::Stored;
+use crate::console::visit::{Problem, Visit};
+use crate::dynamo::versions::siblings::Version;
+use crate::item::{Item, TableSchema};
+
+pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
+    let session = visit.session();
+    let table = session.served_table(visit.table()).await?;
+    let back =
+        html! { p.back { a href=(address("items", &[("table", visit.table())])) { "← Items of " (table.name) } } };
+    let Some(key) = visit.query.get("key") else {
+        let content = html! { (back) (Panel::new("Editor").around(&form(visit, &table, None))) };
+        return Ok(Page::still("Items", content).titled(format!("New item in {}", table.name)));
+    };
+    let sort = visit.query.get("sort");
+    let title = shortened(&[Some(key), sort].into_iter().flatten().collect::<Vec<_>>().join(" / "), 80);
+    let key = table.key_from_text(key, sort).map_err(UsageError::from)?;
+    let ring = html! { a.button href=(item_address("ring", &table, &key)) { "Show on the ring" } };
+    let replicas = Panel::of("Replicas", key_line("where", &table, &key, &[], "")).tools(visit.is(Role::Read), ring);
+    // The replicas are read first, because a get repairs them.
+    let replicas = replicas.run(visit).await;
+    let stored = Stored::read(&session, &table, key).await?;
+    let content = html! {
+        (back)
+        @if stored.siblings.len() > 1 { (siblings(visit, &stored)) }
+        (Panel::new(if stored.siblings.len() > 1 { "Merge" } else { "Editor" }).around(&form(visit, &table, Some(&stored))))
+        (replicas)
+        (delete_dialog(&table, &stored))
+    };
+    Ok(Page::still("Items", content).titled(title))
+}
+
+fn siblings(visit: &Visit, stored: &Stored<'_>) -> Markup {
+    let body = html! {
+        p { "Clients have written these versions without seeing each other's. Saving the merge replaces all of them." }
+        div.siblings { @for (at, (version, item)) in stored.siblings.iter().enumerate() { div.sibling {
+            header { h3 { "Sibling " (at + 1) } button.take type="button" { "Copy to the editor" } }
+            p.note { (age(visit, version)) }
+            pre tabindex="0" { (Dialect::Plain.write(item)) }
+        } } }
+    };
+    Panel::new("Siblings").around(&body)
+}
+
+fn age(visit: &Visit, version: &Version) -> String {
+    let left_s = version.expires_at_ms.map(|at_ms| at_ms.saturating_sub(visit.state.now_ms()).div_ceil(1000));
+    let expiry = left_s.map(|left_s| format!(", expires in {}", duration(left_s))).unwrap_or_default();
+    format!("Written {}{expiry}", utc(version.dot.time.unix_ms()))
+}
+
+/// A merge begins with the attributes of all siblings. Where they differ, the latest write wins.
+fn first_draft(table: &TableSchema, stored: &Stored<'_>) -> Item {
+    let mut siblings: Vec<_> = stored.siblings.iter().collect();
+    siblings.sort_by_key(|(version, _)| version.dot.time);
+    let attributes = siblings.into_iter().flat_map(|(_, item)| item.clone());
+    table.key_attributes(&stored.key).into_iter().chain(attributes).collect()
+}
+
+fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
+    let (name, may_write) = (table.name.as_str(), visit.is_on(Role::Write, &[visit.table()]));
+    let draft = stored.map(|stored| first_draft(table, stored)).unwrap_or_default();
+    let versions = stored.map(|stored| stored.siblings.as_slice());
+    let kept = if stored.is_some_and(|stored| stored.expires_at_ms().is_some()) { "unchanged" } else { "none" };
+    html! {
+        form.own #draft action=(address("save", &[("table", name)])) method="post" "data-check"=(address("check", &[("table", name)])) {
+            // The Enter key presses a form's first button, which would otherwise convert the JSON.
+            button hidden disabled[!may_write] { "Save" }
+            (identity(table, stored))
+            @match versions {
+                None => div.row {
+                    (field(&format!("Partition key: {} ({})", table.partition_key.name, table.partition_key.kind), "key"))
+                    @if let Some(sort) = &table.sort_key { (field(&format!("Sort key: {} ({})", sort.name, sort.kind), "sort")) }
+                },
+                Some([]) => p.absent { "There is no item with this key." @if may_write { " Saving creates it." } },
+                Some([(version, _)]) => p.note { (age(visit, version)) },
+                Some(_) => p.note { "The draft has the attributes of all siblings. Where they differ, it has the latest value." },
+            }
+            (editor(table, &draft, Dialect::Plain, may_write))
+            @if may_write {
+                div.row {
+                    (field("Time to live in seconds", "ttl").number().placeholder(kept))
+                    button.primary { "Save" }
+                    @if versions.is_some_and(|versions| !versions.is_empty()) { (opener("Delete", "delete", "")) }
+                }
+                div.check { @if let Some(stored) = stored { (verdict(table, &stored.key, &draft, "")) } }
+            }
+            div.result role="alert" {}
+        }
+    }
+}
+
+fn delete_dialog(table: &TableSchema, stored: &Stored<'_>) -> Markup {
+    html! {
+        dialog #delete-dialog aria-label="Delete this item" {
+            form action=(address("delete", &[("table", table.name.as_str())])) method="post" {
+                h2 { "Delete this item" }
+                p { "This cannot be undone." }
+                (identity(table, Some(stored)))
+                (command(&key_line("delete", table, &stored.key, &[], "")))
+                div.result role="alert" {}
+                div.tools { button.primary.danger { "Delete" } button.cancel type="button" autofocus { "Cancel" } }
+            }
+        }
+    }
+}

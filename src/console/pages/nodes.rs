@@ -1,0 +1,87 @@
+//! The members, changes of the membership, the links between nodes, and the playground's buttons.
+
+use maud::{Markup, html};
+
+use super::moves;
+use crate::admin::answer::View as _;
+use crate::admin::blocks::Cell;
+use crate::admin::commands::run::nodes;
+use crate::admin::view::cluster::NodesView;
+use crate::config::Role;
+use crate::console::html::blocks::{Rows, blocks};
+use crate::console::html::forms::{Dialog, button, field, opener, order, subject};
+use crate::console::html::layout::Page;
+use crate::console::html::panel::Panel;
+use crate::console::html::parts::error;
+use crate::console::playground::Order;
+use crate::console::visit::{Problem, Visit};
+
+pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
+    let (session, is_admin) = (visit.session(), visit.is(Role::Admin));
+    let (members, moves, links, metadata, security) = tokio::join!(
+        nodes(&session),
+        moves::panels(visit),
+        Panel::of("Links", "links").run(visit),
+        Panel::of("Metadata log", "metadata").run(visit),
+        Panel::of("Security", "security").run(visit),
+    );
+    let members = members?;
+    let actions = |node: &str, _: &[Cell]| {
+        let is_up = members.0.iter().any(|member| member.name == node && member.reachable);
+        html! { @if is_up { (opener("Weight", "weight", node)) (opener("Leave", "leave", node)) } @else { (opener("Replace", "replace", node)) } }
+    };
+    let grid = blocks(&members.blocks(), Rows { link: None, actions: is_admin.then_some(&actions) });
+    let content = html! {
+        @if is_admin { (playground(visit, &members).await) }
+        (Panel::of("Members", "nodes").tools(is_admin, opener("Join a node", "join", "")).around(&grid))
+        (moves)
+        div.halves #details { (links) (metadata) }
+        (security)
+        @if is_admin { (dialogs()) }
+    };
+    Ok(Page::live("Nodes", content))
+}
+
+async fn playground(visit: &Visit, members: &NodesView) -> Markup {
+    let Some(playground) = &visit.state.parts.playground else { return html! {} };
+    let body = match playground.ask(Order::List).await {
+        Err(reason) => error(&reason),
+        Ok(nodes) => html! {
+            p.note { "Kill a node and write an item. Ring then shows new leaders, and Repair shows the hints that wait for the node." }
+            ul.processes { @for node in &nodes {
+                @let is_member = members.0.iter().any(|member| member.name == node.name);
+                @if is_member || node.pid.is_some() { li {
+                    strong { (node.name) }
+                    @match node.pid {
+                        None => { span.badge.bad { "stopped" } (order(&format!("Start {}", node.name), "start", &node.name)) },
+                        Some(_) if is_member => { span.badge.good { "running" } (order(&format!("Kill {}", node.name), "kill", &node.name)) },
+                        Some(_) => { span.badge.warning { "not joined" } (button(&format!("Join {}", node.name), "cluster join", &[&node.bridge])) },
+                    }
+                } }
+            } }
+        },
+    };
+    Panel::new("Playground").tools(true, order("Add a node", "add", "")).around(&body)
+}
+
+fn dialogs() -> Markup {
+    let hint = "Start the new node with `cluster.seeds` first. It then waits to be joined.";
+    let staged = html! { p.note { "Nothing moves until you commit the plan." } };
+    html! {
+        (Dialog::new("join", "Join a node", "cluster join").around("Stage", &html! {
+            (field("Its bridge address", "argument").required().placeholder("db4:7400").hint(hint)) (staged)
+        }))
+        (Dialog::new("leave", "Remove a node", "cluster leave").around("Stage", &html! {
+            (subject("Node")) p { "The node hands its data over to the others, and then ends." } (staged)
+        }))
+        (Dialog::new("weight", "Change a node's share", "cluster weight").around("Stage", &html! {
+            (subject("Node"))
+            (field("Weight", "argument").required().number().hint("A node with 2 gets twice the partitions of a node with 1."))
+            (staged)
+        }))
+        (Dialog::new("replace", "Replace a dead node", "cluster replace").around("Stage", &html! {
+            (subject("Node that will not come back"))
+            (field("Bridge address of its successor", "--with").required().placeholder("db4:7400").hint(hint)) (staged)
+        }))
+    }
+}

@@ -1,0 +1,149 @@
+//! The list of tables, and one table with its indexes and its expiry.
+
+use maud::{Markup, html};
+
+use crate::admin::blocks::Cell;
+use crate::admin::mode::Mode;
+use crate::config::Role;
+use crate::console::command_line::CommandLine;
+use crate::console::fields::address;
+use crate::console::html::blocks::Rows;
+use crate::console::html::forms::{Dialog, button, field, hidden, key_attribute, opener, select, subject};
+use crate::console::html::layout::Page;
+use crate::console::html::panel::Panel;
+use crate::console::html::parts::sentence;
+use crate::console::visit::{Problem, Visit};
+use crate::item::TableSchema;
+
+pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
+    let is_admin = visit.is_on(Role::Admin, &[]);
+    let link = |table: &str| address("table", &[("table", table)]);
+    let actions = |table: &str, _: &[Cell]| html! { a.button href=(address("items", &[("table", table)])) { "Items" } };
+    let create = html! { button.primary type="button" "data-opens"="create" { "Create a table" } };
+    let (tables, indexes) = tokio::join!(
+        Panel::of("All tables", "tables")
+            .tools(is_admin, create)
+            .run_with(visit, Rows { link: Some(&link), actions: Some(&actions) }),
+        Panel::of("Indexes", "index list").run_with(visit, Rows { link: Some(&link), actions: None }),
+    );
+    Ok(Page::live("Tables", html! { (tables) (indexes) @if is_admin { (create_dialog()) } }))
+}
+
+fn create_dialog() -> Markup {
+    let modes = [
+        ("leader", "leader: linearizable, like DynamoDB"),
+        ("lww", "lww: always writable, the latest write wins"),
+        ("siblings", "siblings: always writable, keeps concurrent writes"),
+    ];
+    let fields = html! {
+        (field("Name", "argument").required())
+        (key_attribute(field("Partition key", "--key").required()))
+        (key_attribute(field("Sort key", "--sort").placeholder("none")))
+        (select("Mode", "--mode", &modes, "leader"))
+        details { summary { "Replication" } (quorum_fields("the cluster's")) }
+    };
+    Dialog::new("create", "Create a table", "create").around("Create", &fields)
+}
+
+fn quorum_fields(default: &str) -> Markup {
+    html! {
+        div.row {
+            @for (label, option) in [("Replicas (N)", "--n"), ("Read quorum (R)", "--r"), ("Write quorum (W)", "--w")] {
+                (field(label, option).number().placeholder(default))
+            }
+        }
+    }
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
+    let table = visit.session().table(visit.table()).await?;
+    let (name, is_admin) = (visit.table(), visit.is_on(Role::Admin, &[visit.table()]));
+    let tools = html! {
+        a.button href=(address("items", &[("table", name)])) { "Items" }
+        @if is_admin {
+            (opener("Change replication", "alter", name))
+            @if Mode::of(&table) == Mode::Lww { (opener("Convert to leader", "convert", name)) }
+            @if table != TableSchema::kv() { (opener("Drop", "drop", name)) }
+        }
+    };
+    let index_actions = |_: &str, row: &[Cell]| {
+        let index = &row[1].text;
+        html! {
+            (button("Verify", "index verify", &[name, index]))
+            (button("Repair", "index repair", &[name, index]))
+            (opener("Drop", "drop-index", index))
+        }
+    };
+    let index_rows = Rows { link: None, actions: is_admin.then_some(&index_actions) };
+    let indexes = Panel::of("Indexes", CommandLine::new("index list", &[name], &[]));
+    let (definition, indexes) = tokio::join!(
+        Panel::of("Definition", CommandLine::new("describe", &[name], &[])).tools(true, tools).run(visit),
+        indexes.tools(is_admin, opener("Create an index", "index", name)).run_with(visit, index_rows),
+    );
+    let content = html! {
+        p.back { a href="tables" { "← All tables" } }
+        (definition) (indexes) (expiry(&table, is_admin))
+        @if is_admin { (table_dialogs(&table)) (index_dialogs(name)) }
+    };
+    Ok(Page::live("Tables", content).titled(format!("Table {name}")))
+}
+
+fn expiry(table: &TableSchema, is_admin: bool) -> Markup {
+    let (name, attribute) = (table.name.as_str(), table.settings.ttl_attribute.as_ref());
+    let text = match (attribute, Mode::of(table)) {
+        (Some(attribute), _) => format!("items expire at the time in `{attribute}`, in seconds since 1970"),
+        (None, Mode::Siblings) => {
+            "items of this table expire only by the time to live that a write gives them".to_owned()
+        }
+        (None, _) => "no attribute makes items expire. A write can still give an item a time to live.".to_owned(),
+    };
+    let tools = html! {
+        (opener("Set the attribute", "expiry", name))
+        @if attribute.is_some() { (button("Turn off", "alter --no-ttl-attribute", &[name])) }
+    };
+    Panel::new("Expiry")
+        .tools(is_admin && Mode::of(table) != Mode::Siblings, tools)
+        .around(&html! { p { (sentence(&text)) } })
+}
+
+fn table_dialogs(table: &TableSchema) -> Markup {
+    let (attribute, hides) = (table.settings.ttl_attribute.as_deref(), table.settings.later.hides_expired);
+    let expired = [("shown", "Return them, as DynamoDB does"), ("hidden", "Hide them")];
+    html! {
+        (Dialog::new("alter", "Change the replication", "alter").around("Change", &html! {
+            (subject("Table")) (quorum_fields("unchanged"))
+            p.note { "Another N copies or releases replicas in the background." }
+        }))
+        (Dialog::new("convert", "Convert to a leader table", "alter").around("Convert", &html! {
+            (subject("Table")) (hidden("--mode", "leader"))
+            p { "The table keeps serving, and becomes linearizable. Its writes then need a majority. There is no way back." }
+        }))
+        (Dialog::new("expiry", "Expire items by an attribute", "alter").around("Set", &html! {
+            (subject("Table"))
+            (field("Attribute", "--ttl-attribute").required().value(attribute.unwrap_or_default())
+                .hint("A number of seconds since 1970. Existing items whose time has passed are deleted too."))
+            (select("Reads of expired items that are not deleted yet", "--expired", &expired, if hides { "hidden" } else { "shown" }))
+        }))
+        (Dialog::new("drop", "Drop the table", "drop").dangerous().then("tables").around("Drop", &html! {
+            (subject("Table"))
+            p { "This deletes all of its items, and cannot be undone." }
+            (field("Type its name to confirm", "--confirm").required())
+        }))
+    }
+}
+
+fn index_dialogs(table: &str) -> Markup {
+    html! {
+        (Dialog::new("index", "Create an index", "index create").around("Create", &html! {
+            (subject("Table"))
+            (field("Name", "argument").required())
+            (key_attribute(field("Partition key", "--key").required()))
+            (key_attribute(field("Sort key", "--sort").placeholder("none")))
+            (field("Projection", "--project").placeholder("all").hint("`all`, `keys`, or attributes separated by commas."))
+        }))
+        (Dialog::new("drop-index", "Drop the index", "index drop").dangerous().around("Drop", &html! {
+            (hidden("argument", table)) (subject("Index"))
+            p { "Queries that name this index will fail. The items stay." }
+        }))
+    }
+}

@@ -1,0 +1,85 @@
+//! What all requests of the console share.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+
+use super::jobs::Jobs;
+use super::playground::Playground;
+use super::recent::Recent;
+use super::survey::Survey;
+use crate::admin::connection::link::Link;
+use crate::admin::connection::session::{Session, now_ms};
+use crate::config::{AccessKeyPair, Config};
+use crate::http::Health;
+use crate::messages::backup::BackupSummary;
+use crate::metrics::Metrics;
+use crate::wire::handshake::Secret;
+use crate::wire::tls::CurrentCredentials;
+use crate::wire::transport::LocalDialler;
+
+/// Connections are given up after this time. So a closed page costs nothing, and an open one picks
+/// up a renewed CA file.
+const LINK_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Further requests wait, because each may hold a page of large items.
+const REQUESTS_MAX: usize = 16;
+
+/// The time in ms since the Unix epoch.
+pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
+
+/// The dependencies and settings of a console.
+pub struct ConsoleParts {
+    pub config: Arc<Config>,
+    /// Visitors sign in with one of these, unless there are none.
+    pub keys: Vec<AccessKeyPair>,
+    pub secret: Option<Secret>,
+    /// Set if the node dials other members with TLS.
+    pub credentials: Option<CurrentCredentials>,
+    /// Reaches the node's own bridge.
+    pub bridge: LocalDialler,
+    pub health: Health,
+    pub metrics: Metrics,
+    /// Set if a playground has started the node.
+    pub playground: Option<Playground>,
+}
+
+pub(crate) struct State {
+    pub(crate) parts: ConsoleParts,
+    pub(crate) jobs: Jobs,
+    pub(crate) permits: Semaphore,
+    pub(crate) survey: Recent<Survey>,
+    pub(crate) backups: Recent<Vec<BackupSummary>>,
+    clock: Arc<OnceLock<Clock>>,
+    link: Rc<RefCell<Option<Arc<Link>>>>,
+}
+
+impl State {
+    pub(crate) fn new(parts: ConsoleParts, clock: Arc<OnceLock<Clock>>) -> Self {
+        let (jobs, survey, backups, link) = Default::default();
+        Self { parts, jobs, permits: Semaphore::new(REQUESTS_MAX), survey, backups, clock, link }
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.clock.get().map_or_else(now_ms, |clock| clock())
+    }
+
+    /// Returns a session that may see all tables.
+    pub(crate) fn session(&self) -> Session {
+        let mut link = self.link.borrow_mut();
+        Session::new(Arc::clone(link.get_or_insert_with(|| self.new_link())), None)
+    }
+
+    fn new_link(&self) -> Arc<Link> {
+        let kept = Rc::clone(&self.link);
+        actix_rt::spawn(async move {
+            tokio::time::sleep(LINK_LIFETIME).await;
+            kept.take();
+        });
+        let trust = self.parts.credentials.as_ref().and_then(|credentials| credentials.borrow().trust.clone());
+        Arc::new(Link::local(self.parts.bridge.clone(), self.parts.secret.clone(), trust))
+    }
+}

@@ -1,0 +1,132 @@
+//! Imports an upload, and exports a table as a download. The browser never names a path.
+
+use std::cell::RefCell;
+use std::io::{self, Write};
+use std::rc::Rc;
+use std::time::Duration;
+
+use actix_web::http::header;
+use bytes::Bytes;
+use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
+use tokio::sync::mpsc::Sender;
+
+use super::actions::{add_job, find_job, reply_about};
+use super::command_line::CommandLine;
+use super::html::outcome::Detail;
+use super::visit::{Problem, Visit};
+use crate::admin::answer::{Format, output_failure};
+use crate::admin::command::Command;
+use crate::admin::commands::export::stream;
+use crate::admin::commands::import::{Upload, load};
+use crate::admin::view::units::bytes;
+use crate::http::relay::{Chunks, Reply, ReplyBody};
+use crate::messages::admin::DescribeStatus;
+
+/// Larger files need `slipring-admin import`, which takes no memory or disk space from a node.
+pub(super) const UPLOAD_BYTES_MAX: u64 = 256 << 20;
+
+const RECORDS_MAX: usize = 2_000_000;
+
+/// An export fails if the browser takes nothing for this long.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The body is the file, so the form's other fields are in the query string.
+pub(super) async fn import(visit: &Visit) -> Result<Reply, Problem> {
+    let line = CommandLine::of_form(&visit.query)?;
+    let arguments = match line.command()? {
+        Command::Import(arguments) if is_checked(visit, &arguments.table) => arguments,
+        _ => return Err(not_this_table()),
+    };
+    let upload = Upload { file: receive(visit).await?, records_max: RECORDS_MAX };
+    let job = add_job(visit, line)?;
+    job.run(visit.session(), async move |session| load(session, &arguments, Some(upload), Format::default()).await)
+        .await;
+    Ok(reply_about(visit, &job, Detail::Sentences))
+}
+
+/// Keeps the upload in a file without a name, because an import reads some formats twice, and
+/// because an upload that is cut off must import nothing.
+async fn receive(visit: &Visit) -> Result<std::fs::File, Problem> {
+    let (config, status) = (&visit.state.parts.config, visit.session().link.ask(&DescribeStatus).await?);
+    let max = UPLOAD_BYTES_MAX.min(status.disk_free_bytes.saturating_sub(config.storage.reserve_bytes) / 4);
+    let mut file = tokio::fs::File::from_std(tempfile::tempfile_in(&config.node.data_dir)?);
+    let (mut chunks, mut received) = (visit.body()?, 0);
+    while let Some(chunk) = chunks.next().await? {
+        received += chunk.len() as u64;
+        if received > max {
+            let max = bytes(max);
+            return Err(Problem::Refused(format!(
+                "this node has room for an upload of {max}: use `slipring-admin import`"
+            )));
+        }
+        file.write_all(&chunk).await?;
+    }
+    file.flush().await?;
+    file.rewind().await?;
+    Ok(file.into_std().await)
+}
+
+/// Starts an export, which then waits for its [`download`].
+pub(super) async fn export(visit: &Visit) -> Result<Reply, Problem> {
+    let line = CommandLine::of_form(&visit.form().await?)?;
+    let arguments = match line.command()? {
+        Command::Export(arguments) if is_checked(visit, &arguments.table) => arguments,
+        _ => return Err(not_this_table()),
+    };
+    let table = visit.session().served_table(&arguments.table).await?;
+    let asked = arguments.file.as_ref().and_then(|file| file.file_name()?.to_str()).unwrap_or(table.name.as_str());
+    let name = asked.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
+    let (job, (sender, chunks)) = (add_job(visit, line)?, Chunks::channel());
+    job.download.replace(Some((name, chunks)));
+    let running = job.run(visit.session(), async move |session| {
+        let written = Written::default();
+        let answer = stream(session, &arguments, written.clone(), async || written.send(&sender).await).await?;
+        written.send(&sender).await.map_err(output_failure)?;
+        send(&sender, None).await.map_err(output_failure)?;
+        Ok(answer)
+    });
+    drop(running);
+    Ok(reply_about(visit, &job, Detail::Sentences))
+}
+
+pub(super) fn download(visit: &Visit) -> Result<Reply, Problem> {
+    let taken = || Problem::Refused("this file was downloaded already: export the table again".to_owned());
+    let (name, chunks) = find_job(visit)?.download.take().ok_or_else(taken)?;
+    let reply = Reply::new("application/octet-stream", ReplyBody::Streamed(chunks));
+    Ok(reply.with_header(header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")))
+}
+
+/// The router has checked the rights only on the table of the address.
+fn is_checked(visit: &Visit, table: &str) -> bool {
+    visit.query.get("table") == Some(table)
+}
+
+fn not_this_table() -> Problem {
+    Problem::Refused("the form does not name the table of its address".to_owned())
+}
+
+/// The part of an export that has not been sent yet.
+#[derive(Clone, Default)]
+struct Written(Rc<RefCell<Vec<u8>>>);
+
+impl Written {
+    async fn send(&self, sender: &Sender<Option<Bytes>>) -> io::Result<()> {
+        let written = self.0.take();
+        // An empty chunk would end the response.
+        if written.is_empty() { Ok(()) } else { send(sender, Some(written.into())).await }
+    }
+}
+
+impl Write for Written {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Write::write(&mut *self.0.borrow_mut(), bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+async fn send(sender: &Sender<Option<Bytes>>, chunk: Option<Bytes>) -> io::Result<()> {
+    sender.send_timeout(chunk, DOWNLOAD_TIMEOUT).await.map_err(|_| io::ErrorKind::BrokenPipe.into())
+}

@@ -1,0 +1,157 @@
+//! One request of a visitor, and the ways in which it can fail.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use thiserror::Error;
+
+use super::command_line::CommandLine;
+use super::fields::Fields;
+use super::permissions::{NotOffered, needs};
+use super::state::State;
+use super::survey::Survey;
+use super::ticket::Tickets;
+use crate::admin::answer::{Answer, Format};
+use crate::admin::commands::run::run;
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::usage::UsageError;
+use crate::config::{AccessKeyPair, Denial, Rights, Role, Scope};
+use crate::http::relay::{Chunks, Request};
+
+/// The largest item fits several times, even as indented and percent-encoded JSON.
+const FORM_BYTES_MAX: usize = 16 << 20;
+
+/// The limit for a visitor who has not signed in.
+const SIGN_IN_BYTES_MAX: usize = 16 << 10;
+
+/// Why a request was not carried out, or not completely.
+#[derive(Debug, Error)]
+pub(crate) enum Problem {
+    #[error("AccessDeniedException: the key `{key}` may not do this, because {denial}")]
+    Denied { key: String, denial: Denial },
+    #[error("AccessDeniedException: you are not signed in; sign in again in another tab, and this input is kept")]
+    SignedOut,
+    #[error("the key id or the secret is wrong")]
+    WrongKey,
+    #[error(transparent)]
+    NotOffered(#[from] NotOffered),
+    #[error(transparent)]
+    Command(#[from] Failure),
+    #[error("the request was not received: {0}")]
+    Body(#[from] io::Error),
+    /// The text explains what is wrong with the input, or with the moment.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl From<UsageError> for Problem {
+    fn from(error: UsageError) -> Self {
+        Self::Command(error.into())
+    }
+}
+
+pub(crate) struct Visit {
+    pub(crate) state: Rc<State>,
+    pub(crate) request: Request,
+    pub(crate) query: Fields,
+    /// The key that the visitor has signed in with.
+    pub(crate) key: Option<AccessKeyPair>,
+    body: RefCell<Option<Chunks>>,
+}
+
+impl Visit {
+    pub(crate) fn new(state: &Rc<State>, request: Request, body: Chunks) -> Self {
+        let query = Fields::parse(request.query.as_bytes());
+        let visit = Self { state: Rc::clone(state), request, query, key: None, body: RefCell::new(Some(body)) };
+        Self { key: visit.holder_of_cookie().cloned(), ..visit }
+    }
+
+    pub(crate) fn tickets(&self) -> Tickets<'_> {
+        let parts = &self.state.parts;
+        Tickets { cluster: &parts.config.cluster.name, keys: &parts.keys, now_s: self.state.now_ms() / 1000 }
+    }
+
+    fn holder_of_cookie(&self) -> Option<&AccessKeyPair> {
+        let (tickets, headers) = (self.tickets(), self.request.headers.get_all("cookie"));
+        // Another program on this host may have set a cookie that is not ASCII.
+        let cookies = headers.flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
+        let cookies = cookies.filter_map(|cookie| str::from_utf8(cookie).ok()?.trim().split_once('='));
+        cookies.filter(|(name, _)| *name == tickets.cookie_name()).find_map(|(_, ticket)| tickets.holder(ticket))
+    }
+
+    pub(crate) fn must_sign_in(&self) -> bool {
+        self.key.is_none() && !self.state.parts.keys.is_empty()
+    }
+
+    /// Returns the id of the visitor's key, which is empty on a node without keys.
+    pub(crate) fn key_id(&self) -> &str {
+        self.key.as_ref().map_or("", |key| &key.id)
+    }
+
+    pub(crate) fn check(&self, role: Role, scope: &Scope<'_>) -> Result<(), Problem> {
+        match &self.key {
+            Some(key) => {
+                key.rights.check(role, scope).map_err(|denial| Problem::Denied { key: key.id.clone(), denial })
+            }
+            None if self.must_sign_in() => Err(Problem::SignedOut),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the visitor has this role on all tables.
+    pub(crate) fn is(&self, role: Role) -> bool {
+        self.check(role, &Scope::AllTables).is_ok()
+    }
+
+    /// Whether the visitor has this role on these tables.
+    pub(crate) fn is_on(&self, role: Role, tables: &[&str]) -> bool {
+        self.check(role, &Scope::Tables(tables.to_vec())).is_ok()
+    }
+
+    /// Returns the table that the address names. The router has checked the rights on it.
+    pub(crate) fn table(&self) -> &str {
+        self.query.text("table")
+    }
+
+    /// Returns a session that sees only the visitor's tables.
+    pub(crate) fn session(&self) -> Session {
+        let mut session = self.state.session();
+        session.rights = self.key.as_ref().map_or_else(Rights::default, |key| key.rights.clone());
+        session
+    }
+
+    /// Runs a quick command, if the visitor may.
+    pub(crate) async fn run(&self, line: &CommandLine) -> Result<Answer, Problem> {
+        let command = line.command()?;
+        let (role, scope) = needs(&command)?;
+        self.check(role, &scope)?;
+        Ok(Box::pin(run(&self.session(), &command, Format::default())).await?)
+    }
+
+    /// Returns what the members have reported, about `max_age` ago at most.
+    pub(crate) async fn survey(&self, max_age: Duration) -> Option<Rc<Survey>> {
+        let (session, previous) = (self.state.session(), self.state.survey.latest());
+        self.state.survey.get(max_age, async move { Survey::take(&session, previous.as_deref()).await }).await
+    }
+
+    /// Takes the body, which can be read only once.
+    pub(crate) fn body(&self) -> io::Result<Chunks> {
+        self.body.take().ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Reads the body as a form.
+    pub(crate) async fn form(&self) -> Result<Fields, Problem> {
+        let max = if self.must_sign_in() { SIGN_IN_BYTES_MAX } else { FORM_BYTES_MAX };
+        let (mut chunks, mut body) = (self.body()?, Vec::new());
+        while let Some(chunk) = chunks.next().await? {
+            if body.len() + chunk.len() > max {
+                return Err(Problem::Refused("the input is far larger than an item can be".to_owned()));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Fields::parse(&body))
+    }
+}

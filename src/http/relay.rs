@@ -1,0 +1,141 @@
+//! Passes the requests below `/console` to the console's thread, so that no page delays a worker.
+
+use std::io;
+
+use actix_web::dev::Payload;
+use actix_web::http::header::{HeaderMap, HeaderName};
+use actix_web::http::{Method, StatusCode};
+use actix_web::{HttpRequest, HttpResponse, web};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::body::BODY_DEADLINE;
+use super::client_deadline::{pause_deadline, restart_deadline};
+use super::surface::{self, Surface};
+
+/// How many chunks of a body may wait for their reader.
+const CHUNKS_MAX: usize = 2;
+
+/// This much of an unwanted body is read, because a client that still sends may miss the reply.
+const DISCARDED_BYTES_MAX: usize = 16 << 20;
+
+/// The way to the console.
+#[derive(Clone, Debug)]
+pub struct Relay(pub(crate) mpsc::UnboundedSender<Exchange>);
+
+/// A request, and the channel for its reply.
+pub(crate) struct Exchange {
+    pub(crate) request: Request,
+    pub(crate) body: Chunks,
+    pub(crate) reply: oneshot::Sender<Reply>,
+}
+
+pub(crate) struct Request {
+    pub(crate) method: Method,
+    /// The path after `/console/`.
+    pub(crate) path: String,
+    pub(crate) query: String,
+    pub(crate) headers: HeaderMap,
+}
+
+impl Request {
+    /// Returns a header's value, unless it is missing or not ASCII.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+}
+
+pub(crate) struct Reply {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: Vec<(HeaderName, String)>,
+    pub(crate) body: ReplyBody,
+}
+
+pub(crate) enum ReplyBody {
+    Whole(Bytes),
+    Streamed(Chunks),
+}
+
+/// A body that travels between threads. Its sender ends it with `None`, so that a body that is cut
+/// off never looks complete.
+pub(crate) struct Chunks(mpsc::Receiver<Option<Bytes>>);
+
+impl Chunks {
+    pub(crate) fn channel() -> (mpsc::Sender<Option<Bytes>>, Self) {
+        let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
+        (sender, Self(receiver))
+    }
+
+    /// Returns the next chunk, or `None` at the end.
+    pub(crate) async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        self.0.recv().await.ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "the transfer was cut off"))
+    }
+
+    /// The client's deadline runs only while the body waits for the client to read.
+    fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> {
+        stream::try_unfold(self, async |mut chunks| {
+            pause_deadline();
+            let chunk = chunks.next().await;
+            restart_deadline();
+            Ok(chunk?.map(|bytes| (bytes, chunks)))
+        })
+    }
+}
+
+/// The console's entry on one worker.
+pub(super) struct ConsoleEndpoint {
+    pub(super) relay: Relay,
+    /// If set, every request is refused in this way.
+    pub(super) refusal: Option<(StatusCode, String)>,
+}
+
+impl ConsoleEndpoint {
+    pub(super) fn register(self, config: &mut web::ServiceConfig) {
+        surface::register(self, web::service(["/console", "/console/{rest:.*}"]), config);
+    }
+}
+
+impl Surface for ConsoleEndpoint {
+    async fn serve(&self, request: &HttpRequest, payload: Payload) -> HttpResponse {
+        if let Some((status, reason)) = &self.refusal {
+            return HttpResponse::build(*status).content_type("text/plain; charset=utf-8").body(reason.clone());
+        }
+        let Some(path) = request.path().strip_prefix("/console/") else {
+            // Like all links of the console, this one is relative, so that it works behind a proxy.
+            return HttpResponse::SeeOther().insert_header(("location", "console/")).finish();
+        };
+        let request = Request {
+            method: request.method().clone(),
+            path: path.to_owned(),
+            query: request.query_string().to_owned(),
+            headers: request.headers().clone(),
+        };
+        let ((chunks, body), (reply, replied)) = (Chunks::channel(), oneshot::channel());
+        // If the console is gone, `replied` fails.
+        let _ = self.relay.0.send(Exchange { request, body, reply });
+        let ((), Ok(Reply { status, headers, body })) = tokio::join!(forward(payload, chunks), replied) else {
+            return HttpResponse::ServiceUnavailable().finish();
+        };
+        let mut response = HttpResponse::build(status);
+        for header in headers {
+            response.append_header(header);
+        }
+        match body {
+            ReplyBody::Whole(bytes) => response.body(bytes),
+            ReplyBody::Streamed(chunks) => response.streaming(chunks.into_stream()),
+        }
+    }
+}
+
+async fn forward(mut payload: Payload, chunks: mpsc::Sender<Option<Bytes>>) {
+    let mut discarded = 0;
+    while discarded <= DISCARDED_BYTES_MAX {
+        let Ok(Ok(chunk)) = timeout(BODY_DEADLINE, payload.next()).await.map(Option::transpose) else { return };
+        let length = chunk.as_ref().map(Bytes::len);
+        let is_unwanted = chunks.send(chunk).await.is_err();
+        let Some(length) = length else { return };
+        discarded += if is_unwanted { length } else { 0 };
+    }
+}

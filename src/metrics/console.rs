@@ -1,0 +1,34 @@
+//! Metrics of the console.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::registry::Registry;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ConsoleMetrics {
+    requests: Family<[(&'static str, u16); 1], Counter>,
+    address: Family<[(&'static str, String); 1], Gauge>,
+    pub(crate) failed_sign_ins: Counter,
+}
+
+impl ConsoleMetrics {
+    pub(super) fn new(registry: &mut Registry) -> Self {
+        let own = Self::default();
+        registry.register("console_requests", "Requests of the console, by status", own.requests.clone());
+        registry.register("console_address", "1 for the URL at which browsers reach this node", own.address.clone());
+        let failed = own.failed_sign_ins.clone();
+        registry.register("console_failed_sign_ins", "Sign-ins with an unknown key or a wrong secret", failed);
+        own
+    }
+
+    pub(crate) fn answered(&self, status: u16) {
+        self.requests.get_or_create(&[("status", status)]).inc();
+    }
+
+    /// The consoles of other members read this, to offer the same page here.
+    pub(crate) fn publish(&self, url: String) {
+        self.address.get_or_create(&[("url", url)]).set(1);
+    }
+}

@@ -1,0 +1,145 @@
+// The overview, the ring, Nodes, Load Balancing and repair, also while nodes are killed.
+
+import assert from "node:assert/strict";
+
+import { admin, ask, createPeople, eventually, stored, urls } from "./cluster.js";
+import { inBrowser } from "./tab.js";
+
+await createPeople();
+
+const member = (name) => `#members tr:has(td:first-child :text-matches("^${name}( |$)"))`;
+const members = () => ask("nodes").map((node) => node.name).join(" ");
+
+/** Reads one item again and again while the steps run. */
+async function withHotKey(steps) {
+  let isWanted = true;
+  const reader = async () => {
+    while (isWanted) await (await fetch(`${urls[1]}/kv/people/user-001`)).text();
+  };
+  const readers = [reader(), reader()];
+  await steps().finally(() => (isWanted = false));
+  await Promise.all(readers);
+}
+
+async function commit(tab) {
+  await tab.succeeds("Commit");
+  await tab.sees("Nothing is staged", "#plan");
+}
+
+inBrowser("a browser that opens a node sees its health and the traffic of all nodes", async (tab) => {
+  await tab.page.goto(urls[0]);
+  assert.equal(tab.page.url(), `${urls[0]}/console/`);
+  await tab.sees("All 3 nodes are up", "#health h2");
+  await withHotKey(async () => {
+    await tab.sees(/[1-9][\d,.]* ?reads/, ".legend");
+    await tab.open("load");
+    await tab.sees("user-001", "#hot-keys");
+  });
+  await tab.inspect("load");
+  await tab.open("");
+  await tab.inspect("overview");
+});
+
+inBrowser("a paused page asks for nothing", async (tab) => {
+  await tab.page.clock.install();
+  await tab.open("repair");
+  await tab.press("Pause", "header");
+  let requests = 0;
+  tab.page.on("request", () => requests++);
+  await tab.page.clock.runFor(30_000);
+  await tab.sees(/\d+ s ago/, "#age");
+  assert.equal(requests, 0);
+});
+
+inBrowser("a killed node shows on every page, and catches up when it is started", async (tab) => {
+  await tab.open("ring", { table: "people", key: "user-001" });
+  await tab.inspect("ring");
+  await tab.open("nodes");
+  await tab.inspect("nodes");
+  await tab.succeeds("Kill c");
+  await tab.sees("down", member("c"));
+  await tab.inspect("nodes degraded");
+
+  await tab.open("item", { table: "kv", key: "while-down" });
+  await tab.follow("Save");
+  await tab.sees("hint for c", "#replicas");
+  await tab.open("ring", { table: "people", key: "user-001" });
+  await tab.sees("unreachable", "#where-a-key-lives");
+  await tab.inspect("ring degraded");
+  for (const page of ["items", "tables", "load", "backups", "repair"]) {
+    await tab.open(page);
+    assert.deepEqual(await tab.texts(".error"), [], page);
+  }
+  await tab.sees("Kept by", "#hints");
+  await tab.inspect("repair degraded");
+
+  await tab.open("");
+  await tab.sees("1 of 3 nodes", "#health h2");
+  await tab.inspect("overview degraded");
+  await tab.succeeds("Start c");
+  await tab.page.locator("#health.good").waitFor();
+  assert.match(admin("where", "kv", "while-down"), /all 3 primaries agree/);
+  await tab.open("repair");
+  assert.match(await tab.succeeds("Compare now"), /repair run/);
+  await tab.inspect("repair");
+});
+
+inBrowser("when its own node dies, a page keeps its draft and offers another node", async (tab) => {
+  tab.expectErrors(/net::ERR_(CONNECTION|EMPTY_RESPONSE)/);
+  const other = await tab.page.context().newPage();
+  await tab.open("item", { table: "people", key: "user-002" }, 1);
+  await tab.sees("Open it on a", "body");
+  await tab.editor.fill('{"name": "Draft"}');
+  await other.goto(`${urls[0]}/console/nodes`);
+  await other.getByRole("button", { name: "Kill b" }).click();
+  await tab.sees("Node b does not answer", "#offline");
+  await tab.press("Save");
+  await tab.sees("may or may not have been done");
+  assert.equal(await tab.editor.inputValue(), '{"name": "Draft"}');
+  await tab.inspect("offline");
+
+  let wasAsked = false;
+  tab.page.once("dialog", (question) => (wasAsked = true) && question.accept());
+  await tab.follow("Open it on c", "#offline");
+  assert.ok(wasAsked, "the unsaved draft was given up without a question");
+  assert.equal(tab.page.url(), `${urls[2]}/console/item?table=people&key=user-002`);
+  await other.getByRole("button", { name: "Start b" }).click();
+  await other.close();
+  await eventually("b is back", () => ask("nodes").every((node) => node.reachable));
+});
+
+inBrowser("nodes join, are balanced, are replaced and leave, by plan and commit", async (tab) => {
+  const add = async (name) => {
+    await tab.succeeds("Add a node");
+    await tab.control(`Join ${name}`).waitFor();
+    await eventually(`${name} waits`, async () => {
+      const health = await fetch(`${urls["abcde".indexOf(name)]}/health`).catch(() => null);
+      return (await health?.text())?.includes("waiting to be joined");
+    });
+  };
+  await tab.open("nodes");
+  await add("d");
+  await tab.succeeds("Join d");
+  await tab.sees("join", "#plan");
+  assert.equal(members(), "a b c");
+  await tab.inspect("nodes plan");
+  await commit(tab);
+  assert.equal(members(), "a b c d");
+
+  await tab.open("load");
+  await tab.press("Balance");
+  await tab.sees("cluster rebalance", "#toasts .outcome:not(.running)");
+  if (await tab.control("Discard").isVisible()) await tab.succeeds("Discard");
+  await tab.open("nodes");
+
+  await add("e");
+  const successor = await tab.page.locator(".processes li:has-text('not joined') [name=argument]").inputValue();
+  await tab.succeeds("Kill c");
+  const replacement = { "Bridge address of its successor": successor };
+  await tab.submit({ opener: "Replace", within: member("c"), values: replacement, button: "Stage" });
+  await commit(tab);
+  await tab.submit({ opener: "Leave", within: member("d"), button: "Stage" });
+  await commit(tab);
+  await eventually("c and d are gone", () => members() === "a b e");
+  assert.equal(stored("people", "user-059")[0].age, 79);
+});

@@ -1,0 +1,71 @@
+//! Chromium uses the console of real clusters. The tests are in `tests/browser`, and each file gets
+//! a fresh cluster. Screenshots go to `target/tmp/screenshots`.
+
+mod needs_chromium {
+    use std::path::Path;
+    use std::process::Command;
+
+    use crate::machine;
+    use crate::security::authority::Authority;
+    use crate::security::roles::{SECRET, with_keys};
+    use crate::shipped::playground::Nodes;
+
+    fn node(file: &str, bridge: &str, urls: &[String]) -> Command {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let _installing = machine::lock("npm");
+        let installed = Command::new(root.join("scripts/install-js")).status();
+        assert!(installed.expect("the script starts").success(), "the packages cannot be installed");
+        let mut node = Command::new("node");
+        node.args(["--test-reporter=spec", file]).current_dir(root.join("tests/browser"));
+        node.env("SLIPRING_ADMIN", env!("CARGO_BIN_EXE_slipring-admin"))
+            .env("SLIPRING_ADMIN_CONNECT", bridge)
+            .env("SLIPRING_URLS", urls.join(","))
+            .env("SLIPRING_SCREENSHOTS", Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots"));
+        node
+    }
+
+    fn passes(node: &mut Command) {
+        let output = node.output().expect("Node.js");
+        let (printed, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "{printed}\n{errors}");
+    }
+
+    /// The playground has three nodes, and ports for two more.
+    fn in_a_playground(file: &str) {
+        let (_share, folder, nodes) = (machine::share(), tempfile::tempdir().expect("a folder"), Nodes::new(5));
+        let playground = nodes.start_with(folder.path(), &[]);
+        playground.wait_until_it_says("Ctrl-C");
+        let urls: Vec<String> = (0..5).map(|at| format!("http://{}", nodes.http(at))).collect();
+        assert!(playground.said().starts_with(&format!("open the console:  {}/console\n", urls[0])));
+        passes(&mut node(file, &nodes.bridge(0), &urls));
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn items() {
+        in_a_playground("items.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn tables_and_backups() {
+        in_a_playground("tables.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn cluster_and_faults() {
+        in_a_playground("cluster.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn signing_in_over_tls() {
+        let (authority, mut cluster) = (Authority::new(), with_keys(3));
+        cluster.nodes.iter_mut().for_each(|node| authority.equip(node, "require", "require"));
+        cluster.start_all();
+        let first = &cluster.nodes[0];
+        let mut node = node("access.test.js", &first.bridge, &[format!("https://{}", first.http)]);
+        passes(node.env("SLIPRING_ADMIN_CA_FILE", authority.path("ca.pem")).env("SLIPRING_KEY_SECRET", SECRET));
+    }
+}
