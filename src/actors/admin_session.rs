@@ -170,14 +170,16 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
     }
     if let Some(moving) = view.topology.transition() {
         let left = moving.count(Phase::Copying) + moving.count(Phase::Switched);
-        warnings.push(format!("{left} partition(s) are moving: see `tasks`"));
+        let partitions_are = if left == 1 { "partition is" } else { "partitions are" };
+        warnings.push(format!("{left} {partitions_are} moving: see `tasks`"));
     }
     if read_only {
         warnings.push("the disk is full: writes are refused until there is space, reads go on".to_owned());
     }
     let keys: u64 = hints.iter().map(|pending| pending.keys).sum();
     if keys > 0 {
-        warnings.push(format!("{keys} hint(s) wait for nodes that were away: see `hints`"));
+        let hints_wait = if keys == 1 { "hint waits" } else { "hints wait" };
+        warnings.push(format!("{keys} {hints_wait} for nodes that were away: see `hints`"));
     }
     warnings
 }

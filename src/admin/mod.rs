@@ -14,7 +14,8 @@
 //! | `connection` | the connection with reconnects and retries, and the state that commands share |
 //! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
 //! | `mode` | whether a table has leaders, keeps the latest write or keeps siblings |
-//! | `answer`, `view`, `blocks`, `paint` | the output of commands, as text or JSON, or as blocks for the console |
+//! | `answer`, `view` | the output of commands, as blocks or JSON |
+//! | `blocks`, `paint` | the parts of an output, which the console renders too; their text |
 //! | `failure`, `exit`, `conclusion` | why a command failed, and the exit code for each reason |
 
 pub mod answer;

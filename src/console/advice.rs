@@ -1,7 +1,7 @@
 //! What the overview recommends: a remedy for each warning of `status`, and advice beyond them.
 
 use super::fields::address;
-use crate::admin::view::status::StatusView;
+use crate::admin::view::status::{DiskRow, StatusView};
 use crate::admin::view::top::{TopKeysView, TopNodesView};
 use crate::admin::view::units::{duration, shortened};
 use crate::messages::admin::{BACKUP_WARNING, TLS_WARNING};
@@ -64,43 +64,86 @@ pub(super) enum Backups {
     Latest { age_s: u64 },
 }
 
-pub(super) fn advice(
-    status: &StatusView,
-    nodes: &TopNodesView,
-    keys: &TopKeysView,
-    backups: Backups,
-) -> Vec<(String, Remedy)> {
+type Advice = (String, Remedy);
+
+pub(super) fn advice(status: &StatusView, nodes: &TopNodesView, keys: &TopKeysView, backups: Backups) -> Vec<Advice> {
+    let about_tables = status.advice.clone().map(|text| (text, open("Tables", "tables")));
+    let about_disks = status.disks.iter().filter_map(about_disk);
+    about_disks.chain(about_load(nodes.is_balanced(), keys)).chain(about_backups(backups)).chain(about_tables).collect()
+}
+
+/// A disk that is full already is a warning instead.
+fn about_disk(disk: &DiskRow) -> Option<Advice> {
+    let percent = (disk.used_bytes * 100).checked_div(disk.used_bytes + disk.free_bytes)?;
+    let text = format!("`{}` uses {percent} % of the space that it can have", disk.node);
+    (percent > DISK_PERCENT_MAX && !disk.read_only).then(|| (text, open("Add a node", "nodes")))
+}
+
+fn about_load(is_balanced: bool, keys: &TopKeysView) -> Vec<Advice> {
     let mut advice = Vec::new();
-    for disk in status.disks.iter().filter(|disk| !disk.read_only) {
-        let percent = (disk.used_bytes * 100).checked_div(disk.used_bytes + disk.free_bytes).unwrap_or(0);
-        if percent > DISK_PERCENT_MAX {
-            advice.push((
-                format!("`{}` uses {percent} % of the space that it can have", disk.node),
-                open("Add a node", "nodes"),
-            ));
-        }
+    if keys.requests_per_s < BUSY_PER_S {
+        return advice;
     }
-    if keys.requests_per_s >= BUSY_PER_S {
-        if let Some(hot) = keys.keys.first().filter(|key| key.share_percent >= HOT_PERCENT) {
-            let (key, share) = (shortened(&hot.key, 40).replace('`', "'"), hot.share_percent);
-            let text =
-                format!("the key `{key}` of `{}` gets {share:.0} % of all requests: cache it, or split it", hot.table);
-            let place = [("table", &*hot.table), ("key", &hot.key), ("sort", hot.sort.as_deref().unwrap_or_default())];
-            advice.push((text, open("Locate", &address("ring", &place))));
-        }
-        if !nodes.is_balanced() {
-            advice.push(("the load of a node is more than 15 % from the mean".to_owned(), open("Balance", "load")));
-        }
+    if let Some(hot) = keys.keys.first().filter(|key| key.share_percent >= HOT_PERCENT) {
+        let (key, share) = (shortened(&hot.key, 40).replace('`', "'"), hot.share_percent);
+        let text =
+            format!("the key `{key}` of `{}` gets {share:.0} % of all requests: cache it, or split it", hot.table);
+        let place = [("table", &*hot.table), ("key", &hot.key), ("sort", hot.sort.as_deref().unwrap_or_default())];
+        advice.push((text, open("Locate", &address("ring", &place))));
     }
-    let about_backups = match backups {
-        Backups::NoLocation => Some("this node takes no backups, because `backup.directory` is not set".to_owned()),
-        Backups::None => Some("the cluster has no backup".to_owned()),
-        Backups::Latest { age_s } if age_s > BACKUP_AGE_MAX_S => {
-            Some(format!("the latest backup is {} old", duration(age_s)))
-        }
-        Backups::Latest { .. } | Backups::Unknown => None,
-    };
-    advice.extend(about_backups.map(|text| (text, open("Backups", "backups"))));
-    advice.extend(status.advice.clone().map(|text| (text, open("Tables", "tables"))));
+    if !is_balanced {
+        advice.push(("the load of a node is more than 15 % from the mean".to_owned(), open("Balance", "load")));
+    }
     advice
+}
+
+fn about_backups(backups: Backups) -> Option<Advice> {
+    let text = match backups {
+        Backups::NoLocation => "this node takes no backups, because `backup.directory` is not set".to_owned(),
+        Backups::None => "the cluster has no backup".to_owned(),
+        Backups::Latest { age_s } if age_s > BACKUP_AGE_MAX_S => {
+            format!("the latest backup is {} old", duration(age_s))
+        }
+        Backups::Latest { .. } | Backups::Unknown => return None,
+    };
+    Some((text, open("Backups", "backups")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Backups, DiskRow, TopKeysView, about_backups, about_disk, about_load, open};
+    use crate::admin::view::top::HotKeyView;
+
+    fn load(requests_per_s: f64, share_percent: f64) -> TopKeysView {
+        let (table, key) = ("carts".to_owned(), "a&b".to_owned());
+        let hot =
+            HotKeyView { table, key, sort: None, partition: 0, requests_per_s, at_most_per_s: 0.0, share_percent };
+        TopKeysView { keys: vec![hot], requests_per_s, others_at_most_per_s: 0.0, silent: Vec::new() }
+    }
+
+    #[test]
+    fn a_hot_key_and_an_imbalance_matter_only_in_a_busy_cluster() {
+        let remedies =
+            |is_balanced, keys| about_load(is_balanced, &keys).into_iter().map(|(_, it)| it).collect::<Vec<_>>();
+        assert_eq!(remedies(true, load(500.0, 40.0)), [open("Locate", "ring?table=carts&key=a%26b")]);
+        assert_eq!(remedies(false, load(500.0, 5.0)), [open("Balance", "load")]);
+        assert_eq!(remedies(false, load(5.0, 40.0)), []);
+    }
+
+    #[test]
+    fn a_filling_disk_asks_for_a_node() {
+        let is_advised = |(used_bytes, free_bytes, read_only)| {
+            about_disk(&DiskRow { node: "a".to_owned(), used_bytes, free_bytes, read_only }).is_some()
+        };
+        assert_eq!(
+            [(81, 19, false), (80, 20, false), (99, 1, true), (0, 0, false)].map(is_advised),
+            [true, false, false, false]
+        );
+    }
+
+    #[test]
+    fn a_backup_is_advised_after_a_week() {
+        let is_advised = |days: u64| about_backups(Backups::Latest { age_s: days * 86_400 }).is_some();
+        assert_eq!([6, 8].map(is_advised), [false, true]);
+    }
 }

@@ -317,6 +317,14 @@ pub struct Registered {
     disk: DiskMetrics,
 }
 
+fn register_links(registry: &mut Registry) -> (Family<LinkErrorLabels, Counter>, Family<PeerLabel, Gauge>) {
+    let link_errors = Family::default();
+    registry.register("link_errors", "Replica messages without an answer, by peer and reason", link_errors.clone());
+    let peers = Family::default();
+    registry.register("peer_up", "1 while a member can be reached", peers.clone());
+    (link_errors, peers)
+}
+
 /// Registers the counters that alerts watch. They start at zero, so that their first increase is
 /// visible.
 fn register_losses(registry: &mut Registry) -> (Family<ResultLabel, Counter>, Family<ReasonLabel, Counter>) {
@@ -394,10 +402,7 @@ impl Metrics {
         let connections = gauge("connections", "Bridge connections now open");
         let dirty_ranges = gauge("hints_dirty_ranges", "Ranges of which a node misses writes that no hint will bring");
         let handoff_rate = gauge("hints_replay_rate", "Hints per second that may be handed over now; 0: none wait");
-        let link_errors = Family::default();
-        registry.register("link_errors", "Replica messages without an answer, by peer and reason", link_errors.clone());
-        let peers = Family::default();
-        registry.register("peer_up", "1 while a member can be reached", peers.clone());
+        let (link_errors, peers) = register_links(&mut registry);
         let detection = DetectionMetrics::new(&mut registry);
         let clocks = ClockMetrics::new(&mut registry);
         let (read_repairs, hints_dropped) = register_losses(&mut registry);

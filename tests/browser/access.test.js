@@ -60,7 +60,8 @@ inBrowser("a draft outlasts its session", async (tab) => {
 });
 
 inBrowser("a page on another port cannot act for the visitor", async (tab) => {
-  tab.expectErrors(/status of 403/);
+  // The refusal is only a part of a page and names no icon, so the browser looks for one in vain.
+  tab.expectErrors(/status of 40[34]/);
   await tab.open("");
   await signIn(tab, "admin");
   const form = `<link rel="icon" href="data:,"><main><form method="post" action="${urls[0]}/console/run">

@@ -99,7 +99,10 @@ inBrowser("when its own node dies, a page keeps its draft and offers another nod
   await tab.inspect("offline");
 
   let wasAsked = false;
-  tab.page.once("dialog", (question) => (wasAsked = true) && question.accept());
+  tab.page.once("dialog", (question) => {
+    wasAsked = true;
+    return question.accept();
+  });
   await tab.follow("Open it on c", "#offline");
   assert.ok(wasAsked, "the unsaved draft was given up without a question");
   assert.equal(tab.page.url(), `${urls[2]}/console/item?table=people&key=user-002`);

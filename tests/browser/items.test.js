@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 
-import { admin, createPeople, dynamodb, eventually, file, load, stored } from "./cluster.js";
+import { admin, ask, createPeople, dynamodb, eventually, file, load, stored } from "./cluster.js";
 import { inBrowser } from "./tab.js";
 
 await createPeople();
@@ -71,7 +71,7 @@ inBrowser("a query is built or typed, and says what it has read", async (tab) =>
   await tab.sees("By a scan: read 60, returned 12");
   await tab.fill({ Condition: 'name = = "Bo"' });
   await tab.follow("Run");
-  await tab.sees("^", ".error");
+  await tab.sees("Syntax error", ".error");
   assert.equal(await tab.field("Condition").inputValue(), 'name = = "Bo"');
 });
 
@@ -127,6 +127,7 @@ inBrowser("siblings stand side by side, and are merged", async (tab) => {
   await tab.sees("2 siblings");
   await tab.follow("cart:1");
   assert.equal((await tab.texts(".sibling pre")).length, 2);
+  await tab.sees(`--context ${ask("get", "kv", "cart:1").context}`, ".check");
   await tab.inspect("item siblings");
   await tab.editor.fill((await tab.editor.inputValue()).replace('"eggs"', '"eggs", "milk"'));
   await tab.follow("Save");
@@ -150,7 +151,8 @@ inBrowser("keys, values, names and errors stay text", async (tab) => {
     await tab.follow("Save");
     await tab.sees("The item is unchanged", "#toasts");
   }
-  for (const [page, query] of [["table", { table: "hostile" }], ["table", { table: markup }], ["ring", { key: markup }]]) {
+  const others = [["table", { table: "hostile" }], ["table", { table: markup }], ["ring", { key: markup }]];
+  for (const [page, query] of others) {
     await tab.open(page, query);
     await tab.sees("<script>alert(2)");
     await isText();

@@ -28,7 +28,8 @@ inBrowser("a table is created, altered, converted and dropped", async (tab) => {
   await tab.submit({ opener: "Change replication", values: { "Write quorum (W)": "2" }, button: "Change" });
   await tab.submit({ opener: "Set the attribute", values: { Attribute: "until" }, button: "Set" });
   await tab.sees("Items expire at the time in until");
-  assert.equal((await dynamodb("DescribeTimeToLive", { TableName: "orders" })).TimeToLiveDescription.AttributeName, "until");
+  const expiry = await dynamodb("DescribeTimeToLive", { TableName: "orders" });
+  assert.equal(expiry.TimeToLiveDescription.AttributeName, "until");
   await tab.submit({ opener: "Convert to leader", button: "Convert" });
   await eventually("it is converted", () => ask("describe", "orders").mode === "leader");
 
@@ -43,7 +44,8 @@ inBrowser("a table is created, altered, converted and dropped", async (tab) => {
 
 inBrowser("an index is created, verified and dropped", async (tab) => {
   await tab.open("table", { table: "people" });
-  await tab.submit({ opener: "Create an index", values: { Name: "by-name", "Partition key": "name" }, button: "Create" });
+  const values = { Name: "by-name", "Partition key": "name" };
+  await tab.submit({ opener: "Create an index", values, button: "Create" });
   await tab.sees("active", row("by-name"));
   await tab.inspect("table");
   assert.match(await tab.succeeds("Verify", row("by-name")), /index verify people by-name/);

@@ -81,7 +81,7 @@ pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answ
     notes.fold(answer, Answer::note)
 }
 
-pub(crate) async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
+async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
     let listed = session.link.ask(&ListBackups).await?;
     let mut foreign = unless_unknown(session.link.ask(&ListForeignBackups).await)?;
     let view = |backup: BackupSummary| BackupView { other_cluster: foreign.remove(&backup.name), ..backup.into() };

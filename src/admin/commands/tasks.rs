@@ -13,12 +13,8 @@ use crate::messages::index::DescribeIndexes;
 use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use crate::metadata::RingChange;
 
-pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
-    Ok(Answer::of(&view(session).await?, format))
-}
-
 /// Lists partition moves, index builds, restores and conversions to leader tables.
-pub(crate) async fn view(session: &Session) -> Result<TasksView, Failure> {
+pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
     let ring_moves = !tasks.0.is_empty();
     // A node of an earlier version does not know this request, and builds no indexes.
@@ -34,7 +30,7 @@ pub(crate) async fn view(session: &Session) -> Result<TasksView, Failure> {
         let members: Vec<NodeId> = session.link.ask(&DescribeNodes).await?.into_iter().map(|row| row.name).collect();
         tasks.0.extend(tables.iter().filter_map(|table| TaskView::of_conversion(table, &members, ring_moves)));
     }
-    Ok(tasks)
+    Ok(Answer::of(&tasks, format))
 }
 
 pub(crate) async fn run(session: &Session, command: &TaskCommand, format: Format) -> Result<Answer, Failure> {

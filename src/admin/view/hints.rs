@@ -87,6 +87,7 @@ impl View for HintsView {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::paint::Paint;
 
     /// Another node may hold hints, so an empty list must not claim that all writes have arrived.
     #[test]

@@ -72,7 +72,9 @@ async function send(form, submitter) {
   if (file && file.size > Number(input.dataset.bytesMax)) {
     return ownOutcome("failed", "Failed", "This file is too large for the console. Use slipring-admin import.");
   }
-  const reply = await (file ? upload(`${address}&${fields}`, file, one(form, ".result", Element)) : post(address, fields));
+  const reply = file
+    ? await upload(`${address}&${fields}`, file, one(form, ".result", Element))
+    : await post(address, fields);
   const swapped = reply.querySelector(".swap");
   if (!swapped) return one(reply, ".outcome", HTMLElement);
   document.getElementById(swapped.id)?.replaceWith(swapped);

@@ -55,6 +55,7 @@ fn grid(grid: &Grid, rows: Rows<'_>) -> Markup {
                             }
                         }
                     }
+                    @for _ in row.len()..grid.header.len() { td {} }
                     @if let Some(actions) = rows.actions { td { div.tools { (actions(name, row)) } } }
                 }
             } }

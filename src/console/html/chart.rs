@@ -30,7 +30,8 @@ pub(crate) fn chart(title: &str, series: [Series; 2], points: &[Point], now: Ins
             div.plot {
                 span.scale { (figure(Some(top))) }
                 @if points.is_empty() { span.waiting { "Measuring…" } }
-                svg viewBox="0 0 1000 1000" preserveAspectRatio="none" role="img" aria-label={ (title) ", last two minutes" } {
+                svg viewBox="0 0 1000 1000" preserveAspectRatio="none" role="img"
+                    aria-label={ (title) ", last two minutes" } {
                     path.rule d="M0 0H1000M0 500H1000M0 1000H1000" {}
                     path.second d=(line(points, series[1], x, top)) {}
                     path.first d=(line(points, series[0], x, top)) {}
@@ -78,7 +79,7 @@ fn round_up(value: f64) -> f64 {
 
 fn figure(value: Option<f64>) -> String {
     match value {
-        None => "–".to_owned(),
+        None => "n/a".to_owned(),
         Some(value) if value >= 100.0 || value.fract() == 0.0 => grouped(value.round() as u64),
         Some(value) if value >= 1.0 => format!("{value:.1}"),
         Some(value) => format!("{value:.2}"),

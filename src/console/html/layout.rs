@@ -93,7 +93,11 @@ pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
                 (peers)
             }
             div #signed-out role="alert" hidden {
-                p { strong { "You are signed out." } " " a href="./" target="_blank" { "Sign in again" } " in a new tab." }
+                p {
+                    strong { "You are signed out." }
+                    " " a href="./" target="_blank" { "Sign in again" }
+                    " in a new tab."
+                }
             }
         }
     };

@@ -7,7 +7,7 @@
 //! | `.live` with an id | is brought up to date from the same element of a fresh page |
 //! | `.own` | belongs to a script or to the visitor, and is left alone by a refresh |
 //! | `.swap` with an id | in a reply to a form, replaces the element with that id |
-//! | `.outcome` | in a reply to a form, is shown in the form if it failed, and as a toast otherwise |
+//! | `.outcome` | in a reply to a form, is shown there if it failed, and else as a toast |
 //! | `data-opens` | opens that dialog, and copies the button's value into its `.subject` |
 //! | `data-check` | while the form is edited, that address supplies its `.check` |
 //! | `data-then` | the page to show after a success |

@@ -26,7 +26,8 @@ pub(crate) fn ring(owners: &[NodeId], tracks: &[Track<'_>], marked: Option<u32>)
         svg.ring viewBox="-200 -200 400 400" role="img" aria-label={ "The owners of the " (count) " partitions" } {
             @for (at, track) in tracks.iter().enumerate() {
                 @let radius = OUTER_RADIUS - step * (at as f64 + 0.5);
-                g class={ "track node-" (at) @if !track.is_reachable { " down" } } stroke-width=(step - 4.0) transform="rotate(-90)" {
+                g class={ "track node-" (at) @if !track.is_reachable { " down" } } stroke-width=(step - 4.0)
+                    transform="rotate(-90)" {
                     title { (track.node) }
                     circle.bed r=(radius) {}
                     circle.owned r=(radius) pathLength=(count) stroke-dasharray=(dashes(owners, track.node)) {}

@@ -6,6 +6,7 @@
 //! | `stored-key` | the bytes of the item's key, which a text field could not carry unchanged |
 //! | `key`, `sort` | the key of a new item, unless the JSON has it |
 //! | `seen` | the [tag](Stored::tag) of what the visitor has seen |
+//! | `context` | only for the command line that is shown |
 //! | `json`, `dialect`, `ttl` | the draft |
 
 use base64::Engine as _;
@@ -35,7 +36,10 @@ pub(crate) fn identity(table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
     html! {
         (hidden("binding", &bound(table)))
         (hidden("seen", &stored.map_or_else(|| "absent".to_owned(), Stored::tag)))
-        @if let Some(stored) = stored { (hidden("stored-key", &URL_SAFE_NO_PAD.encode(stored.key.to_bytes()))) }
+        @if let Some(stored) = stored {
+            (hidden("stored-key", &URL_SAFE_NO_PAD.encode(stored.key.to_bytes())))
+            (hidden("context", &stored.context_option()))
+        }
     }
 }
 
@@ -58,15 +62,15 @@ pub(crate) fn editor(table: &TableSchema, item: &Item, dialect: Dialect, is_writ
 }
 
 /// Says that an item can be saved, and how large it is.
-pub(crate) fn verdict(table: &TableSchema, key: &Key, item: &Item, ttl: &str) -> Markup {
-    html! { p.valid { "Valid, " (bytes(item.size() as u64)) } (command(&put_line(table, key, item, ttl))) }
+pub(crate) fn verdict(table: &TableSchema, key: &Key, item: &Item, options: &[(&str, &str)]) -> Markup {
+    html! { p.valid { "Valid, " (bytes(item.size() as u64)) } (command(&put_line(table, key, item, options))) }
 }
 
 pub(crate) async fn check(visit: &Visit) -> Result<Reply, Problem> {
     let (form, session) = (visit.form().await?, visit.session());
     let checked = table_of(visit, &session, &form).await.and_then(|table| {
         let (key, item) = draft(&table, &form)?;
-        Ok(verdict(&table, &key, &item, form.text("ttl")))
+        Ok(verdict(&table, &key, &item, &put_options(&form)))
     });
     Ok(Reply::html(html! { div.check { (checked.unwrap_or_else(|problem| error(&problem))) } }))
 }
@@ -82,7 +86,7 @@ pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
     let (form, session) = (visit.form().await?, visit.session());
     let table = table_of(visit, &session, &form).await?;
     let ((key, item), ttl_ms) = (draft(&table, &form)?, ttl_ms(&form)?);
-    let (line, page) = (put_line(&table, &key, &item, form.text("ttl")), item_address("item", &table, &key));
+    let (line, page) = (put_line(&table, &key, &item, &put_options(&form)), item_address("item", &table, &key));
     let stored = Stored::read(&session, &table, key.clone()).await?;
     let is_seen = stored.tag() == form.text("seen");
     // Not even the item's version or its time to live changes then.
@@ -110,7 +114,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply, Problem> {
             .then(item_address("item", &table, &key)),
         Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, "deleted")),
     };
-    Ok(outcome.of_command(key_line("delete", &table, &key, &[], "")).reply())
+    Ok(outcome.of_command(key_line("delete", &table, &key, &[], &[])).reply())
 }
 
 fn said(text: &str) -> Outcome {
@@ -128,7 +132,9 @@ fn conflict(stored: &Stored<'_>, form: &Fields, verb: &str) -> Reply {
     let theirs = html! {
         @for (_, item) in &stored.siblings { p { "Stored now:" } pre tabindex="0" { (dialect.write(item)) } }
         @if verb == "saved" { button.danger name="seen" value=(stored.tag()) { "Save my draft anyway" } }
-        @else if !stored.siblings.is_empty() { button.danger name="seen" value=(stored.tag()) { "Delete this version" } }
+        @else if !stored.siblings.is_empty() {
+            button.danger name="seen" value=(stored.tag()) { "Delete this version" }
+        }
     };
     Outcome::failed(&format!("nothing was {verb}, because {cause}")).with(&theirs).reply()
 }
@@ -168,11 +174,22 @@ fn ttl_ms(form: &Fields) -> Result<Option<u64>, Problem> {
     form.get("ttl").map(|text| parse(text).map(|seconds| seconds * 1000).ok_or_else(invalid)).transpose()
 }
 
-fn put_line(table: &TableSchema, key: &Key, item: &Item, ttl: &str) -> CommandLine {
-    key_line("put", table, key, &[&item_to_json(item).to_string()], ttl)
+fn put_options(form: &Fields) -> [(&str, &str); 2] {
+    [("--ttl", form.text("ttl")), ("--context", form.text("context"))]
 }
 
-pub(crate) fn key_line(verb: &str, table: &TableSchema, key: &Key, rest: &[&str], ttl: &str) -> CommandLine {
+fn put_line(table: &TableSchema, key: &Key, item: &Item, options: &[(&str, &str)]) -> CommandLine {
+    key_line("put", table, key, &[&item_to_json(item).to_string()], options)
+}
+
+pub(crate) fn key_line(
+    verb: &str,
+    table: &TableSchema,
+    key: &Key,
+    rest: &[&str],
+    options: &[(&str, &str)],
+) -> CommandLine {
     let (partition, sort) = (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text).unwrap_or_default());
-    CommandLine::new(verb, &[&[table.name.as_str(), &partition], rest].concat(), &[("--sort", &sort), ("--ttl", ttl)])
+    let options = [&[("--sort", sort.as_str())], options].concat();
+    CommandLine::new(verb, &[&[table.name.as_str(), &partition], rest].concat(), &options)
 }

@@ -55,6 +55,12 @@ impl<'a> Stored<'a> {
         if fingerprints.is_empty() { "absent".to_owned() } else { fingerprints.join(".") }
     }
 
+    /// Returns the `--context` with which a `put` replaces the siblings. Empty if it needs none.
+    pub(crate) fn context_option(&self) -> String {
+        let is_needed = self.table.conflict != Conflict::Lww && !self.siblings.is_empty();
+        if is_needed { self.context.to_string() } else { String::new() }
+    }
+
     pub(crate) fn is_exactly(&self, item: &Item) -> bool {
         matches!(self.siblings.as_slice(), [(_, only)] if only == item)
     }

@@ -24,7 +24,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let (tables, survey) = tokio::join!(session.tables(), visit.survey(Duration::from_secs(REFRESH_S.into())));
     let (tables, schedule) = (tables?, schedule(visit, survey.as_deref()));
     if visit.state.parts.config.backup.directory.is_none() {
-        let why = "this node takes no backups. Set `backup.directory` to a shared folder or to `s3://BUCKET/PREFIX` on all nodes, and restart them one by one.";
+        let why = "this node takes no backups. Set `backup.directory` to a shared folder or to `s3://BUCKET/PREFIX` \
+                   on all nodes, and restart them one by one.";
         return Ok(Page::still(
             "Backups",
             html! { (Panel::new("All backups").around(&empty(why, &html! {}))) (schedule) },
@@ -33,7 +34,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let of_backup = |name: &str, _: &[Cell]| {
         html! {
             (button("Show", "backup show", &[name]))
-            @if is_admin { (button("Verify", "backup verify", &[name])) (opener("Restore", "restore", name)) (opener("Delete", "delete", name)) }
+            @if is_admin {
+                (button("Verify", "backup verify", &[name]))
+                (opener("Restore", "restore", name))
+                (opener("Delete", "delete", name))
+            }
         }
     };
     let of_archive = |table: &str, row: &[Cell]| {
@@ -95,8 +100,13 @@ fn backup_dialogs(tables: &[TableSchema], now: &str) -> Markup {
         }))
         (Dialog::new("restore", "Restore a backup", "backup restore").around("Restore", &html! {
             (subject("Backup"))
-            p { "A restore never overwrites items. If the table still exists, restore it under a new name. Expiry is off in a restored table." }
-            div.row { (field("Table", "--table").placeholder("all tables")) (field("New name", "=").placeholder("the same")) }
+            p {
+                "A restore never overwrites items. If the table still exists, restore it under a new name. Expiry is \
+                 off in a restored table."
+            }
+            div.row {
+                (field("Table", "--table").placeholder("all tables")) (field("New name", "=").placeholder("the same"))
+            }
         }))
         (Dialog::new("delete", "Delete a backup", "backup delete").dangerous().around("Delete", &html! {
             (subject("Backup")) (field("Type its name to confirm", "--confirm").required())
@@ -109,7 +119,8 @@ fn archive_dialogs(tables: &[TableSchema], now: &str) -> Markup {
     html! {
         (Dialog::new("archive", "Archive every change of a table", "archive on").around("Turn on", &html! {
             (select("Table", "argument", &names, ""))
-            (field("Days that can be restored", "--days").number().placeholder(&crate::item::Archiving::DEFAULT_DAYS.to_string()))
+            (field("Days that can be restored", "--days").number()
+                .placeholder(&crate::item::Archiving::DEFAULT_DAYS.to_string()))
         }))
         (Dialog::new("recover", "Restore a point in time", "restore").around("Restore", &html! {
             (subject("Table"))

@@ -10,7 +10,9 @@ pub(crate) fn show() -> Page {
     let hint = "`help` lists the commands, and `help COMMAND` explains one. Add `--json` for JSON.";
     let form = html! {
         form.own.inline action="run" method="post" {
-            div.row.code { (field("Command", "line").required().placeholder("status").hint(hint)) button.primary { "Run" } }
+            div.row.code {
+                (field("Command", "line").required().placeholder("status").hint(hint)) button.primary { "Run" }
+            }
             div.result role="status" {}
         }
     };

@@ -15,14 +15,19 @@ pub(super) fn import_dialog(table: &TableSchema) -> Markup {
         label {
             span { "File" }
             input type="file" name="argument" required "data-bytes-max"=(UPLOAD_BYTES_MAX);
-            small { "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip. Items with the same keys are replaced." }
+            small {
+                "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip. Items with the same keys are replaced."
+            }
         }
         (field("Attribute that becomes the partition key", "--key").placeholder(&table.partition_key.name))
         details {
             summary { "Encoding and CSV" }
             (field("Encoding", "--encoding").placeholder("UTF-8").hint("For example `windows-1252`."))
             @for _ in 0..2 {
-                div.row { (field("Column", "--type")) (select("Its type", ":", &["N", "S", "B", "BOOL", "JSON"].map(|it| (it, it)), "")) }
+                div.row {
+                    (field("Column", "--type"))
+                    (select("Its type", ":", &["N", "S", "B", "BOOL", "JSON"].map(|it| (it, it)), ""))
+                }
             }
             (select("Decimal mark", "--decimal-mark", &marks, ""))
         }
@@ -32,12 +37,15 @@ pub(super) fn import_dialog(table: &TableSchema) -> Markup {
 
 pub(super) fn export_dialog(table: &TableSchema) -> Markup {
     let (name, action) = (&table.name, address("export", &[("table", table.name.as_str())]));
+    let formats = [("jsonl", "JSON Lines"), ("jsonl.gz", "JSON Lines with gzip"), ("csv", "CSV"), ("tsv", "TSV")];
     let fields = html! {
         (hidden("argument", name.as_str()))
         fieldset {
             legend { "Format" }
-            @for (at, (ending, label)) in [("jsonl", "JSON Lines"), ("jsonl.gz", "JSON Lines with gzip"), ("csv", "CSV"), ("tsv", "TSV")].iter().enumerate() {
-                label.flag { input type="radio" name="argument" value={ (name) "." (ending) } checked[at == 0]; span { (label) } }
+            @for (at, (ending, label)) in formats.iter().enumerate() {
+                label.flag {
+                    input type="radio" name="argument" value={ (name) "." (ending) } checked[at == 0]; span { (label) }
+                }
             }
         }
         (flag("Write lines of DynamoDB JSON instead", "--form=dynamodb"))

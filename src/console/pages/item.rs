@@ -31,14 +31,15 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let title = shortened(&[Some(key), sort].into_iter().flatten().collect::<Vec<_>>().join(" / "), 80);
     let key = table.key_from_text(key, sort).map_err(UsageError::from)?;
     let ring = html! { a.button href=(item_address("ring", &table, &key)) { "Show on the ring" } };
-    let replicas = Panel::of("Replicas", key_line("where", &table, &key, &[], "")).tools(visit.is(Role::Read), ring);
+    let replicas = Panel::of("Replicas", key_line("where", &table, &key, &[], &[])).tools(visit.is(Role::Read), ring);
     // The replicas are read first, because a get repairs them.
     let replicas = replicas.run(visit).await;
     let stored = Stored::read(&session, &table, key).await?;
     let content = html! {
         (back)
         @if stored.siblings.len() > 1 { (siblings(visit, &stored)) }
-        (Panel::new(if stored.siblings.len() > 1 { "Merge" } else { "Editor" }).around(&form(visit, &table, Some(&stored))))
+        (Panel::new(if stored.siblings.len() > 1 { "Merge" } else { "Editor" })
+            .around(&form(visit, &table, Some(&stored))))
         (replicas)
         (delete_dialog(&table, &stored))
     };
@@ -73,22 +74,28 @@ fn first_draft(table: &TableSchema, stored: &Stored<'_>) -> Item {
 
 fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
     let (name, may_write) = (table.name.as_str(), visit.is_on(Role::Write, &[visit.table()]));
+    let [save, check] = ["save", "check"].map(|action| address(action, &[("table", name)]));
     let draft = stored.map(|stored| first_draft(table, stored)).unwrap_or_default();
     let versions = stored.map(|stored| stored.siblings.as_slice());
     let kept = if stored.is_some_and(|stored| stored.expires_at_ms().is_some()) { "unchanged" } else { "none" };
     html! {
-        form.own #draft action=(address("save", &[("table", name)])) method="post" "data-check"=(address("check", &[("table", name)])) {
+        form.own #draft action=(save) method="post" "data-check"=(check) {
             // The Enter key presses a form's first button, which would otherwise convert the JSON.
             button hidden disabled[!may_write] { "Save" }
             (identity(table, stored))
             @match versions {
                 None => div.row {
-                    (field(&format!("Partition key: {} ({})", table.partition_key.name, table.partition_key.kind), "key"))
-                    @if let Some(sort) = &table.sort_key { (field(&format!("Sort key: {} ({})", sort.name, sort.kind), "sort")) }
+                    @let key = &table.partition_key;
+                    (field(&format!("Partition key: {} ({})", key.name, key.kind), "key"))
+                    @if let Some(sort) = &table.sort_key {
+                        (field(&format!("Sort key: {} ({})", sort.name, sort.kind), "sort"))
+                    }
                 },
                 Some([]) => p.absent { "There is no item with this key." @if may_write { " Saving creates it." } },
                 Some([(version, _)]) => p.note { (age(visit, version)) },
-                Some(_) => p.note { "The draft has the attributes of all siblings. Where they differ, it has the latest value." },
+                Some(_) => p.note {
+                    "The draft has the attributes of all siblings. Where they differ, it has the latest value."
+                },
             }
             (editor(table, &draft, Dialect::Plain, may_write))
             @if may_write {
@@ -97,7 +104,9 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
                     button.primary { "Save" }
                     @if versions.is_some_and(|versions| !versions.is_empty()) { (opener("Delete", "delete", "")) }
                 }
-                div.check { @if let Some(stored) = stored { (verdict(table, &stored.key, &draft, "")) } }
+                div.check { @if let Some(stored) = stored {
+                    (verdict(table, &stored.key, &draft, &[("--context", &stored.context_option())]))
+                } }
             }
             div.result role="alert" {}
         }
@@ -111,7 +120,7 @@ fn delete_dialog(table: &TableSchema, stored: &Stored<'_>) -> Markup {
                 h2 { "Delete this item" }
                 p { "This cannot be undone." }
                 (identity(table, Some(stored)))
-                (command(&key_line("delete", table, &stored.key, &[], "")))
+                (command(&key_line("delete", table, &stored.key, &[], &[])))
                 div.result role="alert" {}
                 div.tools { button.primary.danger { "Delete" } button.cancel type="button" autofocus { "Cancel" } }
             }

@@ -93,17 +93,29 @@ fn query_form(table: &TableSchema, columns: &[(String, &str)], arguments: &Query
         form #query action="items" {
             (hidden("table", table.name.as_str()))
             div.row {
-                div.wide.code { (field("Condition", "where").value(condition).placeholder(r#"city = "Oslo" and age > 30"#)) }
+                div.wide.code {
+                    (field("Condition", "where").value(condition).placeholder(r#"city = "Oslo" and age > 30"#))
+                }
                 (select("Index", "index", &indexes, arguments.index.as_deref().unwrap_or_default()))
-                (select("Order", "descending", &[("", "Ascending"), ("1", "Descending")], if arguments.descending { "1" } else { "" }))
+                (select("Order", "descending", &[("", "Ascending"), ("1", "Descending")],
+                    if arguments.descending { "1" } else { "" }))
                 button.primary { "Run" }
             }
             details #builder {
                 summary { "Build the condition" }
                 div.row {
                     label { span { "Attribute" } input #attribute list="attributes" autocomplete="off"; }
-                    label { span { "Operator" } select #operator { @for operator in operators { option { (operator) } } } }
-                    label { span { "Type" } select #type { option value="S" { "String" } option value="N" { "Number" } option value="BOOL" { "Boolean" } } }
+                    label {
+                        span { "Operator" } select #operator { @for operator in operators { option { (operator) } } }
+                    }
+                    label {
+                        span { "Type" }
+                        select #type {
+                            option value="S" { "String" }
+                            option value="N" { "Number" }
+                            option value="BOOL" { "Boolean" }
+                        }
+                    }
                     label { span { "Value" } input #value autocomplete="off"; }
                     label #upper-field hidden { span { "and" } input #upper autocomplete="off"; }
                     button #add type="button" { "Add" }
@@ -142,7 +154,9 @@ fn grid(table: &TableSchema, columns: &[(String, &str)], found: &ItemPage, argum
             tbody { @for (item, siblings) in &found.items { tr {
                 @for (column, (name, _)) in columns.iter().enumerate() { td {
                     @if column == 0 {
-                        a href=[table.key_of(item).ok().map(|key| item_address("item", table, &key))] { (cell(item.get(name))) }
+                        a href=[table.key_of(item).ok().map(|key| item_address("item", table, &key))] {
+                            (cell(item.get(name)))
+                        }
                         @if *siblings > 1 { " " span.badge.warning { (siblings) " siblings" } }
                         @let unseen = item.len() - columns.iter().filter(|(name, _)| item.get(name).is_some()).count();
                         @if unseen > 0 { " " span.badge { (unseen) " more" } }

@@ -26,7 +26,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         (TopNodesView::from(load.clone()), TopKeysView::from(load.clone()), TopPartitionsView::from(load));
     let by_node = html! { (bars(&nodes)) (blocks(&nodes.blocks(), Rows::default())) };
     let content = html! {
-        (Panel::of("Load by node", "top nodes").tools(visit.is(Role::Admin), button("Balance", "cluster rebalance", &[])).around(&by_node))
+        (Panel::of("Load by node", "top nodes")
+            .tools(visit.is(Role::Admin), button("Balance", "cluster rebalance", &[])).around(&by_node))
         (moves)
         (Panel::of("Hot keys", "top keys").around(&blocks(&keys.blocks(), Rows::default())))
         (Panel::of("Hot partitions", "top partitions").around(&blocks(&partitions.blocks(), Rows::default())))
@@ -43,11 +44,17 @@ fn bars(nodes: &TopNodesView) -> Markup {
             strong { (row.node) }
             svg viewBox={ "0 0 " (width) " 10" } preserveAspectRatio="none" aria-hidden="true" {
                 rect.band x=(100.0 * (1.0 - BAND)) width=(200.0 * BAND) height="10" {}
-                @if let Some(load) = &row.load { rect.load.outside[!load.in_balance] y="2.5" width=(load.of_mean_percent) height="5" {} }
+                @if let Some(load) = &row.load {
+                    rect.load.outside[!load.in_balance] y="2.5" width=(load.of_mean_percent) height="5" {}
+                }
                 path d="M100 0V10" {}
             }
             span { @match &row.load { Some(load) => (format!("{:.0} %", load.of_mean_percent)), None => "unknown" } }
         } } }
-        p.note { "The line is the mean load. A node within the shaded band of ±" (format!("{:.0}", BAND * 100.0)) " % is in balance." }
+        p.note {
+            "The line is the mean load. A node within the shaded band of ±"
+            (format!("{:.0}", BAND * 100.0))
+            " % is in balance."
+        }
     }
 }

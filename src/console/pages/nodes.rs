@@ -28,7 +28,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let members = members?;
     let actions = |node: &str, _: &[Cell]| {
         let is_up = members.0.iter().any(|member| member.name == node && member.reachable);
-        html! { @if is_up { (opener("Weight", "weight", node)) (opener("Leave", "leave", node)) } @else { (opener("Replace", "replace", node)) } }
+        html! {
+            @if is_up {
+                (opener("Weight", "weight", node)) (opener("Leave", "leave", node))
+            } @else {
+                (opener("Replace", "replace", node))
+            }
+        }
     };
     let grid = blocks(&members.blocks(), Rows { link: None, actions: is_admin.then_some(&actions) });
     let content = html! {
@@ -47,15 +53,25 @@ async fn playground(visit: &Visit, members: &NodesView) -> Markup {
     let body = match playground.ask(Order::List).await {
         Err(reason) => error(&reason),
         Ok(nodes) => html! {
-            p.note { "Kill a node and write an item. Ring then shows new leaders, and Repair shows the hints that wait for the node." }
+            p.note {
+                "Kill a node and write an item. Ring then shows new leaders, and Repair shows the hints that wait for \
+                 the node."
+            }
             ul.processes { @for node in &nodes {
                 @let is_member = members.0.iter().any(|member| member.name == node.name);
                 @if is_member || node.pid.is_some() { li {
                     strong { (node.name) }
                     @match node.pid {
-                        None => { span.badge.bad { "stopped" } (order(&format!("Start {}", node.name), "start", &node.name)) },
-                        Some(_) if is_member => { span.badge.good { "running" } (order(&format!("Kill {}", node.name), "kill", &node.name)) },
-                        Some(_) => { span.badge.warning { "not joined" } (button(&format!("Join {}", node.name), "cluster join", &[&node.bridge])) },
+                        None => {
+                            span.badge.bad { "stopped" } (order(&format!("Start {}", node.name), "start", &node.name))
+                        },
+                        Some(_) if is_member => {
+                            span.badge.good { "running" } (order(&format!("Kill {}", node.name), "kill", &node.name))
+                        },
+                        Some(_) => {
+                            span.badge.warning { "not joined" }
+                            (button(&format!("Join {}", node.name), "cluster join", &[&node.bridge]))
+                        },
                     }
                 } }
             } }
@@ -76,7 +92,8 @@ fn dialogs() -> Markup {
         }))
         (Dialog::new("weight", "Change a node's share", "cluster weight").around("Stage", &html! {
             (subject("Node"))
-            (field("Weight", "argument").required().number().hint("A node with 2 gets twice the partitions of a node with 1."))
+            (field("Weight", "argument").required().number()
+                .hint("A node with 2 gets twice the partitions of a node with 1."))
             (staged)
         }))
         (Dialog::new("replace", "Replace a dead node", "cluster replace").around("Stage", &html! {

@@ -13,7 +13,7 @@ use crate::admin::view::status::StatusView;
 use crate::config::Role;
 use crate::console::advice::{Backups, Remedy, advice, remedies};
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::chart::chart;
+use crate::console::html::chart::{Series, chart};
 use crate::console::html::forms::{button, order};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
@@ -79,7 +79,9 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[String], advice: &[(Str
                         @for one in remedies(warning) { (remedy(&one)) }
                     }
                 } }
-                @for (text, one) in advice { li { span.badge { "Advice" } p { (sentence(text)) } div.tools { (remedy(one)) } } }
+                @for (text, one) in advice {
+                    li { span.badge { "Advice" } p { (sentence(text)) } div.tools { (remedy(one)) } }
+                }
             }
         }
     }
@@ -87,12 +89,15 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[String], advice: &[(Str
 
 fn charts(survey: Option<&Survey>) -> Markup {
     let points: Vec<Point> = survey.iter().flat_map(|survey| &survey.traffic.points).copied().collect();
+    let requests: [Series; 2] = [("reads", |it| Some(it.reads)), ("writes", |it| Some(it.writes))];
+    let latency: [Series; 2] = [("p50", |it| it.p50_ms), ("p99", |it| it.p99_ms)];
+    let errors: [Series; 2] = [("rejected", |it| Some(it.rejected)), ("failed", |it| Some(it.failed))];
     let now = Instant::now();
     html! {
         div.charts #charts {
-            (chart("Requests per second", [("reads", |it| Some(it.reads)), ("writes", |it| Some(it.writes))], &points, now))
-            (chart("Latency in ms", [("p50", |it| it.p50_ms), ("p99", |it| it.p99_ms)], &points, now))
-            (chart("Errors per second", [("rejected", |it| Some(it.rejected)), ("failed", |it| Some(it.failed))], &points, now))
+            (chart("Requests per second", requests, &points, now))
+            (chart("Latency in ms", latency, &points, now))
+            (chart("Errors per second", errors, &points, now))
             @if let Some(survey) = survey.filter(|survey| !survey.silent.is_empty()) {
                 p.note { "The charts lack the requests of " (survey.silent.join(", ")) ", which did not answer." }
             }

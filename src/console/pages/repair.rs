@@ -23,18 +23,26 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let silent: Vec<&str> = silent.map(|(member, _)| member.name.as_str()).collect();
     let hints = html! {
         p.note { "A hint is a write that one node keeps for another that was down, and hands over when it is back." }
-        @if kept.iter().flatten().all(Vec::is_empty) { p { "No " @if !silent.is_empty() { "reachable " } "node keeps a hint." } }
+        @if kept.iter().flatten().all(Vec::is_empty) {
+            p { "No " @if !silent.is_empty() { "reachable " } "node keeps a hint." }
+        }
         @for (member, rows) in members.iter().zip(&kept) {
             @if let Some(rows) = rows.clone().filter(|rows| !rows.is_empty()) {
                 h3 { "Kept by " (member.name) }
                 (blocks(&HintsView::from(rows).blocks(), Rows::default()))
             }
         }
-        @if !silent.is_empty() { p.note { "The hints on " (silent.join(", ")) " are unknown, because there was no answer." } }
+        @if !silent.is_empty() {
+            p.note { "The hints on " (silent.join(", ")) " are unknown, because there was no answer." }
+        }
     };
     let tools = html! {
         (button("Compare now", "repair run", &[]))
-        @if repair.paused { (button("Resume repair", "repair resume", &[])) } @else { (button("Pause repair", "repair pause", &[])) }
+        @if repair.paused {
+            (button("Resume repair", "repair resume", &[]))
+        } @else {
+            (button("Pause repair", "repair pause", &[]))
+        }
     };
     let comparisons = html! {
         p.note { "Anti-entropy compares this node's replicas with those of each peer, and copies what differs." }

@@ -39,7 +39,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         @match &placed {
             Some(Ok(placed)) => (blocks(&placed.blocks(), Rows::default())),
             Some(Err(failure)) => (error(failure)),
-            None => p.note { "Enter any key to see its partition, and what each of its replicas holds. The table also chooses the leaders below." },
+            None => p.note {
+                "Enter any key to see its partition, and what each of its replicas holds. The table also chooses the \
+                 leaders below."
+            },
         }
     };
     let content = html! {
@@ -56,7 +59,7 @@ fn locate_form(visit: &Visit, tables: &[TableSchema], table: &str) -> Markup {
         form.row.own #locate action="ring" {
             (select("Table", "table", &names, table))
             (field("Partition key", "key").value(visit.query.text("key")))
-            (field("Sort key", "sort").value(visit.query.text("sort")).placeholder("if the table has one"))
+            (field("Sort key", "sort").value(visit.query.text("sort")).placeholder("if any"))
             button.primary { "Locate" }
         }
     }
@@ -73,17 +76,21 @@ fn picture(visit: &Visit, description: &RingDescription, members: &[NodeRow], ma
         let kept = ["table", "key", "sort"].map(|name| (name, visit.query.text(name)));
         address("ring", &[kept.as_slice(), &[("node", node)]].concat())
     };
+    let rows = Rows { link: is_large.then_some(&link), actions: None };
     html! {
         div.picture {
             (ring(&description.owners, &tracks, marked))
             div {
-                p { "A key's hash chooses a partition. Its owner and the next owners clockwise keep the replicas. Each track shows the partitions of one node." }
+                p {
+                    "A key's hash chooses a partition. Its owner and the next owners clockwise keep the replicas. \
+                     Each track shows the partitions of one node."
+                }
                 ul.tracks { @for (at, track) in tracks.iter().enumerate() {
                     li class={ "node-" (at) @if !track.is_reachable { " down" } } {
                         (track.node) @if !track.is_reachable { " " span.badge.bad { "unreachable" } }
                     }
                 } }
-                (blocks(&RingView::new(description, false).blocks(), Rows { link: is_large.then_some(&link), actions: None }))
+                (blocks(&RingView::new(description, false).blocks(), rows))
             }
         }
     }

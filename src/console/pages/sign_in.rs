@@ -12,7 +12,10 @@ use crate::http::relay::Reply;
 pub(crate) fn show(visit: &Visit) -> Markup {
     let form = html! {
         form #sign-in action="sign-in" method="post" {
-            label { span { "Access key id" } input name="id" required autofocus autocomplete="username" autocapitalize="off"; }
+            label {
+                span { "Access key id" }
+                input name="id" required autofocus autocomplete="username" autocapitalize="off";
+            }
             label { span { "Secret" } input type="password" name="secret" required autocomplete="current-password"; }
             div.result role="alert" {}
             button.primary { "Sign in" }

@@ -116,13 +116,17 @@ fn table_dialogs(table: &TableSchema) -> Markup {
         }))
         (Dialog::new("convert", "Convert to a leader table", "alter").around("Convert", &html! {
             (subject("Table")) (hidden("--mode", "leader"))
-            p { "The table keeps serving, and becomes linearizable. Its writes then need a majority. There is no way back." }
+            p {
+                "The table keeps serving, and becomes linearizable. Its writes then need a majority. There is no way \
+                 back."
+            }
         }))
         (Dialog::new("expiry", "Expire items by an attribute", "alter").around("Set", &html! {
             (subject("Table"))
             (field("Attribute", "--ttl-attribute").required().value(attribute.unwrap_or_default())
                 .hint("A number of seconds since 1970. Existing items whose time has passed are deleted too."))
-            (select("Reads of expired items that are not deleted yet", "--expired", &expired, if hides { "hidden" } else { "shown" }))
+            (select("Reads of expired items that are not deleted yet", "--expired", &expired,
+                if hides { "hidden" } else { "shown" }))
         }))
         (Dialog::new("drop", "Drop the table", "drop").dangerous().then("tables").around("Drop", &html! {
             (subject("Table"))
@@ -139,7 +143,8 @@ fn index_dialogs(table: &str) -> Markup {
             (field("Name", "argument").required())
             (key_attribute(field("Partition key", "--key").required()))
             (key_attribute(field("Sort key", "--sort").placeholder("none")))
-            (field("Projection", "--project").placeholder("all").hint("`all`, `keys`, or attributes separated by commas."))
+            (field("Projection", "--project").placeholder("all")
+                .hint("`all`, `keys`, or attributes separated by commas."))
         }))
         (Dialog::new("drop-index", "Drop the index", "index drop").dangerous().around("Drop", &html! {
             (hidden("argument", table)) (subject("Index"))

@@ -8,7 +8,7 @@ const DROP: &str = "line=drop+people+--confirm+people";
 
 #[test]
 fn without_keys_it_answers_only_its_own_pages_on_loopback() {
-    let cluster = Cluster::start_with(1, &[("http.cors_origins", r#"["*"]"#)]);
+    let cluster = Cluster::start_with(1, &[("http.cors_origins", r#"["https://example.com"]"#)]);
     let (node, own) = (&cluster.nodes[0], cluster.nodes[0].http.as_str());
     ask(node, &["create", "people", "--key", "id"]);
     let send = |what: &str, host: &str, headers: &str| {
