@@ -54,7 +54,8 @@ pub enum AccessKeysError {
     },
     /// The words after a secret are not a role and tables.
     #[error(
-        "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret"
+        "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret, \
+         and no comment"
     )]
     Rights {
         /// The number of the line, from 1.

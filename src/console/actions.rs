@@ -28,6 +28,7 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     };
     let (role, scope) = needs(&command)?;
     visit.check(role, &scope)?;
+    visit.check_binding(&form).await?;
     let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
     let running = job.run(visit.session(), async move |session| {
         let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;

@@ -54,6 +54,9 @@ impl CommandLine {
         for (name, value) in fields.iter() {
             match (name, options.last_mut()) {
                 (":" | "=", Some((_, last))) if !last.is_empty() && !value.is_empty() => last.extend([name, value]),
+                ("=", _) if !value.is_empty() => {
+                    return Err(UsageError::Arguments { text: "to use a new name, also enter the table".to_owned() });
+                }
                 _ if name.starts_with("--") => options.push((name, value.to_owned())),
                 _ => {}
             }
@@ -110,6 +113,7 @@ mod tests {
         let form = b"command=backup+create&argument=it's&command=--full";
         let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
         assert_eq!(line.to_string(), r"slipring-admin backup create 'it'\''s' --full");
+        assert!(CommandLine::of_form(&Fields::parse(b"command=backup+restore&argument=b&--table=&%3D=copy")).is_err());
     }
 
     fn text() -> impl Strategy<Value = String> {

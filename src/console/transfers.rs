@@ -38,6 +38,7 @@ pub(super) async fn import(visit: &Visit) -> Result<Reply, Problem> {
         _ => return Err(not_this_table()),
     };
     let upload = Upload { file: receive(visit).await?, records_max: RECORDS_MAX };
+    visit.check_binding(&visit.query).await?;
     let job = add_job(visit, line)?;
     job.run(visit.session(), async move |session| load(session, &arguments, Some(upload), Format::default()).await)
         .await;

@@ -20,6 +20,7 @@ use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
 use crate::config::{AccessKeyPair, Denial, Rights, Role, Scope};
 use crate::http::relay::{Chunks, Request};
+use crate::item::TableBinding;
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.
 const FORM_BYTES_MAX: usize = 16 << 20;
@@ -36,6 +37,8 @@ pub(crate) enum Problem {
     SignedOut,
     #[error("the key id or the secret is wrong")]
     WrongKey,
+    #[error("the table was dropped, and perhaps created again, since this page was opened: reload the page")]
+    TableReplaced,
     #[error(transparent)]
     NotOffered(#[from] NotOffered),
     #[error(transparent)]
@@ -129,6 +132,13 @@ impl Visit {
         let (role, scope) = needs(&command)?;
         self.check(role, &scope)?;
         Ok(Box::pin(run(&self.session(), &command, Format::default())).await?)
+    }
+
+    /// Refuses a form that was opened for a table which has been dropped since.
+    pub(crate) async fn check_binding(&self, form: &Fields) -> Result<(), Problem> {
+        let Some(binding) = form.get("binding") else { return Ok(()) };
+        let exists = self.session().tables().await?.iter().any(|table| TableBinding::of(table).to_string() == binding);
+        if exists { Ok(()) } else { Err(Problem::TableReplaced) }
     }
 
     /// Returns what the members have reported, about `max_age` ago at most.

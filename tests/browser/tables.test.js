@@ -108,3 +108,15 @@ inBrowser("the command page prints what slipring-admin prints", async (tab) => {
   await tab.sees("NODE", ".outcome th");
   await tab.inspect("command");
 });
+
+inBrowser("a dialog does not act on a later table of the same name", async (tab) => {
+  admin("create", "twice", "--key", "id");
+  await tab.open("table", { table: "twice" });
+  await tab.press("Drop", "#definition");
+  admin("drop", "twice", "--confirm", "twice");
+  admin("create", "twice", "--key", "id");
+  await tab.fill({ "Type its name to confirm": "twice" });
+  await tab.press("Drop");
+  await tab.sees("The table was dropped", "dialog .error");
+  assert.match(admin("tables"), /twice/);
+});

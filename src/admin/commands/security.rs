@@ -13,10 +13,14 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let members = session.link.ask(&DescribeNodes).await?;
     let view = SecurityView(join_all(members.iter().map(|member| of_member(session, member))).await);
     let unknown = members.iter().zip(&view.0).filter(|(_, row)| row.security.is_none());
-    let advice = unknown.map(|(NodeRow { name, address, .. }, _)| {
-        format!("{name} did not answer or runs an older version: `--connect {address} status` says more")
-    });
-    Ok(advice.fold(Answer::of(&view, format), Answer::note))
+    let notes = join_all(unknown.map(|(member, _)| why_unknown(session, member))).await;
+    Ok(notes.into_iter().fold(Answer::of(&view, format), Answer::note))
+}
+
+async fn why_unknown(session: &Session, member: &NodeRow) -> String {
+    let NodeRow { name, address, .. } = member;
+    let guess = || format!("{name} did not answer or runs an older version: `--connect {address} status` says more");
+    session.tls_warning(member).await.unwrap_or_else(guess)
 }
 
 async fn of_member(session: &Session, member: &NodeRow) -> MemberSecurity {

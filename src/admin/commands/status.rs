@@ -25,8 +25,10 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
     let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
-    let others = nodes.iter().filter(|row| !row.this_node);
-    let others = join_all(others.map(|row| session.ask_member(row, &DescribeStatus))).await;
+    let other_rows = || nodes.iter().filter(|row| !row.this_node);
+    let others = join_all(other_rows().map(|row| session.ask_member(row, &DescribeStatus))).await;
+    let silent = other_rows().zip(&others).filter(|(_, status)| status.is_none());
+    status.warnings.extend(join_all(silent.map(|(row, _)| session.tls_warning(row))).await.into_iter().flatten());
     let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
     let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
     status

@@ -8,14 +8,16 @@ use super::report::Report;
 use crate::admin::answer::say;
 use crate::admin::failure::Failure;
 use crate::calendar::millis;
-use crate::client::CallError;
+use crate::client::{CallError, ConnectError};
 use crate::config::Rights;
 use crate::dynamo::versions::context::Context;
 use crate::item::{TableBinding, TableSchema};
 use crate::messages::TraceId;
-use crate::messages::admin::NodeRow;
+use crate::messages::admin::{NodeRow, TLS_WARNING};
 use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
+use crate::wire::handshake::HandshakeError;
 use crate::wire::operation::BridgeRequest;
+use crate::wire::tls::TlsError;
 
 /// A member that does not reply within this time is left out.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -155,6 +157,18 @@ impl Session {
             self.link.forget(&member.address).await;
         }
         reply
+    }
+
+    /// Returns a warning if TLS refuses new connections to a member whose open ones still work. The
+    /// member cannot be asked for its own warnings then.
+    pub(crate) async fn tls_warning(&self, member: &NodeRow) -> Option<String> {
+        if member.this_node || !member.reachable {
+            return None;
+        }
+        let refused = tokio::time::timeout(MEMBER_TIMEOUT, self.link.elsewhere(&member.address)).await.ok()?.err()?;
+        let ConnectError::Handshake { source: HandshakeError::Io(error), .. } = refused else { return None };
+        let cause = TlsError::within(&error).filter(|cause| !matches!(cause, TlsError::NotOffered))?;
+        Some(format!("{TLS_WARNING}{}: new connections fail, because {cause}", member.name))
     }
 
     /// Returns a shared handle on the most recently listed tables.

@@ -4,6 +4,7 @@ use maud::{Markup, Render, html};
 
 use super::parts::phrase;
 use crate::console::command_line::CommandLine;
+use crate::item::{TableBinding, TableSchema};
 
 /// A button that runs a command at once.
 pub(crate) fn button(label: &str, command: &str, arguments: &[&str]) -> Markup {
@@ -122,11 +123,17 @@ pub(crate) struct Dialog<'a> {
     action: &'a str,
     then: Option<&'a str>,
     is_dangerous: bool,
+    table: Option<&'a TableSchema>,
 }
 
 impl<'a> Dialog<'a> {
     pub(crate) fn new(id: &'a str, title: &'a str, command: &'a str) -> Self {
-        Self { id, title, command, action: "run", then: None, is_dangerous: false }
+        Self { id, title, command, action: "run", then: None, is_dangerous: false, table: None }
+    }
+
+    /// Keeps the command from reaching a later table of the same name.
+    pub(crate) fn on(self, table: &'a TableSchema) -> Self {
+        Self { table: Some(table), ..self }
     }
 
     pub(crate) fn posting_to(self, action: &'a str) -> Self {
@@ -148,6 +155,7 @@ impl<'a> Dialog<'a> {
                 form action=(self.action) method="post" "data-check"="preview" "data-then"=[self.then] {
                     h2 { (self.title) }
                     (hidden("command", self.command))
+                    @if let Some(table) = self.table { (hidden("binding", &TableBinding::of(table).to_string())) }
                     (fields)
                     div.check {}
                     div.result role="alert" {}

@@ -141,13 +141,7 @@ fn conflict(stored: &Stored<'_>, form: &Fields, verb: &str) -> Reply {
 
 async fn table_of(visit: &Visit, session: &Session, form: &Fields) -> Result<TableSchema, Problem> {
     let table = session.served_table(visit.table()).await?;
-    if bound(&table) != form.text("binding") {
-        return Err(Problem::Refused(format!(
-            "the table `{}` was dropped and created again since this page was opened",
-            table.name
-        )));
-    }
-    Ok(table)
+    if bound(&table) == form.text("binding") { Ok(table) } else { Err(Problem::TableReplaced) }
 }
 
 fn stored_key(form: &Fields) -> Option<Key> {

@@ -2,8 +2,9 @@
 
 use maud::{Markup, html};
 
+use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
-use crate::console::html::forms::{Dialog, field, flag, hidden, select};
+use crate::console::html::forms::{Dialog, field, hidden, select};
 use crate::console::transfers::UPLOAD_BYTES_MAX;
 use crate::item::TableSchema;
 
@@ -15,9 +16,12 @@ pub(super) fn import_dialog(table: &TableSchema) -> Markup {
         label {
             span { "File" }
             input type="file" name="argument" required "data-bytes-max"=(UPLOAD_BYTES_MAX);
-            small {
-                "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip. Items with the same keys are replaced."
-            }
+            small { "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip." }
+        }
+        p {
+            "Items with the same keys are replaced, and lose their time to live. "
+            strong { "Every cell of a CSV file becomes a string" }
+            ", unless it is a key or you give its column a type below."
         }
         (field("Attribute that becomes the partition key", "--key").placeholder(&table.partition_key.name))
         details {
@@ -32,23 +36,27 @@ pub(super) fn import_dialog(table: &TableSchema) -> Markup {
             (select("Decimal mark", "--decimal-mark", &marks, ""))
         }
     };
-    Dialog::new("import", "Import a file", "import").posting_to(&action).around("Import", &fields)
+    Dialog::new("import", "Import a file", "import").on(table).posting_to(&action).around("Import", &fields)
 }
 
 pub(super) fn export_dialog(table: &TableSchema) -> Markup {
-    let (name, action) = (&table.name, address("export", &[("table", table.name.as_str())]));
-    let formats = [("jsonl", "JSON Lines"), ("jsonl.gz", "JSON Lines with gzip"), ("csv", "CSV"), ("tsv", "TSV")];
+    let (name, action) = (table.name.as_str(), address("export", &[("table", table.name.as_str())]));
+    let formats = [
+        ("JSON Lines", "jsonl", ""),
+        ("JSON Lines with gzip", "jsonl.gz", ""),
+        ("Lines of DynamoDB JSON", "jsonl", "dynamodb"),
+        ("CSV", "csv", ""),
+        ("TSV", "tsv", ""),
+    ];
     let fields = html! {
-        (hidden("argument", name.as_str()))
         fieldset {
             legend { "Format" }
-            @for (at, (ending, label)) in formats.iter().enumerate() {
-                label.flag {
-                    input type="radio" name="argument" value={ (name) "." (ending) } checked[at == 0]; span { (label) }
-                }
+            @for (at, (label, ending, form)) in formats.iter().enumerate() {
+                @let line = CommandLine::new("export", &[name, &format!("{name}.{ending}")], &[("--form", form)]);
+                label.flag { input type="radio" name="line" value=(line) checked[at == 0]; span { (label) } }
             }
         }
-        (flag("Write lines of DynamoDB JSON instead", "--form=dynamodb"))
+        p.note { "CSV and TSV do not keep the types of values. Choose JSON for a file that you will import again." }
     };
     Dialog::new("export", "Export the whole table", "export").posting_to(&action).around("Download", &fields)
 }

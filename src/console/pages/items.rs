@@ -143,7 +143,8 @@ fn grid(table: &TableSchema, columns: &[(String, &str)], found: &ItemPage, argum
     if found.items.is_empty() {
         let why = match (&found.next, &arguments.condition) {
             (Some(_), _) => "no item has matched so far: the next page reads on",
-            (None, Some(_)) => "no item matches the condition",
+            (None, Some(condition)) if condition.contains(['"', '\'']) => "no item matches the condition",
+            (None, Some(_)) => "no item matches the condition. A word without quotes is the name of an attribute.",
             (None, None) => "there are no items here",
         };
         return empty(why, &html! {});

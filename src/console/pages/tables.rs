@@ -83,7 +83,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let content = html! {
         p.back { a href="tables" { "← All tables" } }
         (definition) (indexes) (expiry(&table, is_admin))
-        @if is_admin { (table_dialogs(&table)) (index_dialogs(name)) }
+        @if is_admin { (table_dialogs(&table)) (index_dialogs(&table)) }
     };
     Ok(Page::live("Tables", content).titled(format!("Table {name}")))
 }
@@ -110,25 +110,25 @@ fn table_dialogs(table: &TableSchema) -> Markup {
     let (attribute, hides) = (table.settings.ttl_attribute.as_deref(), table.settings.later.hides_expired);
     let expired = [("shown", "Return them, as DynamoDB does"), ("hidden", "Hide them")];
     html! {
-        (Dialog::new("alter", "Change the replication", "alter").around("Change", &html! {
+        (Dialog::new("alter", "Change the replication", "alter").on(table).around("Change", &html! {
             (subject("Table")) (quorum_fields("unchanged"))
             p.note { "Another N copies or releases replicas in the background." }
         }))
-        (Dialog::new("convert", "Convert to a leader table", "alter").around("Convert", &html! {
+        (Dialog::new("convert", "Convert to a leader table", "alter").on(table).around("Convert", &html! {
             (subject("Table")) (hidden("--mode", "leader"))
             p {
                 "The table keeps serving, and becomes linearizable. Its writes then need a majority. There is no way \
                  back."
             }
         }))
-        (Dialog::new("expiry", "Expire items by an attribute", "alter").around("Set", &html! {
+        (Dialog::new("expiry", "Expire items by an attribute", "alter").on(table).around("Set", &html! {
             (subject("Table"))
             (field("Attribute", "--ttl-attribute").required().value(attribute.unwrap_or_default())
                 .hint("A number of seconds since 1970. Existing items whose time has passed are deleted too."))
             (select("Reads of expired items that are not deleted yet", "--expired", &expired,
                 if hides { "hidden" } else { "shown" }))
         }))
-        (Dialog::new("drop", "Drop the table", "drop").dangerous().then("tables").around("Drop", &html! {
+        (Dialog::new("drop", "Drop the table", "drop").on(table).dangerous().then("tables").around("Drop", &html! {
             (subject("Table"))
             p { "This deletes all of its items, and cannot be undone." }
             (field("Type its name to confirm", "--confirm").required())
@@ -136,9 +136,9 @@ fn table_dialogs(table: &TableSchema) -> Markup {
     }
 }
 
-fn index_dialogs(table: &str) -> Markup {
+fn index_dialogs(table: &TableSchema) -> Markup {
     html! {
-        (Dialog::new("index", "Create an index", "index create").around("Create", &html! {
+        (Dialog::new("index", "Create an index", "index create").on(table).around("Create", &html! {
             (subject("Table"))
             (field("Name", "argument").required())
             (key_attribute(field("Partition key", "--key").required()))
@@ -146,8 +146,8 @@ fn index_dialogs(table: &str) -> Markup {
             (field("Projection", "--project").placeholder("all")
                 .hint("`all`, `keys`, or attributes separated by commas."))
         }))
-        (Dialog::new("drop-index", "Drop the index", "index drop").dangerous().around("Drop", &html! {
-            (hidden("argument", table)) (subject("Index"))
+        (Dialog::new("drop-index", "Drop the index", "index drop").on(table).dangerous().around("Drop", &html! {
+            (hidden("argument", table.name.as_str())) (subject("Index"))
             p { "Queries that name this index will fail. The items stay." }
         }))
     }

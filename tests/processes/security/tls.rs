@@ -137,6 +137,24 @@ fn an_expired_certificate_is_renewed_without_a_restart_and_a_bad_renewal_changes
     sound.wait_until("stops warning", || cluster.metric_sum("slipring_tls_certificate_problems") == 0.0);
 }
 
+#[test]
+fn status_warns_of_a_member_that_only_its_open_connections_still_reach() {
+    let (authority, foreign, mut cluster) = (Authority::new(), Authority::new(), Cluster::prepare(2, &[]));
+    let read = |from: &Authority, name| std::fs::read_to_string(from.path(name)).expect("a file");
+    let foreign_ca = read(&foreign, "ca.pem");
+    for name in ["ca.pem", "node.pem", "node.key"] {
+        write_private(foreign.folder.path(), name, &read(&authority, name));
+    }
+    authority.equip(&mut cluster.nodes[0], "require", "require");
+    foreign.equip(&mut cluster.nodes[1], "require", "require");
+    cluster.start_all();
+
+    write_private(foreign.folder.path(), "ca.pem", &foreign_ca);
+    foreign.issue("127.0.0.1", 2100);
+    let warnings = || ask_with_tls(&cluster.nodes[0], &authority, &["status"])["warnings"].to_string();
+    cluster.nodes[0].wait_until("names the cause", || warnings().contains("TLS on n1: new connections fail, because"));
+}
+
 mod needs_python {
     use std::process::Command;
 
