@@ -14,6 +14,7 @@ use plotters::element::{Circle, PathElement};
 use plotters::prelude::SVGBackend;
 use plotters::series::LineSeries;
 use plotters::style::{BLACK, Color as _, RGBColor, WHITE};
+use serde::{Deserialize, Serialize};
 
 /// Size of one panel, in pixels.
 const PANEL: (u32, u32) = (480, 400);
@@ -48,6 +49,7 @@ pub struct Chart {
 }
 
 /// One coordinate system.
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Panel {
     pub title: String,
     pub x_label: String,
@@ -57,11 +59,17 @@ pub struct Panel {
     /// Whether to mark the points, to show that nothing was measured between them.
     pub marks: bool,
     /// The position of the legend.
+    #[serde(skip, default = "upper_right")]
     pub names_at: SeriesLabelPosition,
     pub lines: Vec<Line>,
 }
 
+fn upper_right() -> SeriesLabelPosition {
+    SeriesLabelPosition::UpperRight
+}
+
 /// A line with its name.
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Line {
     pub name: String,
     /// The points, from left to right.

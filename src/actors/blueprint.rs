@@ -137,6 +137,8 @@ impl Blueprint {
             probe_interval: Duration::from_millis(detection.probe_interval_ms),
             probe_timeout: Duration::from_millis(detection.probe_timeout_ms),
             suspicion: Duration::from_millis(detection.suspicion_ms),
+            suspect_probe_interval: Some(Duration::from_millis(detection.suspect_probe_interval_ms))
+                .filter(|interval| !interval.is_zero()),
         }
     }
 

@@ -431,6 +431,7 @@ mod tests {
                         probe_interval: Duration::from_millis(500),
                         probe_timeout: Duration::from_millis(150),
                         suspicion: Duration::from_millis(2_500),
+                        suspect_probe_interval: None,
                     },
                     peers: BTreeMap::new(),
                     control_thread: 0,

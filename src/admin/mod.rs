@@ -37,5 +37,7 @@ pub use cli::{archive_command, command, json_text, parse, usage, words};
 pub use commands::import;
 pub use commands::run::with_key;
 pub use commands::tables::new_table;
+pub(crate) use files::export_form::row as csv_row;
+pub(crate) use files::formulas::Formulas;
 pub use files::{column_type, encoding, rename};
 pub use program::program;

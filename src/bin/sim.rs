@@ -1,6 +1,7 @@
 //! `slipring-sim`: runs simulated clusters over many seeds and explains any violation. It also runs
-//! experiments.
+//! experiments, from files or from a web page.
 
+use std::net::{SocketAddr, TcpListener};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -9,6 +10,8 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
+use slipring::config::{Config, environment};
+use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
 use slipring::sim::{Cast, Defect, Delay, SimError, measure_detection, run, sweep};
@@ -21,6 +24,9 @@ const VIOLATED: u8 = 9;
 
 /// The exit code for wrong arguments or an invalid experiment file.
 const USAGE: u8 = 2;
+
+/// How many simulations `serve` runs at the same time by default.
+const SIMULATIONS: u64 = 2;
 
 /// The real actors of a whole cluster on one thread in virtual time. The same seed gives the same
 /// run.
@@ -92,6 +98,14 @@ enum Command {
         #[arg(long, value_name = "COUNT")]
         requests_max: Option<usize>,
     },
+    /// Serve the simulator's web page, without a cluster
+    Serve {
+        /// The address; everybody who reaches it may run simulations
+        #[arg(long, default_value = "127.0.0.1:8100", value_name = "IP:PORT")]
+        listen: SocketAddr,
+    },
+    #[command(name = simulator::WORKER_COMMAND, hide = true)]
+    Worker,
 }
 
 fn main() -> ExitCode {
@@ -106,6 +120,8 @@ fn main() -> ExitCode {
             return experiment(&file, seed, json, plot.as_deref(), requests_max);
         }
         Command::Detection { nodes, deaths, lossy_hours } => detection(&nodes, deaths, lossy_hours),
+        Command::Serve { listen } => return serve(listen),
+        Command::Worker => return simulator::work(),
     };
     match outcome {
         Ok(true) => ExitCode::SUCCESS,
@@ -119,6 +135,32 @@ fn main() -> ExitCode {
 
 fn named(defect: Option<&str>) -> Option<Defect> {
     Defect::ALL.into_iter().find(|known| Some(known.name()) == defect)
+}
+
+/// The bounds of a simulation are the settings of `[console]`, which the environment can change.
+fn serve(listen: SocketAddr) -> ExitCode {
+    let mut config = match Config::load(None, &environment()) {
+        Ok(config) => config,
+        Err(problems) => {
+            eprintln!("{problems}");
+            return ExitCode::from(USAGE);
+        }
+    };
+    if config.console.simulations == 0 {
+        config.console.simulations = SIMULATIONS;
+    }
+    let served = TcpListener::bind(listen).and_then(|listener| {
+        println!(
+            "open the simulator:  http://{}/console/simulator\nstop:                Ctrl-C",
+            listener.local_addr()?
+        );
+        simulator::serve(listener, config)
+    });
+    if let Err(error) = served {
+        eprintln!("error: cannot serve at {listen}: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 /// Runs the experiment that a file describes.
@@ -210,6 +252,7 @@ fn detection(nodes: &[usize], deaths: u64, lossy_hours: f64) -> Result<bool, Sim
                 probe_interval: Duration::from_millis(interval),
                 probe_timeout: Duration::from_millis(limit),
                 suspicion: Duration::from_millis(suspicion),
+                suspect_probe_interval: None,
             };
             let cast = Cast { nodes: *nodes, delay: Delay { min_ms: 1, max_ms: 5 }, speed };
             let cost = measure_detection(&cast, deaths, lossy_hours)?;

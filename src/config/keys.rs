@@ -157,6 +157,18 @@ declare_config! {
             unit "", within Rule::Server,
             choose "When a node dies, its open pages link to this URL of the other members. Set it behind a proxy, \
                 or if the container's port is mapped to another one.";
+        /// How many simulations the console may run at the same time. 0 turns the simulator off.
+        simulations: u64 = 0,
+            unit "simulations", within Rule::Integer { min: 0, max: 64 },
+            choose "Each one is a process of low priority that can keep four cores busy. The playground allows two.";
+        /// The time after which a simulation is stopped.
+        simulation_timeout_s: u64 = 120,
+            unit "s", within Rule::Integer { min: 1, max: 3_600 },
+            choose "The longest preset takes about 12 seconds on two idle cores.";
+        /// The memory at which a simulation is stopped.
+        simulation_memory_bytes: u64 = 1_073_741_824,
+            unit "bytes", within Rule::Integer { min: 1 << 20, max: 1 << 40 },
+            choose "Leave this much free for each of `simulations`, beside the node's own memory.";
     }
 
     /// TLS encrypts the bridge and HTTP on their usual ports. The node rereads the files every two
@@ -350,6 +362,11 @@ declare_config! {
             unit "ms", within Rule::Integer { min: 50, max: 60_000 },
             choose "Use at least three times `probe_timeout_ms`. A shorter interval detects failures sooner, but \
                 sends more messages.";
+        /// The time between probes while a member is suspected. 0 means `probe_interval_ms`.
+        suspect_probe_interval_ms: u64 = 0,
+            unit "ms", within Rule::Integer { min: 0, max: 60_000 },
+            choose "Leave it at 0. The experiment `gossip.toml` shows that a shorter interval costs messages and \
+                detects a failure no sooner.";
         /// The time after which the node asks other members to probe a member that has not
         /// answered.
         probe_timeout_ms: u64 = 150,

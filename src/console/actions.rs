@@ -69,6 +69,10 @@ pub(super) fn reply_about(visit: &Visit, job: &Job, detail: Detail) -> Reply {
     Outcome::of_job(job, detail).reply()
 }
 
+pub(super) async fn simulate(visit: &Visit) -> Result<Reply, Problem> {
+    Ok(visit.state.simulator.simulate(&visit.form().await?).await)
+}
+
 /// Passes an order to the playground.
 pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
     let refused = |text: &str| Problem::Refused(text.to_owned());

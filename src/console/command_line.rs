@@ -49,7 +49,7 @@ impl CommandLine {
         if let Some(line) = fields.get("line").map(str::trim) {
             return Ok(Self(words::split(line.strip_prefix("slipring-admin ").unwrap_or(line))?));
         }
-        let all = |wanted| fields.iter().filter(move |(name, _)| *name == wanted).map(|(_, value)| value);
+        let all = |name| fields.all(name).collect::<Vec<_>>();
         let mut options: Vec<(&str, String)> = Vec::new();
         for (name, value) in fields.iter() {
             match (name, options.last_mut()) {
@@ -62,7 +62,7 @@ impl CommandLine {
             }
         }
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        Ok(Self::new(&all("command").collect::<Vec<_>>().join(" "), &all("argument").collect::<Vec<_>>(), &options))
+        Ok(Self::new(&all("command").join(" "), &all("argument"), &options))
     }
 
     pub(crate) fn request(&self) -> Result<Request, UsageError> {

@@ -1,5 +1,9 @@
 //! The fields of a form or of a query string.
 
+use std::io;
+
+use crate::http::relay::Chunks;
+
 /// Names and values, in the order of the form.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fields(Vec<(String, String)>);
@@ -10,6 +14,23 @@ const FIELDS_MAX: usize = 256;
 impl Fields {
     pub(crate) fn parse(encoded: &[u8]) -> Self {
         Self(form_urlencoded::parse(encoded).into_owned().take(FIELDS_MAX).collect())
+    }
+
+    /// Reads a form from the body of a request.
+    pub(crate) async fn receive(mut chunks: Chunks, bytes_max: usize) -> io::Result<Self> {
+        let mut body = Vec::new();
+        while let Some(chunk) = chunks.next().await? {
+            if body.len() + chunk.len() > bytes_max {
+                return Err(io::Error::other("the input is far larger than an item can be"));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Self::parse(&body))
+    }
+
+    /// Returns all values of this name.
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.iter().filter(move |(own, _)| *own == name).map(|(_, value)| value)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -20,6 +20,7 @@
 //! | `survey`, `traffic`, `recent` | the metrics of all members, and the history of the charts |
 //! | `advice` | what the overview recommends |
 //! | `playground` | the orders to kill, start and add the playground's nodes |
+//! | `simulator` | the page that runs experiments, with or without a node |
 //! | `pages`, `html`, `assets` | the pages; their parts; the stylesheet and the scripts |
 
 mod actions;
@@ -37,6 +38,7 @@ pub mod playground;
 mod recent;
 mod reply;
 mod routes;
+pub mod simulator;
 mod state;
 mod survey;
 mod ticket;

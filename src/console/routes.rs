@@ -37,7 +37,7 @@ enum Needs {
     Cluster(Role),
 }
 
-const ROUTES: [(&str, Needs, Serves); 25] = [
+const ROUTES: [(&str, Needs, Serves); 28] = [
     ("", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("items", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::items::show(it)))),
     ("item", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::item::show(it)))),
@@ -49,6 +49,17 @@ const ROUTES: [(&str, Needs, Serves); 25] = [
     ("repair", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::repair::show(it)))),
     ("backups", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::backups::show(it)))),
     ("command", Needs::Key, Serves::Page(|_| Box::pin(async { Ok(pages::command::show()) }))),
+    (
+        "simulator",
+        Needs::Cluster(Role::Read),
+        Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) })),
+    ),
+    ("simulate", Needs::Cluster(Role::Read), Serves::Post(|it| Box::pin(actions::simulate(it)))),
+    (
+        "simulation",
+        Needs::Cluster(Role::Read),
+        Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) })),
+    ),
     ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(Reply::html(layout::peers(it).await)) }))),
     ("job", Needs::Key, Serves::Get(|it| Box::pin(async { actions::show_job(it) }))),
     ("download", Needs::Key, Serves::Get(|it| Box::pin(async { transfers::download(it) }))),

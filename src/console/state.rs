@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use super::jobs::Jobs;
 use super::playground::Playground;
 use super::recent::Recent;
+use super::simulator::Simulator;
 use super::survey::Survey;
 use crate::admin::connection::link::Link;
 use crate::admin::connection::session::{Session, now_ms};
@@ -50,6 +51,7 @@ pub struct ConsoleParts {
 pub(crate) struct State {
     pub(crate) parts: ConsoleParts,
     pub(crate) jobs: Jobs,
+    pub(crate) simulator: Simulator,
     pub(crate) permits: Semaphore,
     pub(crate) survey: Recent<Survey>,
     pub(crate) backups: Recent<Vec<BackupSummary>>,
@@ -60,7 +62,8 @@ pub(crate) struct State {
 impl State {
     pub(crate) fn new(parts: ConsoleParts, clock: Arc<OnceLock<Clock>>) -> Self {
         let (jobs, survey, backups, link) = Default::default();
-        Self { parts, jobs, permits: Semaphore::new(REQUESTS_MAX), survey, backups, clock, link }
+        let simulator = Simulator::new(&parts.config.console, &parts.metrics);
+        Self { parts, jobs, simulator, permits: Semaphore::new(REQUESTS_MAX), survey, backups, clock, link }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

@@ -155,13 +155,6 @@ impl Visit {
     /// Reads the body as a form.
     pub(crate) async fn form(&self) -> Result<Fields, Problem> {
         let max = if self.must_sign_in() { SIGN_IN_BYTES_MAX } else { FORM_BYTES_MAX };
-        let (mut chunks, mut body) = (self.body()?, Vec::new());
-        while let Some(chunk) = chunks.next().await? {
-            if body.len() + chunk.len() > max {
-                return Err(Problem::Refused("the input is far larger than an item can be".to_owned()));
-            }
-            body.extend_from_slice(&chunk);
-        }
-        Ok(Fields::parse(&body))
+        Ok(Fields::receive(self.body()?, max).await?)
     }
 }

@@ -1,11 +1,12 @@
 //! Passes the requests below `/console` to the console's thread, so that no page delays a worker.
 
 use std::io;
+use std::net::TcpListener;
 
 use actix_web::dev::Payload;
 use actix_web::http::header::{HeaderMap, HeaderName};
 use actix_web::http::{Method, StatusCode};
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
@@ -24,6 +25,17 @@ const DISCARDED_BYTES_MAX: usize = 16 << 20;
 /// The way to the console.
 #[derive(Clone, Debug)]
 pub struct Relay(pub(crate) mpsc::UnboundedSender<Exchange>);
+
+impl Relay {
+    /// Serves nothing but the console, until the process is told to stop. No reply may be streamed.
+    pub(crate) async fn serve_alone(self, listener: TcpListener) -> io::Result<()> {
+        let application = move || {
+            let endpoint = ConsoleEndpoint { relay: self.clone(), refusal: None };
+            App::new().configure(|config| endpoint.register(config)).service(web::redirect("/", "console/"))
+        };
+        HttpServer::new(application).workers(1).shutdown_timeout(1).listen(listener)?.run().await
+    }
+}
 
 /// A request, and the channel for its reply.
 pub(crate) struct Exchange {

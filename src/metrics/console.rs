@@ -10,6 +10,7 @@ use super::registry::Registry;
 pub(crate) struct ConsoleMetrics {
     requests: Family<[(&'static str, u16); 1], Counter>,
     address: Family<[(&'static str, String); 1], Gauge>,
+    simulations: Family<[(&'static str, &'static str); 1], Counter>,
     pub(crate) failed_sign_ins: Counter,
 }
 
@@ -20,7 +21,13 @@ impl ConsoleMetrics {
         registry.register("console_address", "1 for the URL at which browsers reach this node", own.address.clone());
         let failed = own.failed_sign_ins.clone();
         registry.register("console_failed_sign_ins", "Sign-ins with an unknown key or a wrong secret", failed);
+        let help = "Simulations that have ended: done, failed, timeout, memory or abandoned";
+        registry.register("console_simulations", help, own.simulations.clone());
         own
+    }
+
+    pub(crate) fn simulated(&self, outcome: &'static str) {
+        self.simulations.get_or_create(&[("outcome", outcome)]).inc();
     }
 
     pub(crate) fn answered(&self, status: u16) {

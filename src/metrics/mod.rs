@@ -49,7 +49,7 @@ use crate::messages::modify::{Modified, ModifyError};
 pub use backups::BackupMetrics;
 pub use balancing::BalancingMetrics;
 pub use clocks::ClockMetrics;
-use console::ConsoleMetrics;
+pub(crate) use console::ConsoleMetrics;
 pub use detection::DetectionMetrics;
 use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;

@@ -9,7 +9,7 @@ use super::observed::{Cast, ObservedCluster, observe};
 use super::world::cluster::SimError;
 
 /// The nodes have this long to find each other.
-const SETTLING: Duration = Duration::from_secs(5);
+pub(super) const SETTLING: Duration = Duration::from_secs(5);
 
 /// Traffic is counted over this time.
 const IDLE: Duration = Duration::from_secs(120);
@@ -85,6 +85,11 @@ async fn death(cluster: &mut ObservedCluster, nodes: usize, seed: u64) -> Durati
     sleep(SETTLING + Duration::from_millis(seed * 37 % 1_000)).await;
     let victim = usize::try_from(seed).unwrap_or_default() % nodes;
     cluster.crash(victim, seed.is_multiple_of(2)).await;
+    until_noticed(cluster, nodes, victim).await
+}
+
+/// Waits until all other nodes consider the victim down, and returns how long that took.
+pub(super) async fn until_noticed(cluster: &mut ObservedCluster, nodes: usize, victim: usize) -> Duration {
     let mut missing: Vec<usize> = (0..nodes).filter(|at| *at != victim).collect();
     let noticed = cluster.until(DETECTION_TIMEOUT, async |cluster| {
         while let Some(at) = missing.last() {
@@ -98,7 +103,8 @@ async fn death(cluster: &mut ObservedCluster, nodes: usize, seed: u64) -> Durati
     noticed.await.unwrap_or(DETECTION_TIMEOUT)
 }
 
-async fn false_alarms(cluster: &mut ObservedCluster, nodes: usize, hours: f64) -> [f64; 2] {
+/// Returns the suspicions and the false verdicts, per hour and node.
+pub(super) async fn false_alarms(cluster: &mut ObservedCluster, nodes: usize, hours: f64) -> [f64; 2] {
     sleep(SETTLING).await;
     cluster.lose(LOSS_PERCENT);
     let time = Duration::from_secs_f64(hours * 3_600.0);

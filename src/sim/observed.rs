@@ -79,6 +79,7 @@ impl ObservedCluster {
             config.failure_detection.probe_interval_ms = millis(cast.speed.probe_interval);
             config.failure_detection.probe_timeout_ms = millis(cast.speed.probe_timeout);
             config.failure_detection.suspicion_ms = millis(cast.speed.suspicion);
+            config.failure_detection.suspect_probe_interval_ms = cast.speed.suspect_probe_interval.map_or(0, millis);
         });
         (0..cast.nodes).for_each(|at| cluster.start(at));
         let (addresses, observed) = (cluster.addresses(), vec![None; cast.nodes]);

@@ -23,7 +23,7 @@ fn load(name: &str) -> Experiment {
 fn trials(outcome: Outcome) -> Vec<Trial> {
     match outcome.findings {
         Findings::Trials(trials) => trials,
-        Findings::Balance { .. } | Findings::Movement(_) => panic!("not an experiment with clusters"),
+        _ => panic!("not an experiment with clusters"),
     }
 }
 
@@ -208,7 +208,7 @@ fn a_wrong_file_says_where_and_what_would_be_right() {
         ),
         (
             "[plot]\nkind = \"lines\"\npanels = [\"gets\"]",
-            "e.toml:3: plot.panels = \"gets\" is not allowed: must be \"get_mean_ms\" or \"put_mean_ms\" or \"get_p99_ms\" or \"put_p99_ms\" or \"gets_per_second\" or \"puts_per_second\" or \"busiest_node\"",
+            "e.toml:3: plot.panels = \"gets\" is not allowed: must be \"get_mean_ms\" or \"put_mean_ms\" or \"get_p99_ms\" or \"put_p99_ms\" or \"gets_per_second\" or \"puts_per_second\" or \"busiest_node\" or \"failed_percent\"",
         ),
         (
             "[experiment]\nkind = \"balance\"\n[balance]\npartitions = [64, 100]",

@@ -12,6 +12,7 @@ const SPEED: DetectionSpeed = DetectionSpeed {
     probe_interval: Duration::from_millis(500),
     probe_timeout: Duration::from_millis(150),
     suspicion: Duration::from_millis(2_500),
+    suspect_probe_interval: None,
 };
 
 /// The time that the documentation promises: a node that is dead is down everywhere.

@@ -17,6 +17,7 @@ mod items_expire;
 mod kv679;
 mod last_write_wins;
 mod leader_tables;
+mod lessons_and_presets;
 mod links_change_under_the_actors;
 mod load_of_a_cluster;
 mod metadata_log;

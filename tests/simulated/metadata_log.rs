@@ -21,6 +21,7 @@ fn play(seed: u64, nodes: usize, story: impl AsyncFnOnce(&mut ObservedCluster)) 
         probe_interval: Duration::from_millis(500),
         probe_timeout: Duration::from_millis(150),
         suspicion: Duration::from_millis(2_500),
+        suspect_probe_interval: None,
     };
     observe(seed, &Cast { nodes, delay: Delay { min_ms: 1, max_ms: 5 }, speed }, story).expect("it runs");
 }

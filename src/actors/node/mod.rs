@@ -35,6 +35,7 @@ use indexes::NodeIndexes;
 pub(crate) use indexes::built_on;
 pub(crate) use logs::AttachLogs;
 use logs::Logs;
+pub(crate) use node_parts::hint_key;
 use ring::KnownRing;
 use sequencer_ceiling::SequencedWrites;
 use sweep::Sweep;

@@ -101,7 +101,7 @@ impl<W: Write> Sink<W> {
 
 /// An absent value is an empty cell, and an empty text is `""`. A cell with any usual separator is
 /// quoted, because a spreadsheet may split at another one and so find a formula within the cell.
-fn row<'a>(separator: u8, cells: impl Iterator<Item = Option<Cow<'a, str>>>) -> Vec<u8> {
+pub(crate) fn row<'a>(separator: u8, cells: impl Iterator<Item = Option<Cow<'a, str>>>) -> Vec<u8> {
     let needs_quotes =
         |text: &str| text.trim_start().is_empty() || text.contains(['"', '\r', '\n', ',', '\t', ';', '|']);
     let mut line = Vec::new();

@@ -15,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use slipring::config::{Config, environment};
+use slipring::console::simulator;
 use slipring::metrics::Metrics;
 
 use certificates::Certificates;
@@ -51,12 +52,16 @@ struct Arguments {
 enum Command {
     /// Start a cluster on this machine: one process per node, stopped together by Ctrl-C.
     Playground(playground::Arguments),
+    #[command(name = simulator::WORKER_COMMAND, hide = true)]
+    Worker,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if let Some(Command::Playground(arguments)) = &arguments.command {
-        return playground::run(arguments);
+    match &arguments.command {
+        Some(Command::Playground(arguments)) => return playground::run(arguments),
+        Some(Command::Worker) => return simulator::work(),
+        None => {}
     }
     let config = match Config::load(arguments.config.as_deref(), &environment()) {
         Ok(config) => config,

@@ -27,6 +27,9 @@ const NODES_DEFAULT: u16 = 3;
 /// Holds the number of nodes that founded the cluster. Later nodes have to be joined.
 const FOUNDERS_FILE: &str = "founders";
 
+/// Turns the simulator on, unless the playground's own environment says otherwise.
+const SIMULATIONS: &str = "SLIPRING__CONSOLE__SIMULATIONS";
+
 /// The playground gives up if its nodes are not serving after this time.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -219,6 +222,7 @@ impl Starter<'_> {
             .env("SLIPRING__NODE__WORKERS", "1")
             .env("SLIPRING__BACKUP__DIRECTORY", format!("{:?}", dir.join("backups").display().to_string()))
             .env("SLIPRING__CLUSTER__NAME", "playground")
+            .env(SIMULATIONS, std::env::var_os(SIMULATIONS).unwrap_or_else(|| "2".into()))
             .env(key, value)
             .env("SLIPRING__BRIDGE__LISTEN", ports.bridge_of(number))
             .env("SLIPRING__HTTP__LISTEN", ports.http_of(number))

@@ -15,7 +15,7 @@ let latestCheck = 0;
  * @param {HTMLFormElement} form
  * @param {HTMLElement | null} [submitter]
  */
-function fieldsOf(form, submitter) {
+export function fieldsOf(form, submitter) {
   const fields = [...new FormData(form, submitter)];
   return new URLSearchParams(fields.map(([name, value]) => [name, value instanceof File ? value.name : value]));
 }

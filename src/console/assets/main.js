@@ -3,11 +3,14 @@
 import { startForms } from "./forms.js";
 import { startItems } from "./items.js";
 import { startRefreshing } from "./live.js";
+import { startSimulator } from "./simulator.js";
 import { startToasts } from "./toasts.js";
 
 startForms();
-if (document.getElementById("page")) {
+if (document.getElementById("toasts")) {
   startRefreshing();
   startToasts();
   startItems();
 }
+const simulation = document.getElementById("simulation");
+if (simulation instanceof HTMLFormElement) startSimulator(simulation);

@@ -1,4 +1,4 @@
-//! The stylesheet, the scripts and the icon, which are compiled into the program.
+//! The stylesheets, the scripts and the icon, which are compiled into the program.
 
 use actix_web::http::{StatusCode, header};
 use xxhash_rust::xxh3::xxh3_64;
@@ -8,8 +8,9 @@ use crate::http::relay::{Reply, ReplyBody, Request};
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The name, the type and the content of each file.
-const FILES: [(&str, &str, &str); 8] = [
+const FILES: [(&str, &str, &str); 11] = [
     ("console.css", "text/css; charset=utf-8", include_str!("console.css")),
+    ("simulator.css", "text/css; charset=utf-8", include_str!("simulator.css")),
     ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
     ("main.js", SCRIPT, include_str!("main.js")),
     ("dom.js", SCRIPT, include_str!("dom.js")),
@@ -17,6 +18,8 @@ const FILES: [(&str, &str, &str); 8] = [
     ("forms.js", SCRIPT, include_str!("forms.js")),
     ("toasts.js", SCRIPT, include_str!("toasts.js")),
     ("items.js", SCRIPT, include_str!("items.js")),
+    ("simulator.js", SCRIPT, include_str!("simulator.js")),
+    ("timeline.js", SCRIPT, include_str!("timeline.js")),
 ];
 
 /// Answers a request for a file. Browsers ask again each time, so that an upgrade reaches them.

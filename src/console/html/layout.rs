@@ -12,7 +12,7 @@ use crate::console::visit::{Problem, Visit};
 const PEERS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The label and the address of each section, and whether it shows the whole cluster.
-const SECTIONS: [(&str, &str, bool); 9] = [
+const SECTIONS: [(&str, &str, bool); 10] = [
     ("Overview", "./", true),
     ("Items", "items", false),
     ("Tables", "tables", false),
@@ -22,6 +22,7 @@ const SECTIONS: [(&str, &str, bool); 9] = [
     ("Repair", "repair", true),
     ("Backups", "backups", true),
     ("Command", "command", false),
+    ("Simulator", "simulator", true),
 ];
 
 pub(crate) struct Page {
@@ -120,6 +121,15 @@ pub(crate) fn notice(title: &str, text: &str) -> Markup {
     alone(title, &html! { p { (sentence(text)) } a.button href="" { "Try again" } })
 }
 
+/// A page of a program that is not a node.
+pub(crate) fn without_node(page: &Page) -> Markup {
+    let body = html! {
+        header.top { a.brand href="./" { (logo()) "Slipring" } }
+        main #page { h1 { (page.title) } (page.content) }
+    };
+    document(&page.title, "console without-node", &body)
+}
+
 /// A page without navigation.
 pub(crate) fn alone(title: &str, content: &Markup) -> Markup {
     document(title, "alone", &html! { main.panel { p.brand { (logo()) "Slipring" } h1 { (title) } (content) } })
@@ -139,6 +149,7 @@ fn document(title: &str, class: &str, body: &Markup) -> Markup {
                 title { (title) " · Slipring" }
                 link rel="icon" href="icon.svg";
                 link rel="stylesheet" href="console.css";
+                link rel="stylesheet" href="simulator.css";
                 script type="module" src="main.js" {}
             }
             body class=(class) {

@@ -7,18 +7,18 @@ use super::parts::{command, error, sentence};
 use crate::console::command_line::CommandLine;
 use crate::console::visit::Visit;
 
-pub(crate) struct Panel {
-    title: &'static str,
+pub(crate) struct Panel<'a> {
+    title: &'a str,
     line: Option<CommandLine>,
     tools: Markup,
 }
 
-impl Panel {
-    pub(crate) fn new(title: &'static str) -> Self {
+impl<'a> Panel<'a> {
+    pub(crate) fn new(title: &'a str) -> Self {
         Self { title, line: None, tools: html! {} }
     }
 
-    pub(crate) fn of(title: &'static str, line: impl Into<CommandLine>) -> Self {
+    pub(crate) fn of(title: &'a str, line: impl Into<CommandLine>) -> Self {
         Self { line: Some(line.into()), ..Self::new(title) }
     }
 

@@ -168,6 +168,11 @@ impl<'a> Part<'a> {
         self.read(name, otherwise.to_owned(), "a string", || "a text on one line".to_owned(), read)
     }
 
+    pub(super) fn flag(&self, name: &'static str, otherwise: bool) -> bool {
+        let read = |value: &'a DeValue<'a>| value.as_bool().ok_or(Wrong::Type);
+        self.read(name, otherwise, "a boolean", || "true or false".to_owned(), read)
+    }
+
     /// Reads one of several keywords.
     pub(super) fn choice<T: Copy>(&self, name: &'static str, words: &[(&str, T)], otherwise: T) -> T {
         let read = |value: &'a DeValue<'a>| {

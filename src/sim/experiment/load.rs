@@ -1,31 +1,31 @@
 //! The clients of an experiment: each takes a batch of requests, sends it at once, waits for all
 //! answers, and takes the next.
 //!
-//! Like an application that keeps what it has read, a put sends a context that covers every version
-//! that any client has seen. So siblings arise only among concurrent puts.
+//! All clients of a workload share one session, so siblings arise only among concurrent puts. In a
+//! script, each client has its own.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::floor::floor_ms;
 use super::keys::KeyPicker;
-use super::plan::{Coordinator, Operation, Order, Setup, Workload};
+use super::known_key::{Call, Failure, Found, KnownKey};
+use super::plan::{Coordinator, Operation, Order, ScriptedRequest, Setup, Workload};
+use super::progress::Progress;
+use super::recorder::Recorder;
+use super::timeline::StepKind;
 use crate::client::{Client, ConnectOptions};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{AttributeValue, Item};
 use crate::messages::TraceId;
-use crate::messages::client::{Get, Put};
-use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
+use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::network::Network;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,16 +37,17 @@ pub(super) struct Measured {
     pub(super) latencies_ms: Vec<f64>,
     /// The lower bound for each of these requests.
     pub(super) floors_ms: Vec<f64>,
-    pub(super) failed: usize,
+    /// How many failed for each cause.
+    pub(super) errors: BTreeMap<String, usize>,
 }
 
-/// A key and its replicas.
-struct KnownKey {
-    name: String,
-    record: RecordKey,
-    primaries: BTreeSet<usize>,
-    /// The versions that the clients have seen.
-    seen: RefCell<VersionVector>,
+/// What the successful gets have returned.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Answers {
+    /// The key of each get, and whether its answer was stale.
+    pub(super) staleness: Vec<(usize, bool)>,
+    pub(super) most_siblings: usize,
+    pub(super) last: Option<String>,
 }
 
 /// The state that all clients share.
@@ -54,66 +55,75 @@ pub(super) struct Load {
     network: Network,
     addresses: Vec<String>,
     setup: Setup,
-    keys: Vec<KnownKey>,
+    pub(super) keys: Vec<KnownKey>,
     /// The lower bound of the mean, by operation and by whether the coordinator holds a copy.
     floors_ms: BTreeMap<(Operation, bool), f64>,
     /// The requests that remain to be sent, each with the index of its key.
     waiting: RefCell<VecDeque<(Operation, usize)>>,
     measured: RefCell<BTreeMap<Operation, Measured>>,
+    pub(super) answers: RefCell<Answers>,
+    /// The nodes that have a fault now.
+    pub(super) faulty: RefCell<BTreeSet<usize>>,
+    pub(super) recorder: RefCell<Option<Recorder>>,
+    progress: Arc<Progress>,
 }
 
 impl Load {
-    pub(super) fn new(setup: &Setup, cluster: &Cluster, network: &Network, rng: &mut StdRng) -> Result<Self, SimError> {
+    pub(super) fn new(
+        setup: &Setup,
+        keys: Vec<KnownKey>,
+        (network, addresses): (&Network, Vec<String>),
+        progress: &Arc<Progress>,
+        rng: &mut StdRng,
+    ) -> Self {
         let ways =
             [Operation::Get, Operation::Put].into_iter().flat_map(|operation| [(operation, false), (operation, true)]);
-        let floors_ms = ways.map(|way| (way, floor_ms(setup, way.0, way.1, rng))).collect();
-        let known = |at: usize| {
-            let name = format!("key{at}");
-            let no_key = || SimError::Plan(format!("{name} is no key"));
-            let record = cluster.record_key(&name).ok_or_else(no_key)?;
-            let primaries = cluster.primaries(record.partition());
-            Ok(KnownKey { name, record, primaries, seen: RefCell::default() })
-        };
-        Ok(Self {
+        Self {
             network: network.clone(),
-            addresses: cluster.addresses(),
+            addresses,
             setup: setup.clone(),
-            keys: (0..setup.workload.keys).map(known).collect::<Result<_, SimError>>()?,
-            floors_ms,
+            keys,
+            floors_ms: ways.map(|way| (way, floor_ms(setup, way.0, way.1, rng))).collect(),
             waiting: RefCell::default(),
             measured: RefCell::default(),
-        })
+            answers: RefCell::default(),
+            faulty: RefCell::default(),
+            recorder: RefCell::default(),
+            progress: Arc::clone(progress),
+        }
     }
 
-    /// Returns all requests, split into consecutive phases.
+    /// Returns all requests of the workload, split into consecutive phases. A script has one phase
+    /// without any.
     pub(super) fn phases(&self, rng: &mut StdRng) -> Vec<VecDeque<(Operation, usize)>> {
+        if !self.setup.requests.is_empty() {
+            return vec![VecDeque::new()];
+        }
         let Workload { puts, gets, order, keys, choice, .. } = self.setup.workload;
         let picker = KeyPicker::new(choice, keys);
         let mut draw = |operation, count: usize| -> Vec<(Operation, usize)> {
             (0..count).map(|_| (operation, picker.pick(rng))).collect()
         };
-        let (puts, gets) = (draw(Operation::Put, puts), draw(Operation::Get, gets));
         let phases = match order {
-            Order::Phases => vec![puts, gets],
+            Order::Phases => vec![draw(Operation::Put, puts), draw(Operation::Get, gets)],
             Order::Mixed => {
-                let mut both = [puts, gets].concat();
+                let mut both = [draw(Operation::Put, puts), draw(Operation::Get, gets)].concat();
                 both.shuffle(rng);
                 vec![both]
             }
+            Order::Pairs => vec![(0..puts).map(|key| (Operation::Put, key)).collect()],
         };
         phases.into_iter().filter(|phase| !phase.is_empty()).map(VecDeque::from).collect()
     }
 
     /// The clients, connected to every node that they can reach.
-    pub(super) async fn clients(self: &Rc<Self>, rng: &mut StdRng) -> Vec<LoadClient> {
-        let client = |at| LoadClient {
-            load: Rc::clone(self),
-            name: format!("c{at}"),
-            rng: fork_rng(rng),
-            connections: BTreeMap::new(),
+    pub(super) async fn clients(self: &Rc<Self>, rng: &mut StdRng) -> Vec<Rc<LoadClient>> {
+        let client = |number| {
+            let (name, rng) = (format!("c{number}"), RefCell::new(fork_rng(rng)));
+            Rc::new(LoadClient { load: Rc::clone(self), number, name, rng, connections: RefCell::default() })
         };
-        let mut clients: Vec<LoadClient> = (0..self.setup.workload.clients).map(client).collect();
-        join_all(clients.iter_mut().map(LoadClient::connect_everywhere)).await;
+        let clients: Vec<_> = (0..self.setup.workload.clients).map(client).collect();
+        join_all(clients.iter().map(|client| client.connect_everywhere())).await;
         clients
     }
 
@@ -125,126 +135,155 @@ impl Load {
         self.measured.borrow().get(&operation).cloned().unwrap_or_default()
     }
 
+    /// Returns the time between the put of a pair and its get.
+    pub(super) fn get_after_ms(&self, key: usize) -> u64 {
+        let times_ms = &self.setup.workload.get_after_ms;
+        key.checked_rem(times_ms.len()).map_or(0, |at| times_ms[at])
+    }
+
     fn next_batch(&self) -> Vec<(Operation, usize)> {
         let mut waiting = self.waiting.borrow_mut();
         let count = self.setup.workload.batch.min(waiting.len());
         waiting.drain(..count).collect()
     }
 
-    fn note(&self, operation: Operation, took: Option<Duration>, is_replica: bool) {
+    /// Notes a request that has ended. A successful one has its time and its coordinator.
+    fn note(&self, operation: Operation, key: usize, outcome: Result<(Duration, usize), Failure>) {
+        self.progress.advance();
         let mut measured = self.measured.borrow_mut();
         let measured = measured.entry(operation).or_default();
-        match took {
-            Some(took) => {
+        match outcome {
+            Ok((took, node)) => {
                 measured.latencies_ms.push(took.as_secs_f64() * 1_000.0);
-                measured.floors_ms.extend(self.floors_ms.get(&(operation, is_replica)));
+                measured.floors_ms.extend(self.floors_ms.get(&(operation, self.keys[key].primaries.contains(&node))));
             }
-            None => measured.failed += 1,
+            Err(failure) => *measured.errors.entry(failure.cause).or_default() += 1,
         }
+    }
+
+    fn note_answer(&self, key: usize, Found { labels, siblings, is_stale }: Found) {
+        let mut answers = self.answers.borrow_mut();
+        answers.staleness.push((key, is_stale));
+        answers.most_siblings = answers.most_siblings.max(siblings);
+        answers.last = Some(labels);
     }
 }
 
 pub(super) struct LoadClient {
     load: Rc<Load>,
+    number: usize,
     name: String,
-    rng: StdRng,
-    connections: BTreeMap<usize, Client>,
+    rng: RefCell<StdRng>,
+    connections: RefCell<BTreeMap<usize, Client>>,
 }
 
 impl LoadClient {
-    async fn connect_everywhere(&mut self) {
+    async fn connect_everywhere(&self) {
         for node in 0..self.load.addresses.len() {
             self.connect(node).await;
         }
     }
 
     /// Returns the connection to a node, or `None` if the node does not accept one.
-    async fn connect(&mut self, node: usize) -> Option<Client> {
-        if let Some(client) = self.connections.get(&node).filter(|client| !client.is_closed()) {
+    async fn connect(&self, node: usize) -> Option<Client> {
+        if let Some(client) = self.connections.borrow().get(&node).filter(|client| !client.is_closed()) {
             return Some(client.clone());
         }
-        let address = &self.load.addresses[node];
+        let (address, nonce) = (&self.load.addresses[node], self.rng.borrow_mut().random());
         let stream = self.load.network.connect(&self.name, address).await.ok()?;
         let options = ConnectOptions { timeout: REQUEST_TIMEOUT, ..ConnectOptions::default() };
-        let client = Client::introduce(stream, address, options, self.rng.random()).await.ok()?;
-        self.connections.insert(node, client.clone());
+        let client = timeout(REQUEST_TIMEOUT, Client::introduce(stream, address, options, nonce)).await.ok()?.ok()?;
+        self.connections.borrow_mut().insert(node, client.clone());
         Some(client)
     }
 
-    /// Sends batches until no requests remain.
-    pub(super) async fn work(mut self) -> Self {
+    /// Sends this client's part of the script, and batches until no requests remain.
+    pub(super) async fn work(self: Rc<Self>) {
+        let script = self.load.setup.requests.iter().filter(|request| request.client == self.number);
+        join_all(script.map(|request| self.follow(request))).await;
         loop {
             let batch = self.load.next_batch();
             if batch.is_empty() {
-                return self;
+                return;
             }
-            let mut under_way = Vec::with_capacity(batch.len());
-            for (operation, key) in batch {
-                let node = self.coordinator(key);
-                let connected = self.connect(node).await;
-                let trace = TraceId(self.rng.random());
-                under_way.push(request(Rc::clone(&self.load), connected, operation, key, node, trace));
-            }
-            join_all(under_way).await;
+            join_all(batch.into_iter().map(|(operation, key)| self.request_or_pair(operation, key))).await;
             sleep(Duration::from_millis(self.load.setup.workload.pause_ms)).await;
         }
     }
 
-    fn coordinator(&mut self, key: usize) -> usize {
-        let any = self.rng.random_range(0..self.load.addresses.len());
-        match self.load.setup.workload.coordinator {
-            Coordinator::Any => any,
-            Coordinator::NotSlow => {
-                let slow = self.load.setup.slow_node.node;
-                (0..self.load.addresses.len()).filter(|at| *at != slow).choose(&mut self.rng).unwrap_or(any)
-            }
-            Coordinator::Primary => self.load.keys[key].primaries.iter().copied().choose(&mut self.rng).unwrap_or(any),
+    async fn follow(&self, request: &ScriptedRequest) {
+        sleep(Duration::from_millis(request.at_ms)).await;
+        self.tell(StepKind::Note, &request.note);
+        let sent = Instant::now();
+        let outcome = self.attempt((request.kind, 0), request.node, self.number, &request.value).await;
+        self.load.note(request.kind, 0, outcome.map(|()| (sent.elapsed(), request.node)));
+    }
+
+    async fn request_or_pair(&self, operation: Operation, key: usize) {
+        if self.request(operation, key).await && self.load.setup.workload.order == Order::Pairs {
+            sleep(Duration::from_millis(self.load.get_after_ms(key))).await;
+            self.request(Operation::Get, key).await;
         }
     }
-}
 
-async fn request(
-    load: Rc<Load>,
-    client: Option<Client>,
-    operation: Operation,
-    key: usize,
-    node: usize,
-    trace: TraceId,
-) {
-    let known = &load.keys[key];
-    let sent = Instant::now();
-    let seen = match &client {
-        None => None,
-        Some(client) if operation == Operation::Get => get(client, known, trace).await,
-        Some(client) => put(client, known, load.setup.workload.value_bytes, trace).await,
-    };
-    let took = seen.as_ref().map(|_| sent.elapsed());
-    if let Some(vector) = seen.as_ref().and_then(|context| context.for_key(known.record.as_bytes()).ok()) {
-        known.seen.borrow_mut().merge(vector);
+    /// Returns whether one of the attempts has succeeded.
+    async fn request(&self, operation: Operation, key: usize) -> bool {
+        let (sent, workload) = (Instant::now(), &self.load.setup.workload);
+        let mut attempts = 0;
+        let outcome = loop {
+            let node = self.coordinator(key);
+            let outcome = self.attempt((operation, key), node, 0, &workload.value).await;
+            attempts += 1;
+            if outcome.is_ok() || attempts >= workload.attempts {
+                break outcome.map(|()| (sent.elapsed(), node));
+            }
+        };
+        let is_done = outcome.is_ok();
+        self.load.note(operation, key, outcome);
+        is_done
     }
-    load.note(operation, took, known.primaries.contains(&node));
-}
 
-async fn get(client: &Client, known: &KnownKey, trace: TraceId) -> Option<Context> {
-    let key = bytes::Bytes::copy_from_slice(known.record.key());
-    let get = Get { trace, table: "kv".to_owned(), key, r: None, timeout_ms: None };
-    client.request(&get).await.ok().map(|reply| reply.context)
-}
+    async fn attempt(
+        &self,
+        (operation, key): (Operation, usize),
+        node: usize,
+        session: usize,
+        text: &str,
+    ) -> Result<(), Failure> {
+        let (load, trace) = (&self.load, TraceId(self.rng.borrow_mut().random()));
+        let client = self.connect(node).await;
+        let outcome =
+            match (client.as_ref().map(|client| Call { client, setup: &load.setup, session, trace }), operation) {
+                (None, _) => Err(Failure { cause: "the node accepts no connection".to_owned(), is_answer: false }),
+                (Some(call), Operation::Put) => load.keys[key].put(call, text).await,
+                (Some(call), Operation::Get) => {
+                    load.keys[key].get(call).await.map(|found| load.note_answer(key, found))
+                }
+            };
+        if let (Err(Failure { cause, is_answer: false }), 0) = (&outcome, key) {
+            self.tell(StepKind::Fault, &format!("The request of {} to n{node} fails: {cause}.", self.name));
+        }
+        outcome
+    }
 
-async fn put(client: &Client, known: &KnownKey, value_bytes: usize, trace: TraceId) -> Option<Context> {
-    let attributes = [("key", known.name.clone()), ("value", "x".repeat(value_bytes))];
-    let item: Item = attributes.into_iter().map(|(name, text)| (name.to_owned(), AttributeValue::S(text))).collect();
-    let seen = known.seen.borrow().clone();
-    let put = Put {
-        trace,
-        table: "kv".to_owned(),
-        item: item.to_bytes(),
-        context: Some(Context::new(known.record.as_bytes(), seen)),
-        ttl_ms: None,
-        w: None,
-        timeout_ms: None,
-    };
-    client.request(&put).await.ok().map(|reply| reply.context)
+    fn tell(&self, kind: StepKind, text: &str) {
+        if let Some(recorder) = &*self.load.recorder.borrow() {
+            recorder.tell(&self.name, kind, text);
+        }
+    }
+
+    fn coordinator(&self, key: usize) -> usize {
+        let (load, rng) = (&self.load, &mut *self.rng.borrow_mut());
+        let may_coordinate = |node: &usize| match load.setup.workload.coordinator {
+            Coordinator::Any => true,
+            Coordinator::NotSlow => *node != load.setup.slow_node.node,
+            Coordinator::Primary => load.keys[key].primaries.contains(node),
+            Coordinator::NotPrimary => !load.keys[key].primaries.contains(node),
+            Coordinator::Healthy => !load.faulty.borrow().contains(node),
+        };
+        let nodes = 0..load.addresses.len();
+        nodes.clone().filter(may_coordinate).choose(rng).unwrap_or_else(|| rng.random_range(nodes))
+    }
 }
 
 /// Every case of an experiment gets the same random numbers, so that only the setups differ.

@@ -74,8 +74,19 @@ pub(super) fn delay_ms(link: LinkTime, point: f64) -> u64 {
     let beyond_ms = match link.shape {
         Spread::Uniform => point * link.spread_ms,
         Spread::Exponential => -(1.0 - point).ln() * link.spread_ms,
+        Spread::Normal => (link.mean_ms + normal_quantile(point) * link.spread_ms - link.least_ms as f64).max(0.0),
+        Spread::Fixed => 0.0,
     };
     link.least_ms + beyond_ms.round() as u64
+}
+
+/// The inverse of the standard normal distribution, to within 0.0005 (Abramowitz and Stegun,
+/// formula 26.2.23).
+fn normal_quantile(point: f64) -> f64 {
+    let t = (-2.0 * point.min(1.0 - point).max(f64::EPSILON).ln()).sqrt();
+    let above = 2.515_517 + t * (0.802_853 + t * 0.010_328);
+    let below = 1.0 + t * (1.432_788 + t * (0.189_269 + t * 0.001_308));
+    (t - above / below).copysign(point - 0.5)
 }
 
 fn work(cpu: Cpu, messages: u64, bytes: usize) -> Duration {
@@ -99,7 +110,7 @@ mod tests {
         #[test]
         fn a_delay_is_never_less_than_the_least_and_has_the_stated_mean(least_ms in 0_u64..50, spread_ms in 0.0_f64..40.0, exponential: bool) {
             let shape = if exponential { Spread::Exponential } else { Spread::Uniform };
-            let link = LinkTime { least_ms, shape, spread_ms };
+            let link = LinkTime { least_ms, shape, spread_ms, mean_ms: 0.0 };
             let points = 20_000;
             let delays = (0..points).map(|point| delay_ms(link, (f64::from(point) + 0.5) / f64::from(points)));
             let (mut total_ms, mut shortest_ms) = (0, u64::MAX);
@@ -113,6 +124,12 @@ mod tests {
             // Rounding to whole milliseconds shifts a mean by at most 0.5 ms.
             prop_assert!((mean_ms - expected_ms).abs() <= 0.5, "{mean_ms} for {expected_ms}");
         }
+    }
+
+    #[test]
+    fn a_normal_delay_has_the_known_quantiles_above_its_minimum() {
+        let link = LinkTime { least_ms: 5, shape: Spread::Normal, spread_ms: 50.0, mean_ms: 60.0 };
+        assert_eq!([0.0, 0.1587, 0.5, 0.8413, 0.9772].map(|point| delay_ms(link, point)), [5, 10, 60, 110, 160]);
     }
 
     #[test]

@@ -5,64 +5,101 @@
 //!   FILE.toml ─▶ read ─▶ Experiment
 //!     ├─▶ per case: trial ─┬─▶ Machines: links and processors with the stated costs
 //!     │                    ├─▶ Load: clients, keys, batches ─▶ latencies, floors
-//!     │                    └─▶ Schedule: faults
-//!     └─▶ balance, movement: rings only
-//!   all ─▶ Outcome ─▶ table, JSON, SVG
+//!     │                    ├─▶ Ledger: stale reads, lost writes
+//!     │                    ├─▶ Schedule: faults
+//!     │                    └─▶ Recorder: the timeline of one key
+//!     ├─▶ gossip: an idle cluster whose nodes die
+//!     └─▶ balance, movement, availability: rings only
+//!   all ─▶ Outcome ─▶ tables, JSON, SVG
 //! ```
 //!
 //! The nodes are the same as in every other simulation. All cases of a file run with the same seed,
 //! and a seed always gives the same outcome.
 
+mod availability;
 mod balance;
+mod copies;
 mod document;
 mod figure;
 mod floor;
+mod founding;
+mod freshness;
+mod gossip;
 mod keys;
+mod known_key;
+mod ledger;
 mod load;
 mod machines;
 mod movement;
+mod narration;
 mod outcome;
 mod plan;
+mod progress;
 mod read;
+mod read_setup;
+mod recorder;
+mod schedule;
 mod statistics;
+pub(crate) mod tables;
+pub mod timeline;
 mod trial;
+mod value;
+
+use std::sync::Arc;
 
 pub use crate::chart::DrawingError;
+pub use availability::Tolerance;
 pub use balance::{Efficiency, Imbalance};
+pub use copies::Convergence;
 pub use floor::floor_ms;
+pub use freshness::{Freshness, Share};
+pub use gossip::Detected;
 pub use keys::{KeyChoice, KeyPicker};
 pub use movement::Moved;
 pub use outcome::{Figures, Findings, Outcome, Trial};
 pub use plan::{
-    Balance, Case, Coordinator, Cpu, DiskTime, Experiment, FaultKind, LinkTime, Operation, Order, Panel, PlannedFault,
-    Plot, Published, Relocation, Routing, Setup, Shape, SlowNode, Spread, Subject, Workload,
+    Availability, Balance, Case, Coordinator, Cpu, Detection, DiskTime, Experiment, Failures, FaultKind, Gossip,
+    LinkTime, Loss, Mode, Observe, Operation, Order, Panel, PlannedFault, Plot, Published, Relocation, Routing,
+    ScriptedRequest, Setup, Shape, SlowNode, Spread, Subject, Workload,
 };
+pub(crate) use progress::Progress;
 pub use statistics::{Sample, Summary};
 
 use super::world::cluster::SimError;
+use crate::chart::Chart;
+use crate::dynamo::ring::claim::ClaimError;
 
 impl Experiment {
     /// Runs the experiment. An error means that the setup failed, not that the database did.
     pub fn run(&self, seed: u64) -> Result<Outcome, SimError> {
+        self.run_with_progress(seed, &Arc::default())
+    }
+
+    pub(crate) fn run_with_progress(&self, seed: u64, progress: &Arc<Progress>) -> Result<Outcome, SimError> {
+        let (rng, no_ring) = (&mut load::seeded_rng(seed), |error: ClaimError| SimError::Plan(error.to_string()));
         let findings = match &self.subject {
             Subject::Cluster { cases, .. } => {
-                Findings::Trials(cases.iter().map(|case| trial::run_case(seed, case)).collect::<Result<_, _>>()?)
+                progress.expect(cases.iter().map(|case| case.setup.workload.gets + case.setup.workload.puts).sum());
+                let trials = progress::in_parallel(cases, |case| trial::run_case(seed, case, progress));
+                Findings::Trials(trials.into_iter().collect::<Result<_, _>>()?)
             }
             Subject::Balance(balance) => {
-                let measured = balance::measure(balance, &mut load::seeded_rng(seed));
-                let (efficiencies, imbalances) = measured.map_err(|error| SimError::Plan(error.to_string()))?;
+                let (efficiencies, imbalances) = balance::measure(balance, rng).map_err(no_ring)?;
                 Findings::Balance { efficiencies, imbalances }
             }
-            Subject::Movement(relocation) => {
-                let moved = movement::measure(relocation, &mut load::seeded_rng(seed));
-                Findings::Movement(moved.map_err(|error| SimError::Plan(error.to_string()))?)
-            }
+            Subject::Movement(relocation) => Findings::Movement(movement::measure(relocation, rng).map_err(no_ring)?),
+            Subject::Availability(plan) => Findings::Availability(availability::measure(plan, rng).map_err(no_ring)?),
+            Subject::Detection(plan) => Findings::Detection(gossip::measure(plan, seed, progress)?),
         };
         Ok(Outcome { title: self.title.clone(), seed, findings })
     }
 
     /// Draws the outcome as an SVG chart.
     pub fn draw(&self, outcome: &Outcome) -> Result<String, DrawingError> {
-        figure::figure(self, outcome).to_svg()
+        self.chart(outcome).to_svg()
+    }
+
+    pub(crate) fn chart(&self, outcome: &Outcome) -> Chart {
+        figure::figure(self, outcome)
     }
 }

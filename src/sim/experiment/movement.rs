@@ -84,7 +84,7 @@ pub(super) fn measure(relocation: &Relocation, rng: &mut StdRng) -> Result<Vec<M
 }
 
 /// Assigns new nodes to zones round-robin.
-fn newcomer(number: usize, zones: usize) -> Option<Member> {
+pub(super) fn newcomer(number: usize, zones: usize) -> Option<Member> {
     let zone = number.checked_rem(zones).map(|zone| format!("z{zone}"));
     NodeId::new(&format!("n{number:04}")).ok().map(|id| Member { id, zone, weight: 1 })
 }

@@ -1,13 +1,18 @@
-//! The results of an experiment, as a table and as JSON.
+//! The results of an experiment, and their JSON.
 
-use comfy_table::presets::ASCII_MARKDOWN;
-use comfy_table::{CellAlignment, ContentArrangement, Table};
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
+use super::availability::Tolerance;
 use super::balance::{Efficiency, Imbalance};
+use super::copies::Convergence;
+use super::freshness::Freshness;
+use super::gossip::Detected;
 use super::movement::Moved;
 use super::plan::{Case, Panel};
 use super::statistics::Sample;
+use super::timeline::Timeline;
 
 /// The results of an experiment.
 #[derive(Clone, Debug)]
@@ -31,6 +36,10 @@ pub enum Findings {
     },
     /// The data movement of each join and leave.
     Movement(Vec<Moved>),
+    /// The failures that each ring survives.
+    Availability(Vec<Tolerance>),
+    /// The cost and the benefit of each gossip interval.
+    Detection(Vec<Detected>),
 }
 
 /// The results of one case.
@@ -47,6 +56,20 @@ pub struct Trial {
     pub messages: Vec<u64>,
     /// A hash of all events, in order.
     pub trace_hash: u64,
+    /// The virtual time from the first request to the last answer.
+    pub duration_ms: u64,
+    /// What the last successful get returned.
+    pub last_answer: Option<String>,
+    /// The gets that missed a put which was acknowledged before they were sent.
+    pub stale_gets: usize,
+    /// The most values that a get returned.
+    pub most_siblings: usize,
+    /// `None` unless the file asks for it.
+    pub convergence: Option<Convergence>,
+    /// Empty unless the workload consists of pairs.
+    pub freshness: Vec<Freshness>,
+    /// `None` unless the file asks for it.
+    pub timeline: Option<Timeline>,
 }
 
 /// The results of one kind of request.
@@ -60,6 +83,8 @@ pub struct Figures {
     pub per_second: f64,
     /// The mean of the requests' lower bounds.
     pub floor_ms: f64,
+    /// How many requests failed for each cause.
+    pub errors: BTreeMap<String, usize>,
 }
 
 impl Figures {
@@ -73,6 +98,7 @@ impl Figures {
         json!({
             "latency_ms": self.sample.summary(),
             "failed": self.failed,
+            "errors": self.errors,
             "per_second": self.per_second,
             "floor_ms": self.floor_ms,
             "over_floor_percent": self.over_floor_percent(),
@@ -101,6 +127,11 @@ impl Trial {
             Panel::GetRate => self.get.per_second,
             Panel::PutRate => self.put.per_second,
             Panel::Busiest => self.busiest(),
+            Panel::Failed => {
+                let failed = self.get.failed + self.put.failed;
+                let all = failed + self.get.sample.sorted().len() + self.put.sample.sorted().len();
+                failed as f64 * 100.0 / all.max(1) as f64
+            }
         }
     }
 
@@ -118,6 +149,13 @@ impl Trial {
             "messages_per_node": self.messages,
             "busiest_node_over_mean": self.busiest(),
             "trace_hash": format!("{:016x}", self.trace_hash),
+            "duration_ms": self.duration_ms,
+            "last_answer": self.last_answer,
+            "stale_gets": self.stale_gets,
+            "most_siblings": self.most_siblings,
+            "convergence": self.convergence,
+            "freshness": self.freshness,
+            "timeline": self.timeline,
         })
     }
 }
@@ -134,100 +172,9 @@ impl Outcome {
                 whole["imbalance"] = json!(imbalances);
             }
             Findings::Movement(moved) => whole["changes"] = json!(moved),
+            Findings::Availability(tolerances) => whole["rings"] = json!(tolerances),
+            Findings::Detection(detected) => whole["intervals"] = json!(detected),
         }
         whole
     }
-
-    /// Returns the results as Markdown tables.
-    #[must_use]
-    pub fn to_text(&self) -> String {
-        let tables = match &self.findings {
-            Findings::Trials(trials) => vec![latencies(trials)],
-            Findings::Balance { efficiencies, imbalances } => vec![efficiency(efficiencies), imbalance(imbalances)],
-            Findings::Movement(moved) => vec![movement(moved)],
-        };
-        let tables: Vec<String> = tables.into_iter().map(|table| table.to_string()).collect();
-        format!("{} (seed {})\n\n{}", self.title, self.seed, tables.join("\n\n"))
-    }
-}
-
-/// Builds a table whose first `texts` columns hold text and whose other columns hold numbers.
-fn table(header: &[&str], texts: usize, rows: impl Iterator<Item = Vec<String>>) -> Table {
-    let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(header.to_vec());
-    rows.for_each(|row| {
-        table.add_row(row);
-    });
-    for column in table.column_iter_mut().skip(texts) {
-        column.set_cell_alignment(CellAlignment::Right);
-    }
-    table
-}
-
-fn latencies(trials: &[Trial]) -> Table {
-    let header = [
-        "case",
-        "",
-        "answered",
-        "failed",
-        "mean ms",
-        "sd",
-        "p50",
-        "p99",
-        "p99.9",
-        "most",
-        "floor",
-        "over floor",
-        "published",
-        "per second",
-        "busiest node",
-    ];
-    let optional = |number: Option<f64>, unit: &str| number.map_or_else(|| "-".to_owned(), |n| format!("{n:.2}{unit}"));
-    let row = |trial: &Trial, name: &str, figures: &Figures, published: Option<f64>| {
-        let summary = figures.sample.summary();
-        let mut row = vec![trial.case.name.clone(), name.to_owned()];
-        row.extend([summary.count, figures.failed].map(|count| count.to_string()));
-        row.extend([summary.mean, summary.deviation].map(|ms| format!("{ms:.2}")));
-        row.extend([summary.p50, summary.p99, summary.p999, summary.most].map(|ms| format!("{ms:.0}")));
-        row.push(format!("{:.2}", figures.floor_ms));
-        row.extend([optional(figures.over_floor_percent(), " %"), optional(published, "")]);
-        row.extend([format!("{:.0}", figures.per_second), format!("{:.2}x", trial.busiest())]);
-        row
-    };
-    let rows = trials.iter().flat_map(|trial| {
-        let published = trial.case.published;
-        let both = [("get", &trial.get, published.get_mean_ms), ("put", &trial.put, published.put_mean_ms)];
-        let asked = both.into_iter().filter(|(_, figures, _)| figures.sample.summary().count + figures.failed > 0);
-        asked.map(|(name, figures, published)| row(trial, name, figures, published)).collect::<Vec<_>>()
-    });
-    table(&header, 2, rows)
-}
-
-fn efficiency(efficiencies: &[Efficiency]) -> Table {
-    let row = |one: &Efficiency| {
-        let numbers = [one.claimed, one.bound, one.random_tokens].map(|share| format!("{share:.3}"));
-        [vec![one.partitions.to_string(), one.nodes.to_string()], numbers.to_vec()].concat()
-    };
-    table(&["partitions", "nodes", "efficiency", "bound", "random tokens"], 0, efficiencies.iter().map(row))
-}
-
-fn imbalance(imbalances: &[Imbalance]) -> Table {
-    let row = |one: &Imbalance| {
-        let partitions = one.partitions.map_or_else(|| "even".to_owned(), |partitions| partitions.to_string());
-        let numbers = [one.out_of_balance_percent, one.deviation_percent].map(|percent| format!("{percent:.1} %"));
-        [vec![partitions, one.load.to_string()], numbers.to_vec()].concat()
-    };
-    table(&["partitions", "requests", "out of balance", "sd"], 0, imbalances.iter().map(row))
-}
-
-fn movement(moved: &[Moved]) -> Table {
-    let header = ["partitions", "nodes", "owners moved", "least", "over least", "copies moved", "least", "over least"];
-    let row = |one: &Moved| {
-        let nodes = format!("{} to {}", one.nodes_before, one.nodes_after);
-        let counts = |all: usize, least: usize, over: f64| [all.to_string(), least.to_string(), format!("{over:.2}x")];
-        let owners = counts(one.owners, one.owners_least, one.owners_over_least());
-        let copies = counts(one.copies, one.copies_least, one.copies_over_least());
-        [vec![one.partitions.to_string(), nodes], owners.to_vec(), copies.to_vec()].concat()
-    };
-    table(&header, 0, moved.iter().map(row))
 }

@@ -10,6 +10,8 @@ use crate::config::ReadOrder;
 pub struct Experiment {
     /// A one-line description.
     pub title: String,
+    /// What the experiment shows, in a sentence or two. It may be empty.
+    pub summary: String,
     pub subject: Subject,
 }
 
@@ -22,6 +24,10 @@ pub enum Subject {
     Balance(Balance),
     /// Measures what joins and leaves move on a ring, without running a cluster.
     Movement(Relocation),
+    /// Measures how many nodes may fail before a key is unavailable, without running a cluster.
+    Availability(Availability),
+    /// Compares a fixed gossip interval with one that shortens while a node is suspected.
+    Detection(Detection),
 }
 
 /// One of the configurations that are compared.
@@ -51,6 +57,12 @@ pub struct Published {
 pub enum Plot {
     /// The cumulative latency distribution: a panel for gets, one for puts, and a line per case.
     Distribution,
+    /// Like [`Distribution`](Self::Distribution), with the probability density.
+    Density,
+    /// The share of fresh gets against the time since the put: a panel per series, a line per case.
+    FreshReads,
+    /// Like [`FreshReads`](Self::FreshReads), with the share of the replicas' fresh replies.
+    FreshReplies,
     /// A panel per quantity, a line per series, a point per case.
     Lines {
         panels: Vec<Panel>,
@@ -76,6 +88,8 @@ pub enum Panel {
     PutRate,
     /// The message count of the busiest node divided by the mean of all nodes.
     Busiest,
+    /// The share of the requests that failed.
+    Failed,
 }
 
 /// A cluster and its workload.
@@ -96,6 +110,86 @@ pub struct Setup {
     pub workload: Workload,
     /// The faults to inject during the workload.
     pub faults: Vec<PlannedFault>,
+    /// Faults on nodes that are drawn at random.
+    pub failures: Failures,
+    pub network: Loss,
+    pub gossip: Gossip,
+    /// If there are any, they replace the requests of the workload.
+    pub requests: Vec<ScriptedRequest>,
+    pub observe: Observe,
+}
+
+/// Packet loss on all links. As with TCP, a lost packet is retransmitted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Loss {
+    pub loss_percent: u32,
+}
+
+/// The probes of the failure detector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Gossip {
+    /// Without gossip, a node knows only which of its own connections work.
+    pub enabled: bool,
+    pub interval_ms: u64,
+}
+
+impl Default for Gossip {
+    fn default() -> Self {
+        Self { enabled: true, interval_ms: 500 }
+    }
+}
+
+/// Measurements that make a run longer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Observe {
+    /// Whether to record what happens to the first key.
+    pub timeline: bool,
+    /// When the timeline begins, counted from the first request.
+    pub timeline_from_ms: u64,
+    /// Whether to wait until the replicas agree, and to count the lost writes then.
+    pub convergence: bool,
+}
+
+/// Faults on nodes that are drawn at random.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Failures {
+    pub kind: FaultKind,
+    /// How many nodes fail at the first request, and stay down.
+    pub down: usize,
+    /// The mean rate of further failures in the whole cluster.
+    pub per_second: f64,
+    /// How long each of those lasts.
+    pub for_ms: u64,
+}
+
+impl Default for Failures {
+    fn default() -> Self {
+        Self { kind: FaultKind::Crash, down: 0, per_second: 0.0, for_ms: 1_000 }
+    }
+}
+
+/// One request on the first key. Its client knows only what its own requests have returned.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ScriptedRequest {
+    pub at_ms: u64,
+    pub client: usize,
+    pub kind: Operation,
+    /// The coordinator.
+    pub node: usize,
+    /// What a put writes.
+    pub value: String,
+    /// A remark for the timeline.
+    pub note: String,
+}
+
+/// How the table treats concurrent writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Mode {
+    Siblings,
+    /// The last write wins.
+    Lww,
+    Leader,
 }
 
 /// The size and replication settings of a cluster.
@@ -112,11 +206,17 @@ pub struct Shape {
     pub sloppy: bool,
     /// Q, the number of partitions.
     pub partitions: u32,
+    pub mode: Mode,
+    /// The time after which a coordinator gives up on a get.
+    pub read_timeout_ms: u32,
+    /// The same for a put.
+    pub write_timeout_ms: u32,
 }
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { nodes: 3, n: 3, r: 2, w: 2, sloppy: true, partitions: 256 }
+        let (mode, read_timeout_ms, write_timeout_ms) = (Mode::Siblings, 2_000, 2_000);
+        Self { nodes: 3, n: 3, r: 2, w: 2, sloppy: true, partitions: 256, mode, read_timeout_ms, write_timeout_ms }
     }
 }
 
@@ -129,6 +229,11 @@ pub enum Spread {
     Uniform,
     /// Exponential, with the mean `spread_ms`.
     Exponential,
+    /// The whole latency is normal, with the mean `mean_ms` and the deviation `spread_ms`. It is
+    /// never below the minimum.
+    Normal,
+    /// There is no jitter.
+    Fixed,
 }
 
 /// The one-way latency of a link, in whole milliseconds.
@@ -140,6 +245,8 @@ pub struct LinkTime {
     pub shape: Spread,
     /// The scale of the jitter. See [`Spread`].
     pub spread_ms: f64,
+    /// The mean of a normal latency.
+    pub mean_ms: f64,
 }
 
 /// How long a disk takes to write and sync a group of writes, uniform between the bounds.
@@ -210,6 +317,14 @@ pub struct Workload {
     pub value_bytes: usize,
     /// Which node a request is sent to.
     pub coordinator: Coordinator,
+    /// The name of the first key. The others append their number to it.
+    pub key: String,
+    /// If it is not empty, the text that every put writes instead of `value_bytes`.
+    pub value: String,
+    /// How often a client sends a request before it gives up, each time to a new coordinator.
+    pub attempts: usize,
+    /// With [`Order::Pairs`], the times between a put's answer and its get, which are used in turn.
+    pub get_after_ms: Vec<u64>,
 }
 
 impl Default for Workload {
@@ -225,12 +340,17 @@ impl Default for Workload {
             choice: KeyChoice::Uniform,
             value_bytes: 100,
             coordinator: Coordinator::Any,
+            key: "key".to_owned(),
+            value: String::new(),
+            attempts: 1,
+            get_after_ms: vec![0],
         }
     }
 }
 
 /// The kind of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Operation {
     Get,
     Put,
@@ -244,6 +364,8 @@ pub enum Order {
     Phases,
     /// Puts and gets are shuffled.
     Mixed,
+    /// Each put has a key of its own, and is followed by one get of that key.
+    Pairs,
 }
 
 /// To which node a client sends a request.
@@ -257,6 +379,11 @@ pub enum Coordinator {
     /// A random node other than the slow one, as chosen by a client that has noticed it.
     #[serde(rename = "not_slow")]
     NotSlow,
+    /// A random node without a fault, as chosen by a load balancer that is always up to date.
+    Healthy,
+    /// A random node that is not a primary of the key, so that all replies cross the network.
+    #[serde(rename = "not_primary")]
+    NotPrimary,
 }
 
 /// A fault that is injected at a given time.
@@ -269,6 +396,18 @@ pub struct PlannedFault {
     pub at_ms: u64,
     /// How long the fault lasts.
     pub for_ms: u64,
+    /// Further nodes that have the same fault. Nodes that are cut off together reach each other.
+    pub with: Vec<usize>,
+    /// How far a [`FaultKind::Clock`] turns the clock forward, or back if it is negative.
+    pub by_ms: i64,
+    /// A remark for the timeline.
+    pub note: String,
+}
+
+impl PlannedFault {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = usize> {
+        std::iter::once(self.node).chain(self.with.iter().copied())
+    }
 }
 
 /// What happens to a node.
@@ -283,6 +422,8 @@ pub enum FaultKind {
     Cut,
     /// What it sends to the other nodes takes a hundred times as long.
     Slow,
+    /// Its wall clock is wrong.
+    Clock,
 }
 
 /// How evenly rings spread load, after Dynamo's section 6.2.
@@ -321,6 +462,32 @@ pub struct Relocation {
     pub nodes: Vec<usize>,
 }
 
+/// Rings whose nodes fail one after the other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Availability {
+    /// Q, the number of partitions.
+    pub partitions: u32,
+    /// N, the number of replicas.
+    pub n: usize,
+    /// The cluster sizes to measure.
+    pub nodes: Vec<usize>,
+    /// How many random orders of failure are tried.
+    pub draws: usize,
+}
+
+/// An idle cluster whose nodes die one at a time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Detection {
+    pub nodes: usize,
+    /// The gossip intervals to measure.
+    pub intervals_ms: Vec<u64>,
+    /// The interval to which each of them shortens while a node is suspected.
+    pub suspect_interval_ms: u64,
+    pub deaths: usize,
+    /// How long false verdicts are counted under packet loss.
+    pub lossy_s: u64,
+}
+
 impl Experiment {
     /// Shrinks the experiment for a quick run. It limits requests, intervals and loads by
     /// `requests_max`, and keeps only small rings.
@@ -339,6 +506,11 @@ impl Experiment {
                 balance.efficiency_nodes.truncate(4);
             }
             Subject::Movement(relocation) => relocation.partitions.retain(|partitions| *partitions <= 256),
+            Subject::Availability(availability) => availability.draws = availability.draws.min(requests_max),
+            Subject::Detection(detection) => {
+                detection.deaths = detection.deaths.min(requests_max.div_ceil(20));
+                detection.lossy_s = detection.lossy_s.min(requests_max.div_ceil(10) as u64);
+            }
         }
         self
     }

@@ -3,24 +3,18 @@
 use std::path::Path;
 
 use super::document::{Part, Reading};
-use super::keys::KeyChoice;
 use super::plan::{
-    Balance, Case, Coordinator, Cpu, DiskTime, Experiment, FaultKind, LinkTime, Order, Panel, PlannedFault, Plot,
-    Published, Relocation, Routing, Setup, Shape, SlowNode, Spread, Subject, Workload,
+    Availability, Balance, Case, Detection, Experiment, FaultKind, Panel, PlannedFault, Plot, Published, Relocation,
+    Setup, Subject,
 };
-use crate::config::{ConfigError, Fault, Origin, Problem, ReadOrder};
+use super::read_setup::{NODES_MAX, OUTAGES, PARTITIONS_MAX, REQUESTS_MAX, TIME_MAX_MS, check, setup};
+use crate::config::{ConfigError, Fault, Origin, Problem};
 
-/// The limit on nodes, because all of them run on one thread.
-const NODES_MAX: u64 = 64;
+/// The search for the best order of failures takes a time that is exponential in the nodes.
+const AVAILABILITY_NODES_MAX: u64 = 24;
 
-/// The limit on a latency or pause, because requests time out beyond it.
-const WAIT_MAX_MS: u64 = 1_000;
-
-/// The limit on a ring's partitions.
-const PARTITIONS_MAX: u64 = 1 << 12;
-
-/// The limit on requests of one kind in one case.
-const REQUESTS_MAX: u64 = 1_000_000;
+/// A clock can be wrong by up to a year.
+const CLOCK_ERROR_MAX_MS: f64 = 365.0 * 86_400_000.0;
 
 /// What the panels of a plot may show.
 const PANELS: &[(&str, Panel)] = &[
@@ -31,6 +25,7 @@ const PANELS: &[(&str, Panel)] = &[
     ("gets_per_second", Panel::GetRate),
     ("puts_per_second", Panel::PutRate),
     ("busiest_node", Panel::Busiest),
+    ("failed_percent", Panel::Failed),
 ];
 
 #[derive(Clone, Copy)]
@@ -38,13 +33,8 @@ enum Kind {
     Cluster,
     Balance,
     Movement,
-}
-
-#[derive(Clone, Copy)]
-enum ChoiceWord {
-    Uniform,
-    Hotspot,
-    Zipf,
+    Availability,
+    Detection,
 }
 
 impl Experiment {
@@ -67,17 +57,26 @@ impl Experiment {
         let file = reading.whole_file(&table);
         let about = file.part("experiment");
         let title = about.text("title", "an experiment");
-        let kinds = [("cluster", Kind::Cluster), ("balance", Kind::Balance), ("movement", Kind::Movement)];
+        let summary = about.text("summary", "");
+        let kinds = [
+            ("cluster", Kind::Cluster),
+            ("balance", Kind::Balance),
+            ("movement", Kind::Movement),
+            ("availability", Kind::Availability),
+            ("detection", Kind::Detection),
+        ];
         let kind = about.choice("kind", &kinds, Kind::Cluster);
         about.finish();
         let subject = match kind {
             Kind::Cluster => clusters(&file),
             Kind::Balance => Subject::Balance(balance(&file.part("balance"))),
             Kind::Movement => Subject::Movement(relocation(&file.part("movement"))),
+            Kind::Availability => Subject::Availability(availability(&file.part("availability"))),
+            Kind::Detection => Subject::Detection(detection(&file.part("detection"))),
         };
         file.finish();
         reading.finish()?;
-        Ok(Self { title, subject })
+        Ok(Self { title, summary, subject })
     }
 }
 
@@ -123,156 +122,17 @@ fn case(part: &Part<'_>, at: usize, base: &Setup) -> Case {
     Case { name, series, x, published, setup }
 }
 
-/// Reads a setup from `part`, with defaults from `base`.
-fn setup(part: &Part<'_>, base: &Setup) -> Setup {
-    Setup {
-        cluster: shape(&part.part("cluster"), base.cluster),
-        link: link(&part.part("link"), base.link),
-        client_link: link(&part.part("client_link"), base.client_link),
-        disk: disk(&part.part("disk"), base.disk),
-        cpu: cpu(&part.part("cpu"), base.cpu),
-        slow_node: slow_node(&part.part("slow_node"), base.slow_node),
-        routing: routing(&part.part("routing"), base.routing),
-        workload: workload(&part.part("workload"), &base.workload),
-        faults: Vec::new(),
-    }
-}
-
-fn shape(part: &Part<'_>, base: Shape) -> Shape {
-    let nodes = part.whole("nodes", 1..=NODES_MAX, base.nodes as u64) as usize;
-    let shape = Shape {
-        nodes,
-        n: part.small("n", 1..=9, base.n),
-        r: part.small("r", 1..=9, base.r),
-        w: part.small("w", 1..=9, base.w),
-        sloppy: part.choice("quorum", &[("sloppy", true), ("strict", false)], base.sloppy),
-        partitions: part.power_of_two("partitions", 8..=PARTITIONS_MAX, base.partitions),
-    };
-    part.finish();
-    shape
-}
-
-/// Checks that the settings of a cluster are consistent with each other.
-fn check(part: &Part<'_>, setup: &Setup) {
-    let Shape { nodes, n, r, w, .. } = setup.cluster;
-    let cluster = part.part("cluster");
-    if usize::from(n) > nodes {
-        cluster.contradicts("n", n, format!("1..={nodes} (nodes = {nodes})"));
-    }
-    for (name, count) in [("r", r), ("w", w)] {
-        if count > n {
-            cluster.contradicts(name, count, format!("1..={n} (n = {n})"));
-        }
-    }
-    let DiskTime { sync_least_ms, sync_most_ms } = setup.disk;
-    if sync_least_ms > sync_most_ms {
-        let allowed = format!("at least {sync_least_ms} (sync_least_ms = {sync_least_ms})");
-        part.part("disk").contradicts("sync_most_ms", sync_most_ms, allowed);
-    }
-    let slow = setup.slow_node.node;
-    if slow >= nodes {
-        part.part("slow_node").contradicts("node", slow, format!("0..={} (nodes = {nodes})", nodes - 1));
-    }
-}
-
-fn link(part: &Part<'_>, base: LinkTime) -> LinkTime {
-    let shapes = [("uniform", Spread::Uniform), ("exponential", Spread::Exponential)];
-    let link = LinkTime {
-        least_ms: part.whole("least_ms", 0..=WAIT_MAX_MS, base.least_ms),
-        shape: part.choice("shape", &shapes, base.shape),
-        spread_ms: part.number("spread_ms", 0.0..=WAIT_MAX_MS as f64, base.spread_ms),
-    };
-    part.finish();
-    link
-}
-
-fn disk(part: &Part<'_>, base: DiskTime) -> DiskTime {
-    let disk = DiskTime {
-        sync_least_ms: part.whole("sync_least_ms", 0..=WAIT_MAX_MS, base.sync_least_ms),
-        sync_most_ms: part.whole("sync_most_ms", 0..=WAIT_MAX_MS, base.sync_most_ms),
-    };
-    part.finish();
-    disk
-}
-
-fn cpu(part: &Part<'_>, base: Cpu) -> Cpu {
-    let cpu = Cpu {
-        per_message_us: part.number("per_message_us", 0.0..=1e6, base.per_message_us),
-        per_kib_us: part.number("per_kib_us", 0.0..=1e6, base.per_kib_us),
-    };
-    part.finish();
-    cpu
-}
-
-fn slow_node(part: &Part<'_>, base: SlowNode) -> SlowNode {
-    let slow = SlowNode {
-        node: part.whole("node", 0..=NODES_MAX - 1, base.node as u64) as usize,
-        cpu_times: part.number("cpu_times", 1.0..=1e6, base.cpu_times),
-        link_times: part.number("link_times", 1.0..=1e6, base.link_times),
-    };
-    part.finish();
-    slow
-}
-
-fn routing(part: &Part<'_>, base: Routing) -> Routing {
-    let words = [ReadOrder::Fastest, ReadOrder::Random].map(|reads| (reads.as_str(), reads));
-    let routing = Routing { reads: part.choice("reads", &words, base.reads) };
-    part.finish();
-    routing
-}
-
-fn workload(part: &Part<'_>, base: &Workload) -> Workload {
-    let count = |name, most, base: usize| part.whole(name, 1..=most, base as u64) as usize;
-    let workload = Workload {
-        clients: count("clients", 10_000, base.clients),
-        batch: count("batch", 1_000, base.batch),
-        pause_ms: part.whole("pause_ms", 0..=60_000, base.pause_ms),
-        puts: part.whole("puts", 0..=REQUESTS_MAX, base.puts as u64) as usize,
-        gets: part.whole("gets", 0..=REQUESTS_MAX, base.gets as u64) as usize,
-        order: part.choice("order", &[("phases", Order::Phases), ("mixed", Order::Mixed)], base.order),
-        keys: count("keys", REQUESTS_MAX, base.keys),
-        choice: key_choice(part, base.choice),
-        value_bytes: part.whole("value_bytes", 0..=300_000, base.value_bytes as u64) as usize,
-        coordinator: part.choice(
-            "coordinator",
-            &[("any", Coordinator::Any), ("primary", Coordinator::Primary), ("not_slow", Coordinator::NotSlow)],
-            base.coordinator,
-        ),
-    };
-    part.finish();
-    workload
-}
-
-fn key_choice(part: &Part<'_>, base: KeyChoice) -> KeyChoice {
-    let (mut word, mut hot_keys, mut hot_requests, mut power) = (ChoiceWord::Uniform, 1.0, 50.0, 1.0);
-    match base {
-        KeyChoice::Uniform => {}
-        KeyChoice::Hotspot { hot_keys_percent, hot_requests_percent } => {
-            (word, hot_keys, hot_requests) = (ChoiceWord::Hotspot, hot_keys_percent, hot_requests_percent);
-        }
-        KeyChoice::Zipf { exponent } => (word, power) = (ChoiceWord::Zipf, exponent),
-    }
-    let words = [("uniform", ChoiceWord::Uniform), ("hotspot", ChoiceWord::Hotspot), ("zipf", ChoiceWord::Zipf)];
-    let word = part.choice("choice", &words, word);
-    let hot_keys_percent = part.number("hot_keys_percent", 0.0..=100.0, hot_keys);
-    let hot_requests_percent = part.number("hot_requests_percent", 0.0..=100.0, hot_requests);
-    let exponent = part.number("zipf_exponent", 0.0..=10.0, power);
-    match word {
-        ChoiceWord::Uniform => KeyChoice::Uniform,
-        ChoiceWord::Hotspot => KeyChoice::Hotspot { hot_keys_percent, hot_requests_percent },
-        ChoiceWord::Zipf => KeyChoice::Zipf { exponent },
-    }
-}
-
 /// Adds a fault to the cases that it names, or to all cases if it names none.
 fn strike(part: &Part<'_>, cases: &mut [Case]) {
-    let kinds =
-        [("crash", FaultKind::Crash), ("pause", FaultKind::Pause), ("cut", FaultKind::Cut), ("slow", FaultKind::Slow)];
+    let kinds = [OUTAGES.as_slice(), &[("clock", FaultKind::Clock)]].concat();
     let fault = PlannedFault {
         kind: part.choice("kind", &kinds, FaultKind::Crash),
         node: part.whole("node", 0..=NODES_MAX - 1, 0) as usize,
-        at_ms: part.whole("at_ms", 0..=3_600_000, 0),
-        for_ms: part.whole("for_ms", 1..=3_600_000, 1_000),
+        at_ms: part.whole("at_ms", 0..=TIME_MAX_MS, 0),
+        for_ms: part.whole("for_ms", 1..=TIME_MAX_MS, 1_000),
+        with: narrow(part.wholes("with", 0..=NODES_MAX - 1, &[])),
+        by_ms: part.number("by_ms", -CLOCK_ERROR_MAX_MS..=CLOCK_ERROR_MAX_MS, 60_000.0) as i64,
+        note: part.text("note", ""),
     };
     let names = part.texts("in_cases");
     part.finish();
@@ -282,15 +142,23 @@ fn strike(part: &Part<'_>, cases: &mut [Case]) {
     }
     for case in cases.iter_mut().filter(|case| names.is_empty() || names.contains(&case.name)) {
         let nodes = case.setup.cluster.nodes;
-        if fault.node >= nodes {
-            part.contradicts("node", fault.node, format!("0..={} (nodes = {nodes})", nodes - 1));
+        if let Some(unknown) = fault.nodes().find(|node| *node >= nodes) {
+            let name = if unknown == fault.node { "node" } else { "with" };
+            part.contradicts(name, unknown, format!("0..={} (nodes = {nodes})", nodes - 1));
         }
         case.setup.faults.push(fault.clone());
     }
 }
 
 fn plot(part: &Part<'_>) -> Plot {
-    let is_lines = part.choice("kind", &[("distribution", false), ("lines", true)], false);
+    let kinds = [
+        ("distribution", Some(&Plot::Distribution)),
+        ("lines", None),
+        ("density", Some(&Plot::Density)),
+        ("fresh_reads", Some(&Plot::FreshReads)),
+        ("fresh_replies", Some(&Plot::FreshReplies)),
+    ];
+    let without_panels = part.choice("kind", &kinds, Some(&Plot::Distribution));
     let x_label = part.text("x_label", "case");
     let mut panels = Vec::new();
     for name in part.texts("panels") {
@@ -303,10 +171,10 @@ fn plot(part: &Part<'_>) -> Plot {
         }
     }
     part.finish();
-    if is_lines && panels.is_empty() {
+    if panels.is_empty() {
         panels = vec![Panel::GetMean, Panel::PutMean];
     }
-    if is_lines { Plot::Lines { panels, x_label } } else { Plot::Distribution }
+    without_panels.cloned().unwrap_or(Plot::Lines { panels, x_label })
 }
 
 /// Reads the partition counts to measure.
@@ -347,4 +215,27 @@ fn relocation(part: &Part<'_>) -> Relocation {
     };
     part.finish();
     relocation
+}
+
+fn availability(part: &Part<'_>) -> Availability {
+    let availability = Availability {
+        partitions: part.power_of_two("partitions", 32..=PARTITIONS_MAX, 256),
+        n: part.whole("n", 1..=9, 3) as usize,
+        nodes: narrow(part.wholes("nodes", 1..=AVAILABILITY_NODES_MAX, &[3, 6, 12])),
+        draws: part.whole("draws", 1..=100_000, 1_000) as usize,
+    };
+    part.finish();
+    availability
+}
+
+fn detection(part: &Part<'_>) -> Detection {
+    let detection = Detection {
+        nodes: part.whole("nodes", 3..=NODES_MAX, 5) as usize,
+        intervals_ms: part.wholes("intervals_ms", 250..=10_000, &[500]),
+        suspect_interval_ms: part.whole("suspect_interval_ms", 250..=10_000, 250),
+        deaths: part.whole("deaths", 1..=10_000, 20) as usize,
+        lossy_s: part.whole("lossy_s", 1..=86_400, 60),
+    };
+    part.finish();
+    detection
 }

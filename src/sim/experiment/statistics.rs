@@ -2,6 +2,9 @@
 
 use serde::Serialize;
 
+/// The number of intervals between the points of a density.
+const DENSITY_STEPS: u32 = 150;
+
 /// The summary statistics of a sample. All are zero for an empty sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
@@ -51,6 +54,24 @@ impl Sample {
         if self.0.is_empty() { 0.0 } else { self.0.iter().sum::<f64>() / self.0.len() as f64 }
     }
 
+    /// Estimates the probability density with a Gaussian kernel, at evenly spaced points.
+    pub(super) fn density(&self) -> Vec<(f64, f64)> {
+        let Summary { count, deviation, least, most, .. } = self.summary();
+        if count == 0 {
+            return Vec::new();
+        }
+        // Silverman's rule, widened for whole milliseconds and for the space between points.
+        let spread = deviation.min((self.quantile(0.75) - self.quantile(0.25)) / 1.34);
+        let width = (0.9 * spread * (count as f64).powf(-0.2)).max(0.7).max((most - least) / f64::from(DENSITY_STEPS));
+        let (from, to) = ((least - 3.0 * width).max(0.0), most + 3.0 * width);
+        let at = |step: u32| {
+            let x = from + (to - from) * f64::from(step) / f64::from(DENSITY_STEPS);
+            let sum: f64 = self.0.iter().map(|number| (-0.5 * ((x - number) / width).powi(2)).exp()).sum();
+            (x, sum / (count as f64 * width * std::f64::consts::TAU.sqrt()))
+        };
+        (0..=DENSITY_STEPS).map(at).collect()
+    }
+
     #[must_use]
     pub fn summary(&self) -> Summary {
         let mean = self.mean();
@@ -97,6 +118,13 @@ mod tests {
             prop_assert!(numbers.contains(&quantile));
             prop_assert!(share_of(&|number| number <= quantile) >= share - 1e-9);
             prop_assert!(share_of(&|number| number < quantile) < share + 1e-9);
+        }
+
+        #[test]
+        fn the_area_under_a_density_is_one(numbers in numbers()) {
+            let points = Sample::of(numbers.iter().map(|number| number + 5_000.0).collect()).density();
+            let area: f64 = points.windows(2).map(|pair| (pair[1].0 - pair[0].0) * (pair[0].1 + pair[1].1) / 2.0).sum();
+            prop_assert!((area - 1.0).abs() < 0.01, "{area}");
         }
 
         #[test]

@@ -1,93 +1,70 @@
 //! Runs one case of an experiment, from an empty cluster to its measurements.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
+use rand::rngs::StdRng;
 use tokio::task::LocalSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::load::{Load, Measured, seeded_rng};
-use super::machines::{Machines, MessageCounts};
+use super::copies::{Convergence, Disks};
+use super::founding::{Founded, SETTLING, found};
+use super::freshness::{Freshness, Replies};
+use super::known_key::KnownKey;
+use super::load::{Load, LoadClient, Measured, seeded_rng};
 use super::outcome::{Figures, Trial};
-use super::plan::{Case, FaultKind, Operation, Order, PlannedFault, Setup};
+use super::plan::{Case, Mode, Operation, Order, Setup};
+use super::progress::Progress;
+use super::recorder::Recorder;
+use super::schedule::Schedule;
 use super::statistics::Sample;
+use crate::calendar::millis;
 use crate::metrics::Metrics;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
-use crate::sim::world::delay::Delay;
-use crate::sim::world::disk::DiskHabits;
 use crate::sim::world::network::Network;
-use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
-use crate::sim::world::trace::Trace;
 
-/// The pause before the first request and between phases, in which the nodes connect and finish
-/// pending work.
-const SETTLING: Duration = Duration::from_secs(3);
+/// Faults go on for at most this time after the last request.
+const AFTERMATH_MAX: Duration = Duration::from_secs(30);
 
-/// The size of each node's record cache.
-const CACHE_BYTES: u64 = 16 << 20;
+/// How long a timeline goes on after the replicas agree, for the replies that are under way.
+const LAST_REPLIES: Duration = Duration::from_millis(200);
 
-/// The limit on a node's hints, which no experiment reaches.
-const HINTS_MAX_BYTES: u64 = 1 << 30;
-
-/// The age at which a hint may be dropped, which no experiment reaches.
-const HINTS_MAX_AGE_S: u64 = 86_400;
-
-pub(super) fn run_case(seed: u64, case: &Case) -> Result<Trial, SimError> {
+pub(super) fn run_case(seed: u64, case: &Case, progress: &Arc<Progress>) -> Result<Trial, SimError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, measure(seed, case))
+    LocalSet::new().block_on(&runtime, measure(seed, case, progress))
 }
 
-async fn measure(seed: u64, case: &Case) -> Result<Trial, SimError> {
+async fn measure(seed: u64, case: &Case, progress: &Arc<Progress>) -> Result<Trial, SimError> {
     let (setup, mut rng) = (&case.setup, seeded_rng(seed));
-    let trace = Trace::begin();
-    let network = Network::new(fork_rng(&mut rng), Delay { min_ms: 0, max_ms: 0 }, trace.clone());
-    let mut cluster = Cluster::found(&plan(setup), &network, &trace, fork_rng(&mut rng))?;
-    cluster.configure(|config| config.routing.reads = setup.routing.reads);
-    let message_counts = MessageCounts::default();
-    network.obey(Machines::new(setup, &cluster.addresses(), MessageCounts::clone(&message_counts)));
-    (0..cluster.count()).for_each(|at| cluster.start(at));
+    let Founded { cluster, network, trace, message_counts, table } = found(setup, &mut rng).await?;
+    let name = |at| if at == 0 { setup.workload.key.clone() } else { format!("{}{at}", setup.workload.key) };
+    let keys = (0..setup.workload.keys).map(|at| KnownKey::new(name(at), &table, &cluster, setup.cluster.mode));
+    let keys = keys.collect::<Result<_, _>>()?;
+    let load = Rc::new(Load::new(setup, keys, (&network, cluster.addresses()), progress, &mut fork_rng(&mut rng)));
+    let clients = load.clients(&mut rng).await;
     sleep(SETTLING).await;
-    if let Some(at) = (0..cluster.count()).find(|at| cluster.has_failed(*at)) {
-        return Err(SimError::Plan(format!("n{at} did not start")));
-    }
-    let load = Rc::new(Load::new(setup, &cluster, &network, &mut fork_rng(&mut rng))?);
-    let mut clients = load.clients(&mut rng).await;
-    let mut faults = Schedule::new(&setup.faults, Instant::now() + SETTLING);
+
+    network.lose(setup.network.loss_percent);
     message_counts.lock().unwrap_or_else(PoisonError::into_inner).clear();
-    let mut seconds = Vec::new();
-    for phase in load.phases(&mut rng) {
-        sleep(SETTLING).await;
-        load.begin(phase);
-        let began = Instant::now();
-        let working = clients.into_iter().map(|client| actix::spawn(client.work())).collect::<Vec<_>>();
-        let mut working = std::pin::pin!(join_all(working));
-        clients = loop {
-            let Some(due) = faults.next_due() else { break working.await };
-            match timeout_at(due, &mut working).await {
-                Ok(clients) => break clients,
-                Err(_) => faults.strike(&mut cluster, &network).await,
-            }
-        }
-        .into_iter()
-        .collect::<Result<_, _>>()
-        .map_err(|error| SimError::Plan(format!("a client has panicked: {error}")))?;
-        seconds.push(began.elapsed().as_secs_f64());
+    let replies = Arc::new(Mutex::new(Replies::default()));
+    if setup.workload.order == Order::Pairs {
+        network.add_listener(Arc::<Mutex<Replies>>::clone(&replies));
     }
-    drop(clients);
+    let (mut run, began) = (Run::begin(setup, cluster, network, &load, fork_rng(&mut rng)), Instant::now());
+    let seconds = run.during(work(&load, &clients, &mut rng)).await?;
+    let duration_ms = millis(began.elapsed());
     let told = message_counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let nodes: Vec<usize> = (0..cluster.count()).collect();
-    cluster.crash(&nodes, false).await;
-    if let Some(broken) = cluster.broken().first() {
-        return Err(SimError::Plan(broken.clone()));
-    }
-    let figures = |operation| {
-        let measured = load.measured(operation);
-        let took = seconds_of(setup, operation, &seconds);
-        figures(measured, took)
-    };
+    let convergence = if setup.observe.convergence { Some(run.converge().await) } else { None };
+    let timeline = load.recorder.take().map(|recorder| recorder.timeline());
+    drop(clients);
+    let cluster = run.end().await?;
+
+    let figures = |operation| figures(load.measured(operation), seconds_of(setup, operation, &seconds));
+    let (answers, replies) = (load.answers.borrow(), replies.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(Trial {
         case: case.clone(),
         get: figures(Operation::Get),
@@ -96,7 +73,109 @@ async fn measure(seed: u64, case: &Case) -> Result<Trial, SimError> {
         hedges_won: counted(&cluster, |metrics| metrics.hedges_won.get()),
         messages: cluster.addresses().into_iter().map(|node| told.get(&node).copied().unwrap_or_default()).collect(),
         trace_hash: trace.hash(),
+        duration_ms,
+        last_answer: answers.last.clone(),
+        stale_gets: answers.staleness.iter().filter(|(_, is_stale)| *is_stale).count(),
+        most_siblings: answers.most_siblings,
+        convergence,
+        freshness: if setup.workload.order == Order::Pairs { freshness(&load, &replies) } else { Vec::new() },
+        timeline,
     })
+}
+
+/// Runs the phases of the workload, and returns how many seconds each took.
+async fn work(load: &Load, clients: &[Rc<LoadClient>], rng: &mut StdRng) -> Result<Vec<f64>, SimError> {
+    let mut seconds = Vec::new();
+    for phase in load.phases(rng) {
+        if !seconds.is_empty() {
+            sleep(SETTLING).await;
+        }
+        load.begin(phase);
+        let began = Instant::now();
+        let working = try_join_all(clients.iter().map(|client| actix::spawn(Rc::clone(client).work())));
+        working.await.map_err(|error| SimError::Plan(format!("a client has panicked: {error}")))?;
+        seconds.push(began.elapsed().as_secs_f64());
+    }
+    Ok(seconds)
+}
+
+/// A cluster with its faults, from the first request on.
+struct Run<'a> {
+    cluster: Cluster,
+    network: Network,
+    load: &'a Load,
+    schedule: Schedule,
+}
+
+impl<'a> Run<'a> {
+    fn begin(setup: &Setup, cluster: Cluster, network: Network, load: &'a Load, rng: StdRng) -> Self {
+        if setup.observe.timeline {
+            let recorder = Recorder::begin(setup, &load.keys[0], Disks::of(&cluster), &network);
+            actix::spawn(
+                recorder.clone().watch((setup.cluster.mode == Mode::Leader).then(|| cluster.roster().clone())),
+            );
+            load.recorder.replace(Some(recorder));
+        }
+        Self { cluster, network, load, schedule: Schedule::new(setup, Instant::now(), rng) }
+    }
+
+    /// Starts and ends faults until `work` is done.
+    async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        while let Some(due) = self.schedule.next_due() {
+            if due > Instant::now() {
+                tokio::select! {
+                    biased;
+                    () = sleep_until(due) => {}
+                    done = &mut work => return done,
+                }
+            }
+            self.strike().await;
+        }
+        work.await
+    }
+
+    async fn strike(&mut self) {
+        let struck = self.schedule.strike(&mut self.cluster, &self.network).await;
+        self.load.faulty.replace(self.schedule.faulty());
+        if let (Some(struck), Some(recorder)) = (struck, &*self.load.recorder.borrow()) {
+            recorder.struck(&struck, &self.schedule);
+        }
+    }
+
+    /// Lets the remaining faults end, and then waits for the replicas to agree.
+    async fn converge(&mut self) -> Convergence {
+        self.schedule.wind_up(Instant::now() + AFTERMATH_MAX);
+        while let Some(due) = self.schedule.next_due() {
+            sleep_until(due).await;
+            self.strike().await;
+        }
+        let convergence = Disks::of(&self.cluster).converge(&self.load.keys).await;
+        sleep(LAST_REPLIES).await;
+        convergence
+    }
+
+    /// Stops all nodes. Fails if one has panicked.
+    async fn end(mut self) -> Result<Cluster, SimError> {
+        self.cluster.crash(&Vec::from_iter(0..self.cluster.count()), false).await;
+        match self.cluster.broken().first() {
+            Some(broken) => Err(SimError::Plan(broken.clone())),
+            None => Ok(self.cluster),
+        }
+    }
+}
+
+fn freshness(load: &Load, replies: &Replies) -> Vec<Freshness> {
+    let mut by_time: BTreeMap<u64, Freshness> = BTreeMap::new();
+    for &(key, is_stale) in &load.answers.borrow().staleness {
+        let after_ms = load.get_after_ms(key);
+        let freshness = by_time.entry(after_ms).or_insert(Freshness { after_ms, ..Freshness::default() });
+        freshness.gets.count(!is_stale);
+        for has_value in replies.heard.get(&load.keys[key].record).into_iter().flatten() {
+            freshness.replies.count(*has_value);
+        }
+    }
+    by_time.into_values().collect()
 }
 
 /// Sums a counter over all nodes. Each node counts from its last start.
@@ -114,74 +193,5 @@ fn seconds_of(setup: &Setup, operation: Operation, seconds: &[f64]) -> f64 {
 fn figures(measured: Measured, seconds: f64) -> Figures {
     let per_second = if seconds > 0.0 { measured.latencies_ms.len() as f64 / seconds } else { 0.0 };
     let (sample, floor_ms) = (Sample::of(measured.latencies_ms), Sample::of(measured.floors_ms).mean());
-    Figures { sample, failed: measured.failed, per_second, floor_ms }
-}
-
-/// Returns a plan with no faults or costs other than those in the experiment file.
-fn plan(setup: &Setup) -> Plan {
-    let (latency_min_ms, latency_max_ms) = (setup.disk.sync_least_ms, setup.disk.sync_most_ms);
-    // Splitting a commit group would cost an extra sync that the file does not specify.
-    let disk = DiskHabits { latency_min_ms, latency_max_ms, divides_instants: false };
-    let shape = setup.cluster;
-    Plan {
-        nodes: shape.nodes,
-        partitions: shape.partitions,
-        // The experiment measures requests, so the first anti-entropy round must not keep the
-        // processors busy.
-        compared_every_s: None,
-        workers: 1,
-        n: shape.n,
-        r: shape.r,
-        w: shape.w,
-        sloppy: shape.sloppy,
-        disk,
-        cache_bytes: CACHE_BYTES,
-        hints_max_bytes: HINTS_MAX_BYTES,
-        hints_max_age_s: HINTS_MAX_AGE_S,
-        tombstones_min_age_s: TOMBSTONES_KEPT_S,
-        defect: None,
-        clock_error_max_ms: 0,
-        faults: Vec::new(),
-        ..Plan::drawn_from(0).without_moves()
-    }
-}
-
-/// The starts (`true`) and ends (`false`) of the planned faults, in order of time.
-struct Schedule(VecDeque<(Instant, PlannedFault, bool)>);
-
-impl Schedule {
-    fn new(faults: &[PlannedFault], began: Instant) -> Self {
-        let at = |fault: &PlannedFault, ms: u64, begins| (began + Duration::from_millis(ms), fault.clone(), begins);
-        let both = |fault: &PlannedFault| {
-            [at(fault, fault.at_ms, true), at(fault, fault.at_ms.saturating_add(fault.for_ms), false)]
-        };
-        let mut events: Vec<_> = faults.iter().flat_map(both).collect();
-        events.sort_by_key(|(due, ..)| *due);
-        Self(events.into())
-    }
-
-    fn next_due(&self) -> Option<Instant> {
-        self.0.front().map(|(due, ..)| *due)
-    }
-
-    /// Starts or ends the next fault.
-    async fn strike(&mut self, cluster: &mut Cluster, network: &Network) {
-        let Some((_, PlannedFault { kind, node, .. }, begins)) = self.0.pop_front() else { return };
-        let addresses = cluster.addresses();
-        let others = addresses.iter().filter(|other| **other != addresses[node]);
-        match (kind, begins) {
-            (FaultKind::Crash, true) => cluster.crash(&[node], false).await,
-            (FaultKind::Crash, false) => cluster.start(node),
-            (FaultKind::Pause, _) => cluster.pause(node, begins),
-            (FaultKind::Cut, true) => others.for_each(|other| {
-                network.cut(&addresses[node], other);
-                network.cut(other, &addresses[node]);
-            }),
-            (FaultKind::Slow, true) => others.for_each(|other| network.slow(&addresses[node], other)),
-            (FaultKind::Cut | FaultKind::Slow, false) => others.for_each(|other| {
-                network.heal(&addresses[node], other);
-                network.heal(other, &addresses[node]);
-            }),
-        }
-    }
+    Figures { sample, failed: measured.errors.values().sum(), per_second, floor_ms, errors: measured.errors }
 }

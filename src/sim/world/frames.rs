@@ -119,7 +119,7 @@ impl Framer {
         forger: Option<Forger>,
         rng: &mut StdRng,
     ) -> BytesMut {
-        self.rest.extend_from_slice(written);
+        self.push(written);
         let mut out = BytesMut::new();
         self.late.retain_mut(|(due, frame)| {
             let is_due = *due <= Instant::now();
@@ -185,8 +185,12 @@ impl Framer {
         Some(changed)
     }
 
+    pub(super) fn push(&mut self, written: &[u8]) {
+        self.rest.extend_from_slice(written);
+    }
+
     /// The next whole part, and whether it is a frame.
-    fn next_part(&mut self) -> Option<(BytesMut, bool)> {
+    pub(super) fn next_part(&mut self) -> Option<(BytesMut, bool)> {
         let length = match self.parts {
             0 => PREAMBLE_BYTES,
             _ => LENGTH_BYTES + u32::from_le_bytes(*self.rest.first_chunk::<LENGTH_BYTES>()?) as usize,

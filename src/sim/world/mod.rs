@@ -18,3 +18,4 @@ pub(super) mod stream;
 pub(super) mod swarm;
 pub(super) mod trace;
 pub(super) mod trees;
+pub(super) mod wiretap;

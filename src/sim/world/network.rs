@@ -26,6 +26,7 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 use super::delay::{Delay, Spread};
 use super::frames::{Forger, FrameFaults, Framer};
 use super::trace::Trace;
+use super::wiretap::{SharedListener, Wiretap};
 
 /// Connecting over a cut link times out after this long, as with TCP.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -90,6 +91,7 @@ struct State {
     /// A defect that alters the frames between nodes.
     forger: Option<Forger>,
     physics: Option<Box<dyn CostModel>>,
+    wiretap: Option<Wiretap>,
     loss_percent: u32,
     links: BTreeMap<(String, String), Link>,
     listeners: BTreeMap<String, UnboundedSender<Incoming>>,
@@ -125,6 +127,7 @@ impl Network {
             spread: Spread::Even,
             forger: None,
             physics: None,
+            wiretap: None,
             loss_percent: 0,
             links: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -147,6 +150,19 @@ impl Network {
     /// Sets the cost model of links and machines. From now on no write arrives in pieces.
     pub(crate) fn obey(&self, physics: impl CostModel + 'static) {
         self.lock().physics = Some(Box::new(physics));
+    }
+
+    /// Keeps track of frames, so that listeners can be added later. It must precede all
+    /// connections.
+    pub(crate) fn start_wiretap(&self) {
+        self.lock().wiretap = Some(Wiretap::default());
+    }
+
+    /// Shows all frames from now on to the listener, if the wiretap has been started.
+    pub(crate) fn add_listener(&self, listener: SharedListener) {
+        if let Some(wiretap) = &mut self.lock().wiretap {
+            wiretap.add(listener);
+        }
     }
 
     /// Connections to `address` arrive here from now on, until the receiver is dropped.
@@ -288,8 +304,14 @@ impl Network {
         let at = state.rng.random_range(0..=bytes.len());
         let in_pieces = state.rng.random_ratio(1, PIECES_ONE_IN) && state.physics.is_none();
         let pieces = if in_pieces { bytes.split_at(at) } else { (bytes, &bytes[..0]) };
-        let reader = state.write(id, side, [pieces.0, pieces.1]);
-        reader.map(|reader| wake(state, reader))
+        let reader = state.write(id, side, [pieces.0, pieces.1])?;
+        if let State { wiretap: Some(wiretap), connections, .. } = &mut *state
+            && let Some(connection) = connections.get(&id)
+        {
+            wiretap.sent((id, side), &connection.direction(side), bytes);
+        }
+        wake(state, reader);
+        Ok(())
     }
 
     /// Reads at most `limit` bytes at the end `side` of a connection.
@@ -298,6 +320,9 @@ impl Network {
         let found = state.read(id, side, limit, waker);
         if let (ReadOutcome::Bytes(bytes), Some(connection)) = (&found, state.connections.get(&id)) {
             self.trace.delivered(&connection.ends[1 - side], &connection.ends[side], bytes);
+            if let Some(wiretap) = &mut state.wiretap {
+                wiretap.delivered((id, 1 - side), bytes.len());
+            }
         }
         found
     }
@@ -318,6 +343,9 @@ impl Network {
             connection.pipes[1 - side].reader = None;
             if connection.open == [false, false] {
                 state.connections.remove(&id);
+                if let Some(wiretap) = &mut state.wiretap {
+                    wiretap.forget(id);
+                }
             }
         }
         wake(state, readers);

@@ -5,6 +5,7 @@ mod needs_chromium {
     use std::path::Path;
     use std::process::Command;
 
+    use super::super::simulator::Served;
     use crate::machine;
     use crate::security::authority::Authority;
     use crate::security::roles::{SECRET, with_keys};
@@ -18,6 +19,7 @@ mod needs_chromium {
         let mut node = Command::new("node");
         node.args(["--test-reporter=spec", file]).current_dir(root.join("tests/browser"));
         node.env("SLIPRING_ADMIN", env!("CARGO_BIN_EXE_slipring-admin"))
+            .env("SLIPRING_SIM", env!("CARGO_BIN_EXE_slipring-sim"))
             .env("SLIPRING_ADMIN_CONNECT", bridge)
             .env("SLIPRING_URLS", urls.join(","))
             .env("SLIPRING_SCREENSHOTS", Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots"));
@@ -56,6 +58,20 @@ mod needs_chromium {
     #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
     fn cluster_and_faults() {
         in_a_playground("cluster.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn simulator() {
+        in_a_playground("simulator.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn presets_without_a_cluster() {
+        // The presets keep all cores busy, which would starve the nodes of other tests.
+        let (_alone, served) = (machine::alone(), Served::start());
+        passes(&mut node("presets.test.js", "", std::slice::from_ref(&served.url)));
     }
 
     #[test]

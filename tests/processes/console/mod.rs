@@ -3,6 +3,7 @@
 mod browser;
 mod guards;
 mod roles;
+mod simulator;
 
 use crate::cluster::Node;
 use crate::http_client::{Answer, ask};

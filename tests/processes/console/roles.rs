@@ -58,6 +58,7 @@ fn every_address_needs_its_role_and_its_table() {
             "items" | "item" | "table" | "check" | "convert" | "export" => ("read", Reach::OneTable),
             "save" | "delete" | "import" => ("write", Reach::OneTable),
             "" | "ring" | "nodes" | "load" | "repair" | "backups" => ("read", Reach::AllTables),
+            "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
             "playground" => ("admin", Reach::AllTables),
             _ => panic!("/console/{path} has no rule here"),
         };

@@ -72,6 +72,8 @@ pub struct DetectionSpeed {
     pub probe_timeout: Duration,
     /// How long a suspect has to refute the suspicion.
     pub suspicion: Duration,
+    /// Replaces `probe_interval` while a member is suspected.
+    pub suspect_probe_interval: Option<Duration>,
 }
 
 /// The cluster's verdict on a member.
@@ -152,6 +154,7 @@ pub struct Swim {
     next_timer: u64,
     announce_at: Duration,
     appeal_at: Duration,
+    suspect_probe_interval: Option<Duration>,
     states: BTreeMap<NodeId, PeerState>,
 }
 
@@ -170,6 +173,8 @@ impl Swim {
             next_timer: 0,
             announce_at: Duration::ZERO,
             appeal_at: Duration::ZERO,
+            // The indirect probes must have some time before the next probe begins.
+            suspect_probe_interval: speed.suspect_probe_interval.map(|it| it.max(speed.probe_timeout * 3 / 2)),
         }
     }
 
@@ -300,10 +305,6 @@ impl Swim {
 
     fn finish(&mut self, turn: Turn) -> Effects {
         let Turn { mut effects, timers } = turn;
-        for (after, timer) in timers {
-            self.next_timer += 1;
-            self.timers.insert((self.now + after, self.next_timer), timer);
-        }
         for member in self.foca.iter_membership_state() {
             let (node, to) = (&member.id().node, PeerState::of(member.state()));
             if let Some(state) = self.states.get_mut(node)
@@ -312,6 +313,12 @@ impl Swim {
                 effects.transitions.push(Transition { node: node.clone(), from: *state, to });
                 *state = to;
             }
+        }
+        let hurried = self.suspect_probe_interval.filter(|_| self.states.values().any(|it| *it == PeerState::Suspect));
+        for (after, timer) in timers {
+            let after = hurried.filter(|_| matches!(timer, Timer::ProbeRandomMember(_))).unwrap_or(after);
+            self.next_timer += 1;
+            self.timers.insert((self.now + after, self.next_timer), timer);
         }
         effects.transitions.sort_by(|one, other| one.node.cmp(&other.node));
         effects
