@@ -1,6 +1,7 @@
 //! `slipring-sim`: runs simulated clusters over many seeds and explains any violation. It also runs
 //! experiments, from files or from a web page.
 
+use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -192,11 +193,12 @@ fn show(experiment: &Experiment, seed: u64, json: bool, plot: Option<&Path>) -> 
         slipring::storage::atomic_write(file, svg.as_bytes())
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     }
-    match json {
-        true => println!("{:#}", outcome.to_json()),
-        false => println!("{}", outcome.to_text()),
+    let text = if json { format!("{:#}", outcome.to_json()) } else { outcome.to_text() };
+    match writeln!(io::stdout(), "{text}") {
+        // A reader such as `head` has seen enough.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => Ok(written?),
     }
-    Ok(())
 }
 
 struct Fuzz {

@@ -29,8 +29,9 @@ inBrowser("a setup runs, gets a fault, and is repeated by its link", async (tab)
   await finished(tab);
   const setup = { Name: "=first", Nodes: "4", "Read quorum (R)": "1", Latency: "Normal", "Packet loss (%)": "2" };
   await run(tab, { ...setup, Key: "<b>k</b>", Value: "<img src=x>", GETs: "15", PUTs: "15", Seed: "7" });
-  assert.match((await verdicts(tab))["last answer"], /^#\d+ “<img src=x>”/);
-  assert.deepEqual((await rowsShown(tab)).slice(1).map((row) => row.slice(1, 4)), [["get", "15", "0"], ["put", "15", "0"]]);
+  assert.match((await verdicts(tab))["last get"], /^#\d+ “<img src=x>”/);
+  const counts = (await rowsShown(tab)).slice(1).map((row) => row.slice(1, 4));
+  assert.deepEqual(counts, [["get", "15", "0"], ["put", "15", "0"]]);
 
   await stepTo(tab, "the put is acknowledged");
   const at = await tab.field("At (ms)").inputValue();
@@ -41,12 +42,12 @@ inBrowser("a setup runs, gets a fault, and is repeated by its link", async (tab)
   await tab.inspect("simulator");
   await assertSameAsCommandLine(tab);
   assert.match((await saved(tab, "Latency (CSV)")).content, /^case,request,answered,.*\nall,get,\d+,/);
-  assert.match((await saved(tab, "Plots (SVG)")).content, /^<svg[^]*=first[^]*<polyline/);
+  assert.match((await saved(tab, "Plots of this run (SVG)")).content, /^<svg[^]*=first[^]*<polyline/);
 
   const [link, rows] = [tab.page.url(), await rowsShown(tab)];
   assert.equal((await tab.texts(".figure:first-child .lines li")).length, 3);
   await run(tab, {}, "Clear earlier runs");
-  assert.deepEqual(await tab.texts(".figure:first-child .lines li"), ["1. =first (N 3, R 1, W 2)"]);
+  assert.deepEqual(await tab.texts(".figure:first-child .lines li"), ["1. =first (N 3, R 1, W 2, siblings, 1 fault)"]);
   await run(tab, {}, `Remove: Kill n2 at ${at} ms, for 1000 ms`);
   assert.notDeepEqual(await rowsShown(tab), rows);
 
@@ -63,7 +64,7 @@ inBrowser("a setup that cannot work is refused beside its fields", async (tab) =
   await tab.fill({ "Read quorum (R)": "4", PUTs: "1000000000" });
   await tab.field("PUTs").press("Enter");
   await tab.sees("Must be 1 to 3 (n = 3)", "label:has([name='cluster.r'])");
-  await tab.sees("at most 20000", "label:has([name='workload.puts'])");
+  await tab.sees("from 0 to 20000", "label:has([name='workload.puts'])");
   assert.equal(await tab.page.evaluate(() => document.activeElement.name), "cluster.r");
   await tab.inspect("simulator refused");
 });
@@ -76,14 +77,22 @@ inBrowser("the timeline is stepped by button, key and click", async (tab) => {
   assert.deepEqual(await tab.texts(".holdings td:last-child"), ["#1 “milk”", "nothing", "nothing"]);
   await tab.press("Back");
   await tab.sees("nothing", "#n0-holds");
+  await tab.page.keyboard.press("ArrowRight");
+  await tab.sees("milk", "#n0-holds");
   await tab.page.getByLabel("Step", { exact: true }).press("End");
   assert.deepEqual(await tab.texts(".holdings td:last-child"), Array(3).fill("#1 “milk”"));
   await tab.page.locator(".step.store", { hasText: "n2 stores" }).click();
   await tab.sees("n2 stores", CURRENT);
   assert.equal(await tab.field("Node").inputValue(), "2");
-  for (const [button, state] of [["Pause", "paused"], ["Cut off", "cut off"], ["Slow down", "slow"], ["Turn the clock", "wrong clock"]]) {
+  const faults = [
+    ["Pause", "is paused", "paused"],
+    ["Cut off", "is cut off", "cut off"],
+    ["Slow down", "a hundred times", "slow"],
+    ["Turn the clock", "jumps by -60000", "wrong clock"],
+  ];
+  for (const [button, sentence, state] of faults) {
     await run(tab, {}, button);
-    await stepTo(tab, { paused: "is paused", "cut off": "is cut off", slow: "hundred", "wrong clock": "jumps by -60000" }[state]);
+    await stepTo(tab, sentence);
     await tab.sees(state, "#n2-state");
   }
 });

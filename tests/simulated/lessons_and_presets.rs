@@ -28,7 +28,7 @@ fn lost_writes(trial: &Trial) -> Option<usize> {
 const LESSONS: [(&str, &[&str], [usize; 3]); 7] = [
     ("quorum-write", &["n1 stores", "the put is acknowledged", "n2 stores", "found #1"], [0, 1, 0]),
     ("shopping-cart", &["found #2 “milk, eggs” and #3", "found #4 “milk, eggs, tea”."], [0, 2, 0]),
-    ("hinted-handoff", &["is killed", "as a hint", "acknowledged", "Hinted handoff:", "deletes its hint"], [0, 0, 0]),
+    ("hinted-handoff", &["is killed", "as a hint", "acknowledged", "Hinted handoff:", "deletes its hint"], [0, 1, 0]),
     ("read-repair", &["as a hint for n2", "n0 is killed", "Read repair:", "n2 stores #2"], [0, 1, 0]),
     ("partition-sloppy", &["“milk, tea” as a hint", "again", "found #2 “milk, eggs” and #3"], [1, 2, 0]),
     ("partition-strict", &["quorum not reached", "again", "found #2 “milk, eggs”."], [0, 1, 2]),
@@ -64,6 +64,15 @@ fn a_timeline_has_the_delays_of_its_links_and_changes_no_figure() {
     };
     let delays: Vec<u64> = steps.iter().filter_map(delay).collect();
     assert!(delays.len() >= 40 && delays.iter().all(|delay_ms| *delay_ms == 7), "{delays:?}");
+}
+
+#[test]
+fn a_node_with_two_faults_starts_again_only_after_both() {
+    let setup = "observe = { timeline = true, convergence = true }\nrequest = [{}]\n\
+                 fault = [{ node = 2, for_ms = 1000 }, { node = 2, at_ms = 500, for_ms = 1000 }]";
+    let steps = trial(setup, 1).timeline.expect("a timeline").steps;
+    let times = |text| steps.iter().filter(|step| step.text.contains(text)).map(|step| step.at_ms).collect::<Vec<_>>();
+    assert_eq!([times("is killed"), times("goes on (dead)"), times("starts again")], [&[0][..], &[500, 1000], &[1500]]);
 }
 
 /// The faults overlap on purpose, also on the same node.

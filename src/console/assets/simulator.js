@@ -23,7 +23,8 @@ async function simulate(body, progress) {
     const finished = reply.getElementById("simulation");
     if (finished) return finished;
     const running = reply.getElementById("progress");
-    if (!running) throw new Error(reply.querySelector(".error, main h1 + p")?.textContent ?? "The node does not answer.");
+    const refusal = reply.querySelector(".error, main h1 + p")?.textContent;
+    if (!running) throw new Error(refusal ?? "The node does not answer.");
     if (progress) morph(progress, running);
   }
 }
@@ -40,7 +41,10 @@ async function run(form, fields) {
   if (!finished) return false;
   form.ariaBusy = null;
   if (finished instanceof Error) {
-    progress?.replaceChildren(Object.assign(document.createElement("span"), { className: "problem", textContent: finished.message }));
+    const message = Object.assign(document.createElement("span"), { className: "problem" });
+    message.textContent = finished.message;
+    progress?.replaceChildren(message);
+    message.scrollIntoView({ block: "nearest" });
     return false;
   }
   morph(form, finished);
@@ -55,19 +59,25 @@ async function run(form, fields) {
  */
 async function submit(form, event) {
   event.preventDefault();
+  const times = event.submitter?.matches("[name=add]") ? [...form.querySelectorAll("#faults input")] : [];
+  if (times.some((input) => input instanceof HTMLInputElement && !input.reportValidity())) return;
   if (!(await run(form, fieldsOf(form, event.submitter)))) return;
   const link = new URL(form.dataset.link ?? "", location.href).href;
   if (link !== location.href) history.pushState(null, "", link);
   const invalid = form.querySelector("[aria-invalid], div.problem");
   if (invalid instanceof HTMLElement) invalid.focus();
-  else if (event.submitter?.id === "run") form.querySelector("#timeline, #failure .panel")?.scrollIntoView({ block: "nearest" });
+  const shown = form.querySelector(event.submitter?.id === "run" ? "#failure .panel, #timeline" : "#failure .panel");
+  if (!invalid) shown?.scrollIntoView({ block: "nearest" });
 }
 
 /** @param {HTMLFormElement} form */
 export function startSimulator(form) {
   startTimeline(form);
   form.addEventListener("submit", (event) => submit(form, event));
-  addEventListener("popstate", () => new URL(form.dataset.link ?? "", location.href).search === location.search || location.reload());
+  addEventListener("popstate", () => {
+    // A jump within the page is also an entry of the history.
+    if (new URL(form.dataset.link ?? "", location.href).search !== location.search) location.reload();
+  });
   const fields = fieldsOf(form);
   /** @type {string[]} */
   const curves = JSON.parse(sessionStorage.getItem(STORAGE_KEY) ?? "[]");

@@ -3,20 +3,19 @@
 import { one } from "./dom.js";
 
 /** How many sentences are shown before and after the cursor's. */
-const BEFORE = 3;
-const AFTER = 2;
+const BEFORE = 2;
+const AFTER = 4;
 
 function steps() {
   return [.../** @type {NodeListOf<SVGElement>} */ (document.querySelectorAll("#sequence .step"))];
 }
 
 /**
- * @param {SVGElement | undefined} step
+ * @param {SVGElement} step
  * @param {boolean} isCurrent
  */
 function sentence(step, isCurrent) {
   const [item, time, text] = ["li", "span", "bdi"].map((name) => document.createElement(name));
-  if (!step) return item;
   time.textContent = `${step.dataset.at} ms`;
   text.textContent = step.textContent;
   item.append(time, text);
@@ -61,7 +60,7 @@ export function showStep(wanted) {
     step.classList.toggle("current", index === at);
   });
   const first = Math.max(0, at - BEFORE);
-  const shown = Array.from({ length: BEFORE + AFTER + 1 }, (_, index) => sentence(all[first + index], first + index === at));
+  const shown = all.slice(first, first + BEFORE + AFTER + 1).map((step) => sentence(step, step === current));
   one(document, "#sentences", HTMLElement).replaceChildren(...shown);
   showNodes(all.slice(0, at + 1));
   one(document, "[name=fault-at]", HTMLInputElement).value = current.dataset.at ?? "0";
@@ -89,7 +88,16 @@ function choose({ clientX, clientY }, diagram) {
 /** @param {HTMLFormElement} form */
 export function startTimeline(form) {
   const position = () => one(form, "#cursor", HTMLInputElement).valueAsNumber;
-  form.addEventListener("input", ({ target }) => target instanceof Element && target.id === "cursor" && showStep(position()));
+  form.addEventListener("input", ({ target }) => {
+    if (target instanceof Element && target.id === "cursor") showStep(position());
+  });
+  form.addEventListener("keydown", (event) => {
+    const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    const isInTimeline = event.target instanceof Element && event.target.closest("#sequence, .scrubber");
+    if (!by || event.altKey || !isInTimeline) return;
+    event.preventDefault();
+    showStep(position() + by);
+  });
   form.addEventListener("click", (event) => {
     if (!(event.target instanceof Element)) return;
     if (event.target.id === "back") showStep(position() - 1);

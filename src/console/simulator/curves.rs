@@ -13,7 +13,7 @@ const CURVES_MAX: usize = 16;
 /// The plots of one run.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Curve {
-    /// A hash of the run's link, so that a repeated run is drawn once.
+    /// A hash of the name and the plots, so that a repeated run is drawn once.
     id: u64,
     number: u32,
     name: String,
@@ -21,9 +21,9 @@ pub(super) struct Curve {
 }
 
 /// Returns the curves of the form, unless they are cleared, and then that of the new run.
-pub(super) fn with_run(form: &Fields, link: &str, name: String, panels: &[Panel]) -> Vec<Curve> {
+pub(super) fn with_run(form: &Fields, name: String, panels: &[Panel]) -> Vec<Curve> {
     let mut curves = if form.get("clear").is_some() { Vec::new() } else { of_form(form) };
-    let id = xxh3_64(link.as_bytes());
+    let id = xxh3_64(&serde_json::to_vec(&(&name, panels)).unwrap_or_default());
     if curves.iter().all(|curve| curve.id != id) {
         let number = curves.last().map_or(1, |last| last.number.saturating_add(1));
         curves.push(Curve { id, number, name, panels: panels.to_vec() });

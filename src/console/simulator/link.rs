@@ -117,6 +117,13 @@ impl Link {
         Self { source, seed: fields.get("seed").unwrap_or("1").to_owned(), faults }
     }
 
+    /// Returns the first field of an address that no link has.
+    pub(super) fn stray_field(query: &Fields) -> Option<&str> {
+        let own = ["lesson", "preset", "setup", "seed", "fault", "version"];
+        let is_known = |name: &&str| own.contains(name) || settings::all().any(|setting| setting.key == *name);
+        query.iter().map(|(name, _)| name).find(|name| !is_known(name))
+    }
+
     /// Returns the address of a page for this run. It names every setting, so that it does not
     /// depend on the defaults.
     pub(super) fn address(&self, page: &str, more: &[(&str, &str)]) -> String {
@@ -238,8 +245,8 @@ mod tests {
     #[test]
     fn a_setup_that_cannot_work_is_refused_beside_its_field() {
         let cases = [
-            ("cluster.nodes=1000000", "cluster.nodes", "at most 32"),
-            ("workload.gets=1e12", "workload.gets", "at most 20000"),
+            ("cluster.nodes=1000000", "cluster.nodes", "from 1 to 32"),
+            ("workload.gets=1e12", "workload.gets", "from 0 to 20000"),
             ("cluster.r=4", "cluster.r", "1 to 3 (n = 3)"),
             ("cluster.mode=leader&cluster.w=3", "cluster.w", "a majority"),
             ("cluster.read_timeout_ms=3", "cluster.read_timeout_ms", "round trip"),

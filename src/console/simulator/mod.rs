@@ -11,11 +11,12 @@
 //! | `link` | everything that decides a run, as an address and as an experiment file |
 //! | `runs`, `worker` | starts, bounds and remembers simulations; the child process |
 //! | `curves` | the latencies of earlier runs, which the page carries |
-//! | `view` | the page |
+//! | `view`, `csv` | the page; a table for a spreadsheet |
 //! | `alone` | serves the page without a node |
 
 mod alone;
 mod catalog;
+mod csv;
 mod curves;
 mod link;
 mod runs;
@@ -32,11 +33,9 @@ use self::view::Shown;
 pub use self::worker::{WORKER_COMMAND, work};
 use super::fields::Fields;
 use super::html::layout::{self, Page};
-use crate::admin::{Formulas, csv_row};
 use crate::config::ConsoleSection;
 use crate::http::relay::{Reply, ReplyBody};
 use crate::metrics::Metrics;
-use crate::sim::experiment::tables::Table;
 
 pub(crate) struct Simulator(Runs);
 
@@ -78,7 +77,7 @@ impl Simulator {
             _ => {
                 let report = self.0.report(&order)?;
                 let table = report.tables.get(file.parse::<usize>().ok()?)?;
-                Some((format!("-{}.csv", table.title.to_lowercase().replace(' ', "-")), csv(table)))
+                Some((format!("-{}.csv", table.title.to_lowercase().replace(' ', "-")), csv::of(table)))
             }
         });
         let Some((ending, content)) = found else {
@@ -88,18 +87,4 @@ impl Simulator {
         let reply = Reply::new("application/octet-stream", ReplyBody::Whole(content.into()));
         reply.with_header(header::CONTENT_DISPOSITION, format!("attachment; filename=\"{}{ending}\"", link.file_stem()))
     }
-}
-
-/// A cell without a value stays empty, and no text becomes a formula.
-fn csv(table: &Table) -> Vec<u8> {
-    let rows = std::iter::once(&table.header).chain(&table.rows);
-    let lines = rows.map(|row| {
-        let cells = row.iter().enumerate().map(|(column, cell)| match column < table.texts {
-            _ if cell == "-" => None,
-            true => Some(Formulas::Escaped.escape(cell)),
-            false => Some(cell.into()),
-        });
-        csv_row(b',', cells)
-    });
-    lines.flatten().collect()
 }

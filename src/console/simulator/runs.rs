@@ -56,9 +56,15 @@ pub(super) enum Stage {
 /// Why a simulation has no result.
 #[derive(Debug, thiserror::Error)]
 enum Stop {
-    #[error("the simulation was stopped after {}: give it less to do, or raise `console.simulation_timeout_s`", duration(*.0))]
+    #[error(
+        "the simulation was stopped after {}: give it less to do, or raise `console.simulation_timeout_s`",
+        duration(*.0)
+    )]
     Time(u64),
-    #[error("the simulation was stopped at {} of memory: make it smaller, or raise `console.simulation_memory_bytes`", bytes(*.0))]
+    #[error(
+        "the simulation was stopped at {} of memory: make it smaller, or raise `console.simulation_memory_bytes`",
+        bytes(*.0)
+    )]
     Memory(u64),
     #[error("the simulation was stopped, because no page was waiting for it")]
     Abandoned,

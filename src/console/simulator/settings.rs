@@ -15,8 +15,8 @@ pub(super) struct Setting {
 pub(super) enum Kind {
     /// A text of at most so many characters.
     Text(usize),
-    /// A whole number up to this one.
-    Whole(u32),
+    /// A whole number between these two.
+    Whole(u32, u32),
     /// A value and its label.
     Choice(&'static [(&'static str, &'static str)]),
     Switch,
@@ -41,16 +41,16 @@ pub(super) const SETUP: &[Group] = &[
     Group {
         settings: &[
             setting("experiment.title", "Name", "My Dynamo", Kind::Text(60)),
-            setting("cluster.nodes", "Nodes", "5", Kind::Whole(32)),
-            setting("cluster.partitions", "Ring size (partitions)", "64", Kind::Whole(1_024)),
+            setting("cluster.nodes", "Nodes", "5", Kind::Whole(1, 32)),
+            setting("cluster.partitions", "Ring size (partitions)", "64", Kind::Whole(8, 1_024)),
         ],
         hint: "",
     },
     Group {
         settings: &[
-            setting("cluster.n", "Replicas (N)", "3", Kind::Whole(9)),
-            setting("cluster.r", "Read quorum (R)", "2", Kind::Whole(9)),
-            setting("cluster.w", "Write quorum (W)", "2", Kind::Whole(9)),
+            setting("cluster.n", "Replicas (N)", "3", Kind::Whole(1, 9)),
+            setting("cluster.r", "Read quorum (R)", "2", Kind::Whole(1, 9)),
+            setting("cluster.w", "Write quorum (W)", "2", Kind::Whole(1, 9)),
         ],
         hint: "",
     },
@@ -63,30 +63,30 @@ pub(super) const SETUP: &[Group] = &[
     },
     Group {
         settings: &[
-            setting("cluster.read_timeout_ms", "Read timeout (ms)", "2000", Kind::Whole(8_000)),
-            setting("cluster.write_timeout_ms", "Write timeout (ms)", "2000", Kind::Whole(8_000)),
+            setting("cluster.read_timeout_ms", "Read timeout (ms)", "2000", Kind::Whole(1, 8_000)),
+            setting("cluster.write_timeout_ms", "Write timeout (ms)", "2000", Kind::Whole(1, 8_000)),
         ],
         hint: "",
     },
     Group {
         settings: &[
             setting("gossip.enabled", "Gossip", "true", Kind::Switch),
-            setting("gossip.interval_ms", "Gossip interval (ms)", "500", Kind::Whole(60_000)),
+            setting("gossip.interval_ms", "Gossip interval (ms)", "500", Kind::Whole(50, 60_000)),
         ],
         hint: "",
     },
     Group {
         settings: &[
             setting("link.shape", "Latency", "uniform", Kind::Choice(SHAPES)),
-            setting("network.loss_percent", "Packet loss (%)", "0", Kind::Whole(40)),
+            setting("network.loss_percent", "Packet loss (%)", "0", Kind::Whole(0, 40)),
         ],
         hint: "",
     },
     Group {
         settings: &[
-            setting("link.least_ms", "Minimum (ms)", "2", Kind::Whole(1_000)),
-            setting("link.spread_ms", "Spread (ms)", "8", Kind::Whole(1_000)),
-            setting("link.mean_ms", "Mean (ms)", "10", Kind::Whole(1_000)),
+            setting("link.least_ms", "Minimum (ms)", "2", Kind::Whole(0, 1_000)),
+            setting("link.spread_ms", "Spread (ms)", "8", Kind::Whole(0, 1_000)),
+            setting("link.mean_ms", "Mean (ms)", "10", Kind::Whole(0, 1_000)),
         ],
         hint: "A fixed latency is the minimum. A uniform one adds up to the spread, and an exponential one adds it on \
                average. A normal one has the mean, with the spread as its deviation.",
@@ -103,15 +103,15 @@ pub(super) const CLIENT: &[Group] = &[
     },
     Group {
         settings: &[
-            setting("workload.gets", "GETs", "50", Kind::Whole(20_000)),
-            setting("workload.puts", "PUTs", "50", Kind::Whole(20_000)),
+            setting("workload.gets", "GETs", "50", Kind::Whole(0, 20_000)),
+            setting("workload.puts", "PUTs", "50", Kind::Whole(0, 20_000)),
             setting("workload.order", "Order", "mixed", Kind::Choice(&[("mixed", "Mixed"), ("phases", "PUTs first")])),
         ],
         hint: "",
     },
     Group {
         settings: &[
-            setting("workload.keys", "Number of keys", "1", Kind::Whole(10_000)),
+            setting("workload.keys", "Number of keys", "1", Kind::Whole(1, 10_000)),
             setting(
                 "workload.choice",
                 "Popularity",
@@ -123,9 +123,9 @@ pub(super) const CLIENT: &[Group] = &[
     },
     Group {
         settings: &[
-            setting("workload.clients", "Clients", "1", Kind::Whole(100)),
-            setting("workload.pause_ms", "Pause (ms)", "20", Kind::Whole(1_000)),
-            setting("observe.timeline_from_ms", "Timeline from (ms)", "0", Kind::Whole(3_600_000)),
+            setting("workload.clients", "Clients", "1", Kind::Whole(1, 100)),
+            setting("workload.pause_ms", "Pause (ms)", "20", Kind::Whole(0, 1_000)),
+            setting("observe.timeline_from_ms", "Timeline from (ms)", "0", Kind::Whole(0, 3_600_000)),
         ],
         hint: "Each client pauses between its requests, and sends each to a random node.",
     },
@@ -141,9 +141,9 @@ impl Setting {
         match self.kind {
             Kind::Text(most) if typed.chars().count() > most => Err(format!("at most {most} characters long")),
             Kind::Text(_) | Kind::Choice(_) => Ok(typed.into()),
-            Kind::Whole(most) => {
-                let number = typed.trim().parse::<u32>().ok().filter(|number| *number <= most);
-                number.map(Value::from).ok_or_else(|| format!("a whole number of at most {most}"))
+            Kind::Whole(least, most) => {
+                let number = typed.trim().parse::<u32>().ok().filter(|number| (least..=most).contains(number));
+                number.map(Value::from).ok_or_else(|| format!("a whole number from {least} to {most}"))
             }
             Kind::Switch => Ok((typed != "false").into()),
         }

@@ -9,6 +9,9 @@ use super::outcome::{Figures, Findings, Outcome, Trial};
 use super::plan::{Experiment, Panel as Quantity, Plot, Subject};
 use crate::chart::{Chart, Line, Panel, SeriesLabelPosition, lines};
 
+/// If the slowest request takes this many times the median, a linear axis would hide all others.
+const LONG_TAIL: f64 = 30.0;
+
 pub(super) fn figure(experiment: &Experiment, outcome: &Outcome) -> Chart {
     let panels = match (&outcome.findings, &experiment.subject) {
         (Findings::Trials(trials), Subject::Cluster { plot: Plot::Lines { panels, x_label }, .. }) => {
@@ -56,7 +59,7 @@ fn panel(title: &str, [x_label, y_label]: [&str; 2], names_at: SeriesLabelPositi
 fn density(name: &str, trials: &[Trial], figures: impl Fn(&Trial) -> &Figures) -> Panel {
     let in_percent = |trial| figures(trial).sample.density().into_iter().map(|(ms, share)| (ms, share * 100.0));
     let points = trials.iter().flat_map(|trial| in_percent(trial).map(|point| (trial.case.name.clone(), point)));
-    let labels = ["ms", "% of requests per ms"];
+    let labels = ["ms", "% of requests per ms, smoothed"];
     Panel { marks: false, ..panel(&format!("{name} latency"), labels, SeriesLabelPosition::UpperRight, lines(points)) }
 }
 
@@ -89,10 +92,16 @@ fn of_detection([title, y_label]: [&str; 2], detected: &[Detected], quantity: fn
 
 /// Plots the cumulative distribution of latencies.
 fn distribution(name: &str, trials: &[Trial], figures: impl Fn(&Trial) -> &Figures) -> Panel {
-    let line = |trial: &Trial| Line { name: trial.case.name.clone(), points: steps(figures(trial).sample.sorted()) };
-    let lines = trials.iter().map(line).filter(|line| !line.points.is_empty()).collect();
-    let labels = ["ms", "% of requests"];
-    Panel { marks: false, ..panel(&format!("{name} latency"), labels, SeriesLabelPosition::LowerRight, lines) }
+    let summaries = || trials.iter().map(|trial| figures(trial).sample.summary());
+    let x_is_logarithm = summaries().any(|summary| summary.most > LONG_TAIL * summary.p50.max(1.0));
+    let x = |ms: f64| if x_is_logarithm { ms.max(1.0).log10() } else { ms };
+    let points = trials.iter().flat_map(|trial| {
+        let steps = steps(figures(trial).sample.sorted()).into_iter();
+        steps.map(|(ms, percent)| (trial.case.name.clone(), (x(ms), percent)))
+    });
+    let linear =
+        panel(&format!("{name} latency"), ["ms", "% of requests"], SeriesLabelPosition::LowerRight, lines(points));
+    Panel { marks: false, x_is_logarithm, ..linear }
 }
 
 /// Returns the corners of the cumulative distribution's step curve, with shares in percent.

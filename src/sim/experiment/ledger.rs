@@ -113,7 +113,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_value_of_one_client_lacks_exactly_the_later_writes(keeps_siblings: bool, count in 1_usize..30, found in 0_usize..30) {
+        fn a_value_of_one_client_lacks_exactly_the_later_writes(
+            keeps_siblings: bool,
+            count in 1_usize..30,
+            found in 0_usize..30,
+        ) {
             let (mut ledger, found) = (Ledger::new(keeps_siblings), found % count);
             for write in 0..count {
                 acknowledged(&mut ledger, &Vec::from_iter(write.checked_sub(1)));

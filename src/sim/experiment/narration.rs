@@ -145,7 +145,7 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<S
         Operation::WriteReplica => said::<WriteReplica>(frame, |()| "the write is on its disk".to_owned()),
         Operation::ReadReplica => said::<ReadReplica>(frame, |copy| format!("it holds {}", labels(copy.versions()))),
         Operation::CompareReplica => said::<CompareReplica>(frame, |copy| {
-            format!("it holds {}", copy.map_or_else(|| "the same".to_owned(), |copy| labels(copy.versions())))
+            format!("it holds {}", copy.map_or_else(|| format!("the same as {to}"), |copy| labels(copy.versions())))
         }),
         Operation::SequenceModify => said::<SequenceModify>(frame, |_| "the put may be acknowledged".to_owned()),
         Operation::StepPartitionLog => said::<StepPartitionLog>(frame, |reply| match reply {
@@ -168,8 +168,21 @@ where
     Some(frame.decode::<Result<M::Reply, M::Error>>().ok()?.map(clause).map_err(|error| error.to_string()))
 }
 
-/// Describes what a fault does to one of its nodes.
-pub(super) fn fault_sentence(Struck { fault, begins }: &Struck, node: usize) -> String {
+/// Describes what a fault does to one of its nodes, which has the `active` faults now.
+pub(super) fn fault_sentence(Struck { fault, begins }: &Struck, node: usize, active: &[&PlannedFault]) -> String {
+    let mut others = active.to_vec();
+    if let Some(own) = others.iter().position(|other| *begins && *other == fault) {
+        others.remove(own);
+    }
+    let hides_it = |other: &&PlannedFault| match (fault.kind, other.kind) {
+        (FaultKind::Pause, FaultKind::Crash) => true,
+        (FaultKind::Crash, FaultKind::Pause) | (FaultKind::Clock, FaultKind::Clock) => !begins,
+        (own, other) => own == other,
+    };
+    if let Some(other) = others.into_iter().find(hides_it) {
+        let verb = if *begins { "begins" } else { "ends" };
+        return format!("A fault of n{node} {verb}, but another one goes on ({}).", state(other));
+    }
     let companions: Vec<String> = fault.nodes().filter(|at| *at != node).map(|at| format!("n{at}")).collect();
     match (fault.kind, begins) {
         (FaultKind::Crash, true) => format!("n{node} is killed."),

@@ -11,6 +11,7 @@ use super::known_key::KnownKey;
 use super::narration::{Narrator, fault_sentence, name_of, state};
 use super::plan::Setup;
 use super::schedule::{Schedule, Struck};
+use super::statistics::Sample;
 use super::timeline::{Aspect, Step, StepKind, Timeline, UP};
 use super::value::labels;
 use crate::calendar::millis;
@@ -22,6 +23,9 @@ use crate::wire::frame::FrameKind;
 
 /// A page with more steps would be slow.
 const STEPS_MAX: usize = 1_500;
+
+/// A message is late if it takes this many times the median.
+const LATE_TIMES: f64 = 3.0;
 
 /// More clients than this share one lane.
 const CLIENT_LANES_MAX: usize = 3;
@@ -88,21 +92,41 @@ impl Recorder {
         }
         let mut recording = self.lock();
         for node in struck.fault.nodes() {
-            let faults = Vec::from_iter(schedule.faults_of(node).map(state).collect::<BTreeSet<_>>());
+            let active: Vec<_> = schedule.faults_of(node).collect();
+            let faults = Vec::from_iter(active.iter().copied().map(state).collect::<BTreeSet<_>>());
             let change = (node, Aspect::State, if faults.is_empty() { UP.to_owned() } else { faults.join(", ") });
-            recording.add_of_node(node, StepKind::Fault, fault_sentence(struck, node), vec![change]);
+            recording.add_of_node(node, StepKind::Fault, fault_sentence(struck, node, &active), vec![change]);
         }
     }
 
     pub(super) fn timeline(&self) -> Timeline {
         let mut recording = self.lock();
         recording.look(None);
-        recording.timeline.clone()
+        with_late_arrivals(recording.timeline.clone())
     }
 
     fn lock(&self) -> MutexGuard<'_, Recording> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A message is a step when it is sent. So its sentence must say if it takes unusually long.
+fn with_late_arrivals(mut timeline: Timeline) -> Timeline {
+    let delay_ms = |step: &Step| match step.kind {
+        StepKind::Message { arrives_ms, .. } => Some((arrives_ms? - step.at_ms) as f64),
+        _ => None,
+    };
+    let late_ms = LATE_TIMES * Sample::of(timeline.steps.iter().filter_map(delay_ms).collect()).quantile(0.5).max(1.0);
+    for step in &mut timeline.steps {
+        match step.kind {
+            StepKind::Message { arrives_ms: None, .. } => step.text += " This message never arrives.",
+            StepKind::Message { arrives_ms: Some(at_ms), .. } if (at_ms - step.at_ms) as f64 > late_ms => {
+                step.text += &format!(" This message arrives only at {at_ms} ms.");
+            }
+            _ => {}
+        }
+    }
+    timeline
 }
 
 fn first_step(key: &KnownKey, nodes: usize, at_ms: u64) -> Step {

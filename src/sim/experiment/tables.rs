@@ -81,8 +81,15 @@ fn steps(timeline: &Timeline) -> Table {
 }
 
 fn consistency(trials: &[Trial]) -> Table {
-    let header =
-        ["case", "last answer", "duration", "lost writes", "stale reads", "most siblings", "replicas agree after"];
+    let header = [
+        "case",
+        "last get",
+        "requests took",
+        "lost writes",
+        "stale reads",
+        "most siblings read",
+        "replicas agree after",
+    ];
     let agreed = |after_ms: Option<u64>| match after_ms {
         Some(after_ms) => format!("{after_ms} ms"),
         None => format!("over {} s", AGREEMENT_MAX.as_secs()),
@@ -171,15 +178,16 @@ fn latencies(trials: &[Trial]) -> Table {
         "per second",
         "busiest node",
     ];
-    let optional = |number: Option<f64>, unit: &str| optional(number.map(|number| format!("{number:.2}{unit}")));
+    let with_unit = |number: Option<f64>, unit: &str| optional(number.map(|number| format!("{number:.2}{unit}")));
     let row = |trial: &Trial, name: &str, figures: &Figures, published: Option<f64>| {
         let summary = figures.sample.summary();
         let mut row = vec![trial.case.name.clone(), name.to_owned()];
         row.extend([summary.count, figures.failed].map(|count| count.to_string()));
-        row.extend([summary.mean, summary.deviation].map(|ms| format!("{ms:.2}")));
-        row.extend([summary.p50, summary.p99, summary.p999, summary.most].map(|ms| format!("{ms:.0}")));
-        row.push(format!("{:.2}", figures.floor_ms));
-        row.extend([optional(figures.over_floor_percent(), " %"), optional(published, "")]);
+        let if_answered = |cell: String| optional(Some(cell).filter(|_| summary.count > 0));
+        row.extend([summary.mean, summary.deviation].map(|ms| if_answered(format!("{ms:.2}"))));
+        row.extend([summary.p50, summary.p99, summary.p999, summary.most].map(|ms| if_answered(format!("{ms:.0}"))));
+        row.push(if_answered(format!("{:.2}", figures.floor_ms)));
+        row.extend([with_unit(figures.over_floor_percent(), " %"), with_unit(published, "")]);
         row.extend([format!("{:.0}", figures.per_second), format!("{:.2}x", trial.busiest())]);
         row
     };

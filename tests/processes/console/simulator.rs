@@ -86,7 +86,7 @@ fn a_simulation_is_stopped_at_its_bounds() {
 fn a_crashed_or_abandoned_simulation_makes_room_for_the_next() {
     let cluster = Cluster::start_with(1, &[("console.simulations", "1")]);
     let node = &cluster.nodes[0];
-    assert!(simulate(node, &[("cluster.nodes", "1000000")]).contains("at most 32") && children(node).is_empty());
+    assert!(simulate(node, &[("cluster.nodes", "1000000")]).contains("from 1 to 32") && children(node).is_empty());
 
     assert!(simulate(node, &LONG).contains("Running"));
     assert!(simulate(node, &SHORT).contains("Waiting for another simulation"));

@@ -2,8 +2,9 @@
 
 use maud::{Markup, html};
 
+use crate::admin::view::units::count;
 use crate::console::fields::Fields;
-use crate::console::html::forms::{field, hidden, select};
+use crate::console::html::forms::{hidden, select};
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{error, phrase};
 use crate::console::simulator::link::{AddedFault, FAULT_FIELDS, FAULT_KINDS, Link, Problems};
@@ -17,9 +18,10 @@ fn value<'a>(values: &'a Values, key: &str) -> &'a str {
 }
 
 /// Names a run in the legend of the plots.
-pub(super) fn run_name(values: &Values) -> String {
+pub(super) fn run_name(values: &Values, faults: usize) -> String {
     let [title, n, r, w] = ["experiment.title", "cluster.n", "cluster.r", "cluster.w"].map(|key| value(values, key));
-    format!("{title} (N {n}, R {r}, W {w})")
+    let faults = if faults > 0 { format!(", {}", count(faults as u64, "fault")) } else { String::new() };
+    format!("{title} (N {n}, R {r}, W {w}, {}{faults})", value(values, "cluster.mode"))
 }
 
 pub(super) fn setup(link: &Link, values: &Values, problems: &Problems) -> Markup {
@@ -39,9 +41,9 @@ fn input(setting: &Setting, value: &str, problems: &Problems) -> Markup {
     let options = match setting.kind {
         Kind::Choice(options) => options,
         Kind::Switch => &[("true", "On"), ("false", "Off")],
-        Kind::Text(_) | Kind::Whole(_) => &[],
+        Kind::Text(_) | Kind::Whole(..) => &[],
     };
-    let (problem, is_number) = (problems.get(setting.key), matches!(setting.kind, Kind::Whole(_)));
+    let (problem, is_number) = (problems.get(setting.key), matches!(setting.kind, Kind::Whole(..)));
     let is_invalid = problem.map(|_| "true");
     html! {
         label {
@@ -61,7 +63,7 @@ fn input(setting: &Setting, value: &str, problems: &Problems) -> Markup {
 
 /// The first button of the form, which the Enter key presses.
 pub(super) fn start(link: &Link, problems: &Problems) -> Markup {
-    let seed = Setting { key: "seed", label: "Seed", default: "1", kind: Kind::Whole(u32::MAX) };
+    let seed = Setting { key: "seed", label: "Seed", default: "1", kind: Kind::Whole(0, u32::MAX) };
     html! {
         div.start #start {
             (input(&seed, &link.seed, problems))
@@ -78,14 +80,18 @@ pub(super) fn faults(link: &Link, fields: &Fields, problems: &Problems, report: 
     let nodes: Vec<(&str, &str)> = nodes.iter().map(|(value, name)| (value.as_str(), name.as_str())).collect();
     let body = html! {
         @if !nodes.is_empty() {
-            p.note { "A fault begins at the timeline's cursor. The simulation then runs again with it." }
+            p.note {
+                "A fault begins at the timeline's cursor, and the simulation runs again with it. No fault goes on for \
+                 more than 30 seconds after the last request."
+            }
             div.row {
                 (select("Node", node.0, &nodes, node.1))
-                (field("At (ms)", at.0).value(at.1))
-                (field("For (ms)", during.0).value(during.1))
-                (field("Clock error (ms)", by.0).value(by.1))
+                @let times = [("At (ms)", at, Some(0)), ("For (ms)", during, Some(1)), ("Clock error (ms)", by, None)];
+                @for (label, (name, value), least) in times {
+                    label { span { (label) } input type="number" name=(name) value=(value) min=[least] required; }
+                }
             }
-            div.tools { @for (kind, label) in FAULT_KINDS { button id={ "add-" (kind) } name="add" value=(kind) { (label) } } }
+            div.tools { @for (kind, label) in FAULT_KINDS { button name="add" value=(kind) { (label) } } }
         }
         @if let Some(problem) = problems.get("fault") { div.problem tabindex="-1" { (error(problem)) } }
         @if !link.faults.is_empty() {

@@ -45,14 +45,17 @@ pub(super) fn page(link: &Link, fields: &Fields, shown: &Shown) -> Markup {
     let report = if let Shown::Done(report) = shown { Some(&**report) } else { None };
     let curves = match (&link.source, report) {
         (Source::Own(values), Some(report)) => {
-            curves::with_run(fields, &link.address("", &[]), controls::run_name(values), &report.panels)
+            curves::with_run(fields, controls::run_name(values, link.faults.len()), &report.panels)
         }
         _ => curves::of_form(fields),
     };
     html! {
         (menu(link))
         @if let Some(other) = fields.get("version").filter(|version| *version != VERSION) {
-            p.absent { "This link is from version " bdi { (other) } ", so version " (VERSION) " may give other figures." }
+            p.absent { "This link is from version " bdi { (other) } ". Its figures may differ in " (VERSION) "." }
+        }
+        @if let (Shown::Nothing, Some(name)) = (shown, Link::stray_field(fields)) {
+            p.absent { "This link may be damaged: its field " code { bdi { (name) } } " is unknown, and was ignored." }
         }
         form #simulation action="simulator" novalidate "data-link"=(link.address("simulator", &[])) {
             @match &link.source {

@@ -84,7 +84,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_axis_holds_its_values_with_few_ticks(values in prop::collection::vec(0.0_f64..1e7, 0..9), is_logarithm: bool) {
+        fn an_axis_holds_its_values_with_few_ticks(
+            values in prop::collection::vec(0.0_f64..1e7, 0..9),
+            is_logarithm: bool,
+        ) {
             let axis = Axis::around(values.iter().copied(), is_logarithm);
             prop_assert!((2..=8).contains(&axis.ticks().count()), "{axis:?}");
             prop_assert!(values.iter().all(|value| (-0.001..SIZE + 0.001).contains(&axis.position(*value))), "{axis:?}");

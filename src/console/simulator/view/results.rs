@@ -50,7 +50,7 @@ fn files(link: &Link, report: &Report) -> Markup {
             @for (at, table) in report.tables.iter().enumerate() {
                 (file(&format!("{} (CSV)", table.title), &at.to_string()))
             }
-            (file("Plots (SVG)", "svg"))
+            (file("Plots of this run (SVG)", "svg"))
             (file("Experiment file (TOML)", "toml"))
         }
         code.command { "slipring-sim experiment " (path) " --seed " (link.seed) }

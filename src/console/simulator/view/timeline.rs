@@ -86,7 +86,9 @@ pub(super) fn panel(link: &Link, fields: &Fields, report: &Report) -> Markup {
     Panel::new("Timeline").around(&html! {
         (verdicts(report))
         div.diagram {
-            ul.lanes aria-hidden="true" { @for name in timeline.clients.iter().cloned().chain(nodes()) { li { (name) } } }
+            ul.lanes aria-hidden="true" {
+                @for name in timeline.clients.iter().cloned().chain(nodes()) { li { (name) } }
+            }
             div.scroll #sequence tabindex="0" { (diagram(timeline, &steps)) }
         }
         ul.key { @for (class, sign, meaning) in KEY { li.(class) { span aria-hidden="true" { (sign) } (meaning) } } }
@@ -105,6 +107,7 @@ pub(super) fn panel(link: &Link, fields: &Fields, report: &Report) -> Markup {
                 } } }
             } }
         }
+        @if steps.len() == 1 { p.note { "Nothing happens to this key from this time on." } }
         @if timeline.is_truncated {
             p.note {
                 "The run goes on, but the timeline ends here."
