@@ -32,6 +32,7 @@
 //! | `path` | positions in a document, for error messages |
 //! | `fingerprint` | a hash of a whole item |
 //! | `expression` | DynamoDB's expression language |
+//! | `partiql` | PartiQL statements, which are parsed into expressions |
 //!
 //! Nothing here blocks, reads a clock or draws a random number. Functions that check external input
 //! return errors. None of them panics or recurses beyond the 32 levels of an item.
@@ -51,6 +52,7 @@ mod key_bytes;
 mod leadership;
 mod modification;
 mod number;
+pub(crate) mod partiql;
 mod path;
 mod restore;
 mod schema;

@@ -94,6 +94,7 @@ mod dynamodb_api {
     mod javascript_clients;
     mod odd_requests;
     mod rust_sdk;
+    mod statements;
     mod transactions_survive_kill;
     mod update_table;
     mod writes_stay_written;

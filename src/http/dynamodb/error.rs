@@ -154,6 +154,8 @@ pub enum CancellationCode {
     ThrottlingError,
     /// A key or value does not match the table's schema.
     ValidationError,
+    /// See [`ApiError::DuplicateItem`].
+    DuplicateItem,
 }
 
 impl CancellationCode {
@@ -168,6 +170,7 @@ impl CancellationCode {
             Self::ProvisionedThroughputExceeded => "ProvisionedThroughputExceeded",
             Self::ThrottlingError => "ThrottlingError",
             Self::ValidationError => "ValidationError",
+            Self::DuplicateItem => "DuplicateItem",
         }
     }
 }

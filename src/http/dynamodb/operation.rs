@@ -42,6 +42,7 @@ macro_rules! operations {
 }
 
 operations! {
+    BatchExecuteStatement: shapes::statements::BATCH_EXECUTE_STATEMENT, "Runs PartiQL statements, each by itself.";
     BatchGetItem: shapes::batches::BATCH_GET_ITEM, "Reads items of several tables by their keys.";
     BatchWriteItem: shapes::batches::BATCH_WRITE_ITEM, "Puts and deletes items of several tables.";
     CreateBackup: shapes::backups::CREATE_BACKUP, "Takes a backup of a table.";
@@ -57,6 +58,8 @@ operations! {
     DescribeLimits: shapes::tables::DESCRIBE_LIMITS, "Says how much may be provisioned.";
     DescribeTable: shapes::tables::DESCRIBE_TABLE, "Describes a table.";
     DescribeTimeToLive: shapes::tables::DESCRIBE_TIME_TO_LIVE, "Says which attribute makes items expire.";
+    ExecuteStatement: shapes::statements::EXECUTE_STATEMENT, "Runs a PartiQL statement.";
+    ExecuteTransaction: shapes::statements::EXECUTE_TRANSACTION, "Runs PartiQL statements as one transaction.";
     ExportTableToPointInTime: shapes::transfers::EXPORT_TABLE_TO_POINT_IN_TIME, "Writes a table into a bucket as it was at a time.";
     GetItem: shapes::items::GET_ITEM, "Reads an item by its key.";
     ImportTable: shapes::transfers::IMPORT_TABLE, "Makes a new table of files in a bucket.";
@@ -82,7 +85,6 @@ operations! {
 
 /// DynamoDB operations that this server does not support.
 const UNSUPPORTED: &[&str] = &[
-    "BatchExecuteStatement",
     "CancelBulkOperation",
     "CreateGlobalTable",
     "DeleteResourcePolicy",
@@ -94,8 +96,6 @@ const UNSUPPORTED: &[&str] = &[
     "DescribeTableReplicaAutoScaling",
     "DisableKinesisStreamingDestination",
     "EnableKinesisStreamingDestination",
-    "ExecuteStatement",
-    "ExecuteTransaction",
     "GetResourcePolicy",
     "ListBulkOperations",
     "ListContributorInsights",

@@ -444,7 +444,7 @@ fn of_tables(
     schema: Value,
     attributes: Value,
 ) -> (&'static str, Value) {
-    match rng.random_range(0..38) {
+    match rng.random_range(0..41) {
         0 => (
             "CreateTable",
             json!({
@@ -496,7 +496,19 @@ fn of_tables(
         ),
         34 => ("DescribeImport", json!({"ImportArn": format!("{arn}/import/1")})),
         35 => ("ListImports", json!({"TableArn": arn, "PageSize": 2})),
-        _ => ("ExecuteStatement", json!({"Statement": "SELECT * FROM hostile"})),
+        36 => (
+            "ExecuteStatement",
+            json!({"Statement": "SELECT a.b[0] FROM hostile WHERE NOT (n IN [1, ?])", "Parameters": [{"S": "a"}]}),
+        ),
+        37 => (
+            "BatchExecuteStatement",
+            json!({"Statements": [{"Statement": "UPDATE hostile SET s = <<'a'>> WHERE id = 'a'"}]}),
+        ),
+        38 => (
+            "ExecuteTransaction",
+            json!({"TransactStatements": [{"Statement": "EXISTS(SELECT * FROM hostile WHERE id = 'a')"}]}),
+        ),
+        _ => ("GetResourcePolicy", json!({"ResourceArn": arn})),
     }
 }
 

@@ -96,6 +96,9 @@ fn parameters(operation: Operation, table: &str) -> Value {
         Operation::BatchWriteItem => json!({"RequestItems": {arn: [{"PutRequest": {"Item": key}}]}}),
         Operation::TransactGetItems => json!({"TransactItems": [{"Get": {"TableName": table, "Key": key}}]}),
         Operation::TransactWriteItems => json!({"TransactItems": [{"Put": {"TableName": table, "Item": key}}]}),
+        Operation::ExecuteStatement | Operation::BatchExecuteStatement | Operation::ExecuteTransaction => {
+            statements(&[&format!("SELECT * FROM {table} WHERE id = 'a'")])
+        }
         _ => json!({
             "TableName": table, "SourceTableName": table, "TargetTableName": table, "Key": key, "Item": key,
             "TableArn": arn, "ResourceArn": arn, "Tags": [{"Key": "a", "Value": "b"}], "TagKeys": ["a"],
@@ -106,6 +109,33 @@ fn parameters(operation: Operation, table: &str) -> Value {
             "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"},
             "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": false},
         }),
+    }
+}
+
+/// Returns parameters for each of PartiQL's operations. `ExecuteStatement` runs the last statement.
+fn statements(texts: &[&str]) -> Value {
+    let all: Vec<Value> = texts.iter().map(|text| json!({"Statement": text})).collect();
+    json!({"Statement": texts.last(), "Statements": all, "TransactStatements": all})
+}
+
+#[test]
+fn a_statement_that_writes_needs_the_role_write_and_its_table() {
+    let cluster = started();
+    let writes =
+        ["INSERT INTO T VALUE {'id': 'a'}", "UPDATE T SET a = 1 WHERE id = 'a'", "DELETE FROM T WHERE id = 'a'"];
+    for operation in ["ExecuteStatement", "BatchExecuteStatement", "ExecuteTransaction"] {
+        for (key, table, is_allowed) in
+            [("read", "mine", false), ("write-mine", "other", false), ("write-mine", "mine", true)]
+        {
+            for write in writes.map(|write| write.replace(" T ", &format!(" {table} "))) {
+                let parameters = statements(&["DELETE FROM mine WHERE id = 'b'", &write]);
+                assert_eq!(
+                    !is_denied(&call(&cluster.nodes[0], key, operation, &parameters)),
+                    is_allowed,
+                    "{key}: {write}"
+                );
+            }
+        }
     }
 }
 

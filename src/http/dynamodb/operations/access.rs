@@ -7,15 +7,32 @@ use super::describe::table_of_arn;
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::config::Scope;
 use crate::http::dynamodb::error::ApiError;
+use crate::http::dynamodb::operation::Operation;
 use crate::http::dynamodb::requests::{Request, TransactWriteItem};
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::dynamodb::signature::AccessKey;
+use crate::item::partiql::Statement;
 
 /// Refuses the whole request unless the key may do all of it.
 pub(super) fn authorize(key: &AccessKey, request: &Request) -> Result<(), ApiError> {
     let (role, scope) = rule(request);
-    key.rights().check(role, &scope).map_err(|denial| {
-        let (id, operation) = (key.id(), request.operation().name());
+    check(key, request.operation(), role, &scope)
+}
+
+/// Refuses the whole request unless the key may run all of its statements.
+pub(super) fn authorize_statements<'a>(
+    key: Option<&AccessKey>,
+    operation: Operation,
+    statements: impl IntoIterator<Item = &'a Statement>,
+) -> Result<(), ApiError> {
+    let Some(key) = key else { return Ok(()) };
+    let role = |statement: &Statement| if statement.is_read() { Read } else { Write };
+    statements.into_iter().try_for_each(|statement| check(key, operation, role(statement), &one(&statement.table)))
+}
+
+fn check(key: &AccessKey, operation: Operation, role: Role, scope: &Scope<'_>) -> Result<(), ApiError> {
+    key.rights().check(role, scope).map_err(|denial| {
+        let (id, operation) = (key.id(), operation.name());
         let message = format!("User: {id} is not authorized to perform: dynamodb:{operation} because {denial}");
         ApiError::AccessDenied { message: message.into() }
     })
@@ -40,6 +57,10 @@ fn rule(request: &Request) -> (Role, Scope<'_>) {
         Request::ListImports(it) => (Read, one_or_all(it.table.as_deref().map(table_of))),
         // `ListTables` leaves out the tables of other keys.
         Request::ListTables(_) | Request::DescribeLimits(_) | Request::DescribeEndpoints(_) => (Read, each([])),
+        // These call `authorize_statements` once they have parsed their statements.
+        Request::ExecuteStatement(_) | Request::BatchExecuteStatement(_) | Request::ExecuteTransaction(_) => {
+            (Read, each([]))
+        }
 
         Request::PutItem(it) => (Write, one(&it.table_name)),
         Request::UpdateItem(it) => (Write, one(&it.table_name)),

@@ -16,13 +16,14 @@ const SIZE_GB: [f64; 2] = [0.0, 1.0];
 
 /// The collections that a request has changed, by the names of their tables.
 #[derive(Default)]
-pub(super) struct Collections<'a>(BTreeMap<&'a str, (String, BTreeSet<KeyValue>)>);
+pub(super) struct Collections(BTreeMap<String, (String, BTreeSet<KeyValue>)>);
 
-impl<'a> Collections<'a> {
+impl Collections {
     /// Records that the item with this key was changed.
-    pub(super) fn add(&mut self, name: &'a str, table: &Table, key: &Key) {
+    pub(super) fn add(&mut self, name: &str, table: &Table, key: &Key) {
         if has_collections(table) {
-            let of_table = self.0.entry(name).or_insert_with(|| (table.partition_key.name.clone(), BTreeSet::new()));
+            let empty = || (table.partition_key.name.clone(), BTreeSet::new());
+            let of_table = self.0.entry(name.to_owned()).or_insert_with(empty);
             of_table.1.insert(key.partition.clone());
         }
     }

@@ -12,6 +12,7 @@
 //! | `table` | a table's schema, and key validation with DynamoDB's messages |
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
 //! | `items`, `queries`, `batches`, `transactions` | item operations |
+//! | `statements`, `selects` | PartiQL's operations; the pages of a `SELECT` |
 //! | `page`, `index_view` | one page of a query or scan; an index as a request sees it |
 //! | `tables`, `definitions`, `describe`, `settings` | table operations |
 //! | `table_update`, `throughput` | `UpdateTable`; billing modes and their units |
@@ -40,7 +41,9 @@ mod legacy;
 mod overrides;
 mod page;
 mod queries;
+mod selects;
 mod settings;
+mod statements;
 mod table;
 mod table_update;
 mod tables;
@@ -80,6 +83,9 @@ impl Store {
             Request::Scan(scan) => self.run_scan(*scan).await,
             Request::BatchGetItem(batch) => self.batch_get(*batch).await,
             Request::BatchWriteItem(batch) => self.batch_write(*batch).await,
+            Request::ExecuteStatement(execute) => self.execute_statement(*execute, caller).await,
+            Request::BatchExecuteStatement(batch) => self.execute_batch(*batch, caller).await,
+            Request::ExecuteTransaction(execute) => self.execute_transaction(*execute, caller).await,
             Request::CreateTable(create) => self.create_table(*create, caller).await,
             Request::UpdateTable(update) => self.update_table(*update, caller).await,
             Request::DeleteTable(delete) => self.delete_table(*delete, caller).await,

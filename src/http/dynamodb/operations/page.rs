@@ -13,7 +13,7 @@ use crate::item::Item;
 use crate::item::expression::{Condition, Projection};
 
 /// The size limit of a page, measured by `Item::size`.
-const PAGE_MAX_BYTES: usize = 1024 * 1024;
+pub(super) const PAGE_MAX_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of items in one read from the replicas.
 const SLICE_ITEMS: u32 = 300;
@@ -108,8 +108,28 @@ impl<'a> Page<'a> {
         self.items.push(shown);
     }
 
-    pub(super) fn reply(self, counts: bool, asked: Option<ReturnConsumedCapacity>, consistent: Option<bool>) -> Reply {
-        let units = capacity::of_read(self.bytes, consistent);
+    pub(super) fn finish(self, consistent: Option<bool>) -> Found {
+        let Self { items, scanned, bytes, last, .. } = self;
+        let units = capacity::of_read(bytes, consistent);
+        let cost = match self.wanted.index {
+            Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
+            None => units.into(),
+        };
+        Found { items, scanned, bytes, last, cost }
+    }
+}
+
+/// A full page, or the last one.
+pub(super) struct Found {
+    pub(super) items: Vec<Item>,
+    pub(super) scanned: u32,
+    pub(super) bytes: usize,
+    pub(super) last: Option<Item>,
+    pub(super) cost: Cost,
+}
+
+impl Found {
+    pub(super) fn reply(self, table: &str, counts: bool, asked: Option<ReturnConsumedCapacity>) -> Reply {
         Reply::object(|out: &mut JsonWriter| {
             if !counts {
                 out.name("Items").array(|out| self.items.iter().for_each(|item| out.item(item)));
@@ -119,11 +139,7 @@ impl<'a> Page<'a> {
             if let Some(last) = &self.last {
                 out.name("LastEvaluatedKey").item(last);
             }
-            let cost = match self.wanted.index {
-                Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
-                None => units.into(),
-            };
-            capacity::write(out, asked, self.table.name.as_str(), &cost);
+            capacity::write(out, asked, table, &self.cost);
         })
     }
 }

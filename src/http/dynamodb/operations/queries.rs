@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::index_view::IndexView;
-use super::page::{Page, PageSpec};
+use super::page::{Found, Page, PageSpec};
 use super::table::{Table, check_size};
 use super::{Store, expressions, failures, legacy};
 use crate::dynamo::key_range::KeyRange;
@@ -24,6 +24,16 @@ use crate::messages::index::QueryIndex;
 
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {
+        let (table, select, capacity) = (query.table_name.clone(), query.select, query.return_consumed_capacity);
+        Ok(self.query_page(query).await?.reply(&table, select == Some(Select::Count), capacity))
+    }
+
+    pub(super) async fn run_scan(&self, scan: Scan) -> Result<Reply, ApiError> {
+        let (table, select, capacity) = (scan.table_name.clone(), scan.select, scan.return_consumed_capacity);
+        Ok(self.scan_page(scan).await?.reply(&table, select == Some(Select::Count), capacity))
+    }
+
+    pub(super) async fn query_page(&self, query: Query) -> Result<Found, ApiError> {
         let given = [
             ("ProjectionExpression", query.projection_expression.is_some()),
             ("FilterExpression", query.filter_expression.is_some()),
@@ -52,7 +62,7 @@ impl Store {
             ("ProjectionExpression", query.projection_expression.is_some()),
             ("AttributesToGet", query.attributes_to_get.is_some()),
         ];
-        let counts = counts_only(query.select, shown, query.index_name.is_some()).map_err(ApiError::in_envelope)?;
+        check_select(query.select, shown, query.index_name.is_some()).map_err(ApiError::in_envelope)?;
         let table = self.table(&query.table_name).await?;
         if let Some(name) = &query.index_name {
             let index = IndexView::find(&table, name, query.select, query.consistent_read)?;
@@ -66,7 +76,7 @@ impl Store {
             index.check_filter(filter.as_ref())?;
             let mut page = Page::new(&table, PageSpec { index: Some(&index), filter, projection, limit });
             self.read_index(&mut page, &index, range, partitions, r).await?;
-            return Ok(page.reply(counts, query.return_consumed_capacity, query.consistent_read));
+            return Ok(page.finish(query.consistent_read));
         }
         let keys = terms.for_keys(&table.partition_key, table.sort_key.as_ref())?;
         check_sizes(&keys)?;
@@ -99,10 +109,10 @@ impl Store {
                 None => break,
             }
         }
-        Ok(page.reply(counts, query.return_consumed_capacity, query.consistent_read))
+        Ok(page.finish(query.consistent_read))
     }
 
-    pub(super) async fn run_scan(&self, scan: Scan) -> Result<Reply, ApiError> {
+    pub(super) async fn scan_page(&self, scan: Scan) -> Result<Found, ApiError> {
         let given = [
             ("ProjectionExpression", scan.projection_expression.is_some()),
             ("FilterExpression", scan.filter_expression.is_some()),
@@ -122,7 +132,7 @@ impl Store {
             ("ProjectionExpression", scan.projection_expression.is_some()),
             ("AttributesToGet", scan.attributes_to_get.is_some()),
         ];
-        let counts = counts_only(scan.select, shown, scan.index_name.is_some())?;
+        check_select(scan.select, shown, scan.index_name.is_some())?;
         let segment = Segment::of(scan.segment, scan.total_segments)?;
         let table = self.table(&scan.table_name).await?;
         let index = scan.index_name.as_ref();
@@ -134,7 +144,7 @@ impl Store {
             let place = scan.exclusive_start_key.as_ref().map(|start| index.place(start)).transpose()?;
             let range = place.into_iter().fold(KeyRange::default(), KeyRange::after);
             self.read_index(&mut page, index, range, Some([begin, until]), None).await?;
-            return Ok(page.reply(counts, scan.return_consumed_capacity, scan.consistent_read));
+            return Ok(page.finish(scan.consistent_read));
         }
         let mut cursor = ScanCursor { partition: begin, after: None };
         if let Some(start) = &scan.exclusive_start_key {
@@ -158,7 +168,7 @@ impl Store {
                 None => break,
             }
         }
-        Ok(page.reply(counts, scan.return_consumed_capacity, scan.consistent_read))
+        Ok(page.finish(scan.consistent_read))
     }
 
     /// Fills the page with items in the order of an index.
@@ -190,9 +200,8 @@ impl Store {
     }
 }
 
-/// Validates `Select`, and returns whether the reply has only counts. `shown` lists the projection
-/// parameters and whether each is present.
-fn counts_only(select: Option<Select>, shown: [(&str, bool); 2], of_index: bool) -> Result<bool, ApiError> {
+/// Validates `Select`. `shown` lists the projection parameters and whether each is present.
+fn check_select(select: Option<Select>, shown: [(&str, bool); 2], of_index: bool) -> Result<(), ApiError> {
     let given = shown.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| name);
     let together = |parameter: &str, what: &str| {
         Err(ApiError::validation(format!("Cannot specify the {parameter} when choosing to get {what}")))
@@ -207,7 +216,7 @@ fn counts_only(select: Option<Select>, shown: [(&str, bool); 2], of_index: bool)
         (Some(Select::SpecificAttributes), None) => Err(ApiError::validation(
             "Must specify the AttributesToGet or ProjectionExpression when choosing to get SPECIFIC_ATTRIBUTES",
         )),
-        (select, _) => Ok(select == Some(Select::Count)),
+        _ => Ok(()),
     }
 }
 

@@ -30,18 +30,25 @@ const TRANSACTION_MAX_BYTES: usize = 4 * 1024 * 1024;
 const ONE_EACH: &str = "Transaction request cannot include multiple operations on one item";
 
 /// One action of a transaction, parsed but not yet checked against its table.
-struct ParsedAction {
-    table: String,
-    place: KeySource,
-    modification: Modification,
-    shows: bool,
+pub(super) struct ParsedAction {
+    pub(super) table: String,
+    pub(super) place: KeySource,
+    pub(super) modification: Modification,
+    pub(super) shows: bool,
 }
 
 /// Where an action has the key of its item.
-enum KeySource {
+pub(super) enum KeySource {
     Key(Item),
     /// The key is part of the item that is put.
     Item,
+}
+
+/// What a committed transaction reports.
+pub(super) struct Written {
+    pub(super) costs: BTreeMap<String, Cost>,
+    pub(super) kind: capacity::Kind,
+    collections: Collections,
 }
 
 /// One read of a `TransactGetItems`.
@@ -52,10 +59,25 @@ struct ItemRead {
 
 impl Store {
     pub(super) async fn transact_write(&self, request: TransactWriteItems) -> Result<Reply, ApiError> {
+        let actions = request.transact_items.into_iter().map(asked);
+        let Written { costs, kind, collections } = self.write_together(actions, request.client_request_token).await?;
+        Ok(Reply::object(|out| {
+            let costs = costs.iter().map(|(table, cost)| (table.as_str(), cost));
+            capacity::write_all(out, request.return_consumed_capacity, costs, kind);
+            collections.write(out, request.return_item_collection_metrics);
+        }))
+    }
+
+    /// The first error among the actions fails the request.
+    pub(super) async fn write_together(
+        &self,
+        actions: impl Iterator<Item = Result<ParsedAction, ApiError>>,
+        token: Option<String>,
+    ) -> Result<Written, ApiError> {
         let (mut asked, mut writes, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
         let mut places = Vec::new();
-        for action in request.transact_items {
-            let mut one = self::asked(action)?;
+        for action in actions {
+            let mut one = action?;
             let table = self.table(&one.table).await?;
             check_request(&table, &one)?;
             match key(&table, &mut one) {
@@ -71,22 +93,18 @@ impl Store {
         }
         check_fit(reasons)?;
         check_items(&writes)?;
-        let token = request.client_request_token.map(|name| Token { name, fingerprint: fingerprint(&writes) });
+        let token = token.map(|name| Token { name, fingerprint: fingerprint(&writes) });
         let write = TransactWrite { trace: self.traces.next(), writes, token, timeout_ms: None };
         let transacted = self.transact_write.send(write).await?.map_err(|error| of_write(error, &asked))?;
-        let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
+        let (mut costs, mut collections) = (BTreeMap::<String, Cost>::new(), Collections::default());
         for (at, (one, (table, key))) in asked.iter().zip(&places).enumerate() {
             let cost = transacted.items.get(at).map_or(Cost::from(1.0), |change| cost_of(table, change));
-            *costs.entry(&one.table).or_default() += cost * CAPACITY_FACTOR;
+            *costs.entry(one.table.clone()).or_default() += cost * CAPACITY_FACTOR;
             collections.add(&one.table, table, key);
         }
         // A replay of a committed transaction only looks up its outcome, which counts as a read.
         let kind = if transacted.items.is_empty() { capacity::Kind::Read } else { capacity::Kind::Write };
-        Ok(Reply::object(|out| {
-            let costs = costs.iter().map(|(table, cost)| (*table, cost));
-            capacity::write_all(out, request.return_consumed_capacity, costs, kind);
-            collections.write(out, request.return_item_collection_metrics);
-        }))
+        Ok(Written { costs, kind, collections })
     }
 
     pub(super) async fn transact_get(&self, request: TransactGetItems) -> Result<Reply, ApiError> {
@@ -108,22 +126,10 @@ impl Store {
             readings.push(ItemRead { table: get.table_name, projection });
         }
         check_fit(reasons)?;
-        if keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
-            return Err(ApiError::validation(ONE_EACH));
-        }
-        let get = TransactGet { trace: self.traces.next(), keys, timeout_ms: None };
-        let found = self.transact_get.send(get).await?.map_err(failures::of_transact_get)?;
-        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
-        let items: Vec<Option<Item>> =
-            found.into_iter().map(decode).collect::<Result<_, _>>().map_err(failures::damaged)?;
-        if items.iter().flatten().map(Item::size).sum::<usize>() > TRANSACTION_MAX_BYTES {
-            return Err(ApiError::validation("The aggregate size of the items in the transaction cannot exceed 4 MB"));
-        }
+        let items = self.read_together(keys).await?;
         let mut costs: BTreeMap<&str, Cost> = BTreeMap::new();
         for (reading, item) in readings.iter().zip(&items) {
-            let size = item.as_ref().map_or(0, Item::size);
-            *costs.entry(&reading.table).or_default() +=
-                Cost::from(CAPACITY_FACTOR * capacity::of_read(size, Some(true)));
+            *costs.entry(&reading.table).or_default() += cost_of_read(item.as_ref());
         }
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {
@@ -144,6 +150,26 @@ impl Store {
             capacity::write_all(out, request.return_consumed_capacity, costs, capacity::Kind::Read);
         }))
     }
+
+    /// Reads items by their tables and keys, as of one instant.
+    pub(super) async fn read_together(&self, keys: Vec<(String, Bytes)>) -> Result<Vec<Option<Item>>, ApiError> {
+        if keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
+            return Err(ApiError::validation(ONE_EACH));
+        }
+        let get = TransactGet { trace: self.traces.next(), keys, timeout_ms: None };
+        let found = self.transact_get.send(get).await?.map_err(failures::of_transact_get)?;
+        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
+        let items: Vec<Option<Item>> =
+            found.into_iter().map(decode).collect::<Result<_, _>>().map_err(failures::damaged)?;
+        if items.iter().flatten().map(Item::size).sum::<usize>() > TRANSACTION_MAX_BYTES {
+            return Err(ApiError::validation("The aggregate size of the items in the transaction cannot exceed 4 MB"));
+        }
+        Ok(items)
+    }
+}
+
+pub(super) fn cost_of_read(item: Option<&Item>) -> Cost {
+    Cost::from(CAPACITY_FACTOR * capacity::of_read(item.map_or(0, Item::size), Some(true)))
 }
 
 fn asked(action: TransactWriteItem) -> Result<ParsedAction, ApiError> {

@@ -11,6 +11,7 @@
 //! | `decode` | decoding from JSON, and the macros that declare request types |
 //! | `values` | attribute values, with DynamoDB's messages for invalid ones |
 //! | `items`, `queries`, `batches`, `transactions` | the parameters of item operations |
+//! | `statements` | the parameters of PartiQL's operations |
 //! | `tables`, `backups`, `transfers` | the parameters of the other operations |
 //!
 //! Fields are named after the members in DynamoDB's API reference. Members that this server does
@@ -24,6 +25,7 @@ mod decode;
 mod items;
 mod mixture;
 mod queries;
+mod statements;
 mod tables;
 mod transactions;
 mod transfers;
@@ -47,6 +49,7 @@ pub use items::{
     ReturnValuesOnConditionCheckFailure, UpdateItem,
 };
 pub use queries::{Condition, Query, Scan, Select, StartKey};
+pub use statements::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement};
 pub use tables::{
     AttributeDefinition, BillingMode, CreateGlobalSecondaryIndex, CreateTable, DeleteGlobalSecondaryIndex, DeleteTable,
     DescribeEndpoints, DescribeLimits, DescribeTable, DescribeTimeToLive, GlobalSecondaryIndex,
@@ -93,6 +96,7 @@ macro_rules! requests {
 }
 
 requests!(
+    BatchExecuteStatement,
     BatchGetItem,
     BatchWriteItem,
     CreateBackup,
@@ -108,6 +112,8 @@ requests!(
     DescribeLimits,
     DescribeTable,
     DescribeTimeToLive,
+    ExecuteStatement,
+    ExecuteTransaction,
     ExportTableToPointInTime,
     GetItem,
     ImportTable,

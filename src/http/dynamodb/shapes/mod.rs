@@ -22,6 +22,7 @@ mod echo;
 pub(super) mod items;
 mod place;
 pub(super) mod queries;
+pub(super) mod statements;
 pub(super) mod tables;
 pub(super) mod transactions;
 pub(super) mod transfers;

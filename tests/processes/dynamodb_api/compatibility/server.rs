@@ -65,6 +65,8 @@ struct Names {
     table: String,
     key: String,
     backup: String,
+    /// The `NextToken` of the latest answer that had one.
+    next: String,
 }
 
 impl Server {
@@ -83,8 +85,13 @@ impl Server {
     /// with this name.
     pub fn ask(&self, name: &str, bed: &Bed, calls: &[Call]) -> Vec<Answer> {
         let run = self.runs.fetch_add(1, Ordering::Relaxed);
-        let mut names =
-            Names { run, table: format!("table-{run:05}"), key: format!("key-{run:05}"), backup: String::new() };
+        let mut names = Names {
+            run,
+            table: format!("table-{run:05}"),
+            key: format!("key-{run:05}"),
+            backup: String::new(),
+            next: String::new(),
+        };
         if !bed.once.is_empty() {
             let mut tables = self.tables.lock().expect("no run panics");
             let [table, backup] = tables.entry(name.to_owned()).or_insert_with(|| {
@@ -111,13 +118,16 @@ impl Server {
         }
     }
 
-    fn ask_one(&self, Names { run, table, key, backup }: &mut Names, (operation, parameters): &Call) -> Answer {
+    fn ask_one(&self, Names { run, table, key, backup, next }: &mut Names, (operation, parameters): &Call) -> Answer {
         let arn = format!("arn:aws:dynamodb:us-east-1:000000000000:table/{table}");
         let body = parameters.to_string().replace("$ARN", &arn).replace("$T", table).replace("$K", key);
         let now = (UNIX_EPOCH.elapsed().expect("a date").as_millis() as f64 / 1000.0).to_string();
-        let body = body.replace("$BACKUP", backup).replace("\"$NOW\"", &now);
+        let body = body.replace("$BACKUP", backup).replace("$NEXT", next).replace("\"$NOW\"", &now);
         let node = &self.cluster.nodes[*run % self.cluster.nodes.len()];
         let (status, text) = post(&node.http, operation, &body);
+        if let Some((_, token)) = text.split_once("\"NextToken\":\"") {
+            *next = token.split('"').next().unwrap_or_default().to_owned();
+        }
         if operation == "CreateBackup"
             && let Some(arn) = created_backup(&text)
         {

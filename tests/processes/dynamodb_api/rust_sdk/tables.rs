@@ -137,7 +137,7 @@ async fn refusals_have_their_types(client: &Client) {
     let CreateTableError::ResourceInUseException(again) = again else { panic!("{again:?}") };
     assert_eq!(again.message(), Some(format!("Table already exists: {name}").as_str()));
 
-    let statement = client.execute_statement().statement("SELECT * FROM x").send().await;
-    let words = "ExecuteStatement is not supported by this server.";
-    assert_eq!(refusal(statement), refused("UnknownOperationException", words));
+    let policy = client.get_resource_policy().resource_arn("arn").send().await;
+    let words = "GetResourcePolicy is not supported by this server.";
+    assert_eq!(refusal(policy), refused("UnknownOperationException", words));
 }

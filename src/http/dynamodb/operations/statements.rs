@@ -1,0 +1,300 @@
+//! PartiQL's operations. A statement becomes the read or the write that the request of the same
+//! meaning makes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+
+use super::Store;
+use super::access::authorize_statements;
+use super::capacity::{self, Cost, Kind};
+use super::items::{Returned, shows_item};
+use super::selects::Rows;
+use super::table::Table;
+use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
+use crate::http::dynamodb::endpoint::{Caller, Reply};
+use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
+use crate::http::dynamodb::json_out::JsonWriter;
+use crate::http::dynamodb::operation::Operation;
+use crate::http::dynamodb::requests::{
+    BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement, ReturnConsumedCapacity,
+};
+use crate::item::expression::{Condition, DocumentPath, Test};
+use crate::item::partiql::{Statement, StatementError, Verb, split_key};
+use crate::item::{Action, Item, Key, Modification};
+
+/// A statement on a single item.
+struct Single<'a> {
+    statement: &'a Statement,
+    table: Table,
+    key: Key,
+    /// The parts of the `WHERE` beside the key.
+    rest: Vec<Condition>,
+}
+
+impl Store {
+    pub(super) async fn execute_statement(
+        &self,
+        request: ExecuteStatement,
+        caller: &Caller<'_>,
+    ) -> Result<Reply, ApiError> {
+        let statement = Statement::parse(&request.statement, request.parameters.as_deref().unwrap_or_default())?;
+        authorize_statements(caller.key, Operation::ExecuteStatement, [&statement])?;
+        let rows = match &statement.verb {
+            Verb::Select(select) => {
+                let table = self.table(&statement.table).await?;
+                self.select(&table, (select, statement.condition.as_ref()), &request).await?
+            }
+            _ => {
+                let shows = shows_item(request.return_values_on_condition_check_failure);
+                self.write_single(&self.single(&statement).await?, shows).await?
+            }
+        };
+        Ok(Reply::object(|out| {
+            out.name("Items").array(|out| rows.items.iter().for_each(|item| out.item(item)));
+            if let Some(token) = &rows.next_token {
+                out.name("NextToken").text(token);
+            }
+            capacity::write(out, request.return_consumed_capacity, &statement.table, &rows.cost);
+        }))
+    }
+
+    /// Each statement succeeds or fails by itself, once the batch as a whole is accepted.
+    pub(super) async fn execute_batch(
+        &self,
+        batch: BatchExecuteStatement,
+        caller: &Caller<'_>,
+    ) -> Result<Reply, ApiError> {
+        let parsed: Vec<Result<Statement, ApiError>> = batch.statements.iter().map(parse).collect();
+        authorize_statements(caller.key, Operation::BatchExecuteStatement, parsed.iter().flatten())?;
+        are_reads(parsed.iter().flatten())?;
+        let singles =
+            join_all(parsed.iter().map(async |it| self.single(it.as_ref().map_err(Clone::clone)?).await)).await;
+        let mut places = BTreeSet::new();
+        if !singles.iter().flatten().all(|single| places.insert((&single.statement.table, &single.key))) {
+            return Err(ApiError::validation("Provided list of item keys contains duplicates"));
+        }
+        let run = async |(single, asked): (&Result<Single<'_>, ApiError>, &ParameterizedStatement)| match single {
+            Ok(single) if single.statement.is_read() => self.read_single(single, asked.consistent_read).await,
+            Ok(single) => self.write_single(single, shows_item(asked.return_values_on_condition_check_failure)).await,
+            Err(error) => Err(error.clone()),
+        };
+        let results = join_all(singles.iter().zip(&batch.statements).map(run)).await;
+        let tables: Vec<Option<&str>> = parsed.iter().map(|it| Some(it.as_ref().ok()?.table.as_str())).collect();
+        Ok(Reply::object(|out| {
+            out.name("Responses").array(|out| {
+                tables
+                    .iter()
+                    .zip(&results)
+                    .for_each(|(table, result)| out.object(|out| write_response(out, *table, result)));
+            });
+            let costs = tables
+                .iter()
+                .zip(&results)
+                .filter_map(|(table, rows)| Some(((*table)?, rows.as_ref().ok()?.cost.clone())));
+            write_costs(out, batch.return_consumed_capacity, costs, Kind::Unlabelled);
+        }))
+    }
+
+    pub(super) async fn execute_transaction(
+        &self,
+        request: ExecuteTransaction,
+        caller: &Caller<'_>,
+    ) -> Result<Reply, ApiError> {
+        let statements: Vec<Statement> = request.transact_statements.iter().map(parse).collect::<Result<_, _>>()?;
+        authorize_statements(caller.key, Operation::ExecuteTransaction, &statements)?;
+        let (only_reads, mut singles) = (are_reads(&statements)?, Vec::new());
+        for statement in &statements {
+            singles.push(self.single(statement).await?);
+        }
+        if only_reads {
+            return self.read_in_transaction(&singles, request.return_consumed_capacity).await;
+        }
+        let actions = singles.iter().zip(&request.transact_statements).map(|(single, asked)| {
+            if matches!(single.statement.verb, Verb::Update(_, Some(_)) | Verb::Delete(Some(_))) {
+                return Err(ApiError::validation("A statement in a transaction cannot have a RETURNING clause"));
+            }
+            let (table, shows) =
+                (single.statement.table.clone(), shows_item(asked.return_values_on_condition_check_failure));
+            let place = match single.statement.verb {
+                Verb::Insert(_) => KeySource::Item,
+                _ => KeySource::Key(single.table.key_attributes(&single.key)),
+            };
+            Ok(ParsedAction { table, place, modification: single.modification()?, shows })
+        });
+        let written = self.write_together(actions, request.client_request_token.clone()).await;
+        let Written { costs, kind, .. } = written.map_err(|error| with_duplicates(error, &statements))?;
+        Ok(Reply::object(|out| {
+            out.name("Responses").array(|_| {});
+            let costs = costs.iter().map(|(table, cost)| (table.as_str(), cost));
+            capacity::write_all(out, request.return_consumed_capacity, costs, kind);
+        }))
+    }
+
+    async fn read_in_transaction(
+        &self,
+        singles: &[Single<'_>],
+        asked: Option<ReturnConsumedCapacity>,
+    ) -> Result<Reply, ApiError> {
+        let keys = singles.iter().map(|single| (single.statement.table.clone(), single.key.to_bytes()));
+        let items = self.read_together(keys.collect()).await?;
+        Ok(Reply::object(|out| {
+            out.name("Responses").array(|out| {
+                for (single, item) in singles.iter().zip(&items) {
+                    out.object(|out| single.row(item.clone()).iter().for_each(|row| out.name("Item").item(row)));
+                }
+            });
+            let costs =
+                singles.iter().zip(&items).map(|(it, item)| (it.statement.table.as_str(), cost_of_read(item.as_ref())));
+            write_costs(out, asked, costs, Kind::Read);
+        }))
+    }
+
+    /// Finds the table and the key of a statement that must concern exactly one item.
+    async fn single<'a>(&self, statement: &'a Statement) -> Result<Single<'a>, ApiError> {
+        let table = self.table(&statement.table).await?;
+        let (key, rest) = match &statement.verb {
+            Verb::Insert(item) => (table.key_of_item(item)?, Vec::new()),
+            Verb::Select(select) if select.index.is_some() => {
+                return Err(ApiError::validation("A statement in a batch or a transaction cannot read an index"));
+            }
+            _ => {
+                let split = statement.condition.as_ref().and_then(|condition| split_key(condition, table.key_names()));
+                let incomplete = "Where clause does not contain a mandatory equality on all key attributes";
+                let (key, rest) = split.ok_or_else(|| ApiError::validation(incomplete))?;
+                (table.key(&key)?, rest)
+            }
+        };
+        Ok(Single { statement, table, key, rest })
+    }
+
+    async fn read_single(&self, single: &Single<'_>, consistent: Option<bool>) -> Result<Rows, ApiError> {
+        let item = self.read(&single.table, &single.key, consistent).await?;
+        let cost = capacity::of_read(item.as_ref().map_or(0, Item::size), consistent).into();
+        Ok(Rows { items: Vec::from_iter(single.row(item)), next_token: None, cost })
+    }
+
+    async fn write_single(&self, single: &Single<'_>, shows: bool) -> Result<Rows, ApiError> {
+        let (verb, Modification { condition, action }) = (&single.statement.verb, single.modification()?);
+        if *verb == Verb::Exists {
+            return Err(ApiError::validation("EXISTS can only be used in ExecuteTransaction"));
+        }
+        let Returned { old, new } = match self.modify(&single.table, &single.key, condition, action, shows).await {
+            Err(ApiError::ConditionalCheckFailed { .. }) if matches!(verb, Verb::Insert(_)) => {
+                return Err(ApiError::DuplicateItem);
+            }
+            modified => Returned::of(modified?)?,
+        };
+        let cost = Cost::of_write(&single.table, old.as_ref(), new.as_ref());
+        let returned = match verb {
+            Verb::Update(update, Some(returning)) => {
+                let item = if returning.is_new { new } else { old };
+                item.map(|item| if returning.only_modified { update.touched(&item) } else { item })
+            }
+            Verb::Delete(Some(_)) => old,
+            _ => None,
+        };
+        Ok(Rows { items: Vec::from_iter(returned.filter(|item| !item.is_empty())), next_token: None, cost })
+    }
+}
+
+impl Single<'_> {
+    /// Returns what a `SELECT` shows of its item.
+    fn row(&self, item: Option<Item>) -> Option<Item> {
+        let Verb::Select(select) = &self.statement.verb else { return None };
+        item.filter(|item| self.rest.iter().all(|part| part.holds(item))).map(|item| select.row(item))
+    }
+
+    /// An `INSERT` needs the item to be missing, and an `UPDATE` or `EXISTS` needs it to be there.
+    /// A `DELETE` of a missing item succeeds, whatever its condition.
+    fn modification(&self) -> Result<Modification, ApiError> {
+        let key = || DocumentPath::attribute(&self.table.partition_key.name);
+        let is_missing = Condition::from(Test::NotExists(key()));
+        let matches = Condition::all([Test::Exists(key()).into()].into_iter().chain(self.rest.clone()).collect());
+        let (condition, action) = match &self.statement.verb {
+            Verb::Insert(item) => {
+                item.validate()?;
+                (Some(is_missing), Action::Put(item.clone()))
+            }
+            Verb::Update(update, _) => {
+                let mut update = update.clone();
+                self.table.bind(&mut update)?;
+                (Some(matches), Action::Update(update))
+            }
+            Verb::Delete(_) if self.rest.is_empty() => (None, Action::Delete),
+            Verb::Delete(_) => (Some(Condition::any(vec![is_missing, matches])), Action::Delete),
+            Verb::Exists | Verb::Select(_) => (Some(matches), Action::Keep),
+        };
+        Ok(Modification { condition, action })
+    }
+}
+
+impl From<StatementError> for ApiError {
+    fn from(error: StatementError) -> Self {
+        Self::validation(error.to_string())
+    }
+}
+
+fn parse(asked: &ParameterizedStatement) -> Result<Statement, ApiError> {
+    Ok(Statement::parse(&asked.statement, asked.parameters.as_deref().unwrap_or_default())?)
+}
+
+/// Refuses a mixture of reads and writes.
+fn are_reads<'a>(statements: impl IntoIterator<Item = &'a Statement>) -> Result<bool, ApiError> {
+    let kinds: BTreeSet<bool> = statements.into_iter().map(Statement::is_read).collect();
+    if kinds.len() > 1 {
+        return Err(ApiError::validation("Read and write statements cannot be mixed in one request"));
+    }
+    Ok(kinds.contains(&true))
+}
+
+/// The only condition of an `INSERT` is that its item is missing.
+fn with_duplicates(mut error: ApiError, statements: &[Statement]) -> ApiError {
+    if let ApiError::TransactionCanceled { reasons } = &mut error {
+        for (reason, statement) in reasons.iter_mut().zip(statements) {
+            if reason.code == CancellationCode::ConditionalCheckFailed && matches!(statement.verb, Verb::Insert(_)) {
+                let (code, message) = (CancellationCode::DuplicateItem, ApiError::DuplicateItem.message());
+                *reason = CancellationReason { code, message, item: reason.item.take() };
+            }
+        }
+    }
+    error
+}
+
+fn write_response(out: &mut JsonWriter, table: Option<&str>, result: &Result<Rows, ApiError>) {
+    table.into_iter().for_each(|table| out.name("TableName").text(table));
+    match result {
+        Ok(rows) => rows.items.iter().for_each(|item| out.name("Item").item(item)),
+        Err(error) => out.name("Error").object(|out| {
+            out.name("Code").text(batch_code(error));
+            out.name("Message").text(&error.message().unwrap_or_default());
+            if let ApiError::ConditionalCheckFailed { item: Some(item) } = error {
+                out.name("Item").item(item);
+            }
+        }),
+    }
+}
+
+fn batch_code(error: &ApiError) -> &'static str {
+    match error {
+        ApiError::Validation { .. } => "ValidationError",
+        ApiError::ConditionalCheckFailed { .. } => "ConditionalCheckFailed",
+        ApiError::DuplicateItem => "DuplicateItem",
+        ApiError::ResourceNotFound { .. } => "ResourceNotFound",
+        ApiError::TransactionConflict => "TransactionConflict",
+        ApiError::Throttling { .. } => "ThrottlingError",
+        _ => "InternalServerError",
+    }
+}
+
+/// Adds up the costs of each table.
+fn write_costs<'a>(
+    out: &mut JsonWriter,
+    asked: Option<ReturnConsumedCapacity>,
+    costs: impl Iterator<Item = (&'a str, Cost)>,
+    kind: Kind,
+) {
+    let mut sums: BTreeMap<&str, Cost> = BTreeMap::new();
+    costs.for_each(|(table, cost)| *sums.entry(table).or_default() += cost);
+    capacity::write_all(out, asked, sums.iter().map(|(table, cost)| (*table, cost)), kind);
+}

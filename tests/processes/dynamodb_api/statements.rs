@@ -1,0 +1,136 @@
+//! PartiQL through three nodes, each request at another one.
+
+use std::cell::Cell;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, ask};
+use crate::dynamodb::Connection;
+
+/// The table `songs` has the keys `artist` and `n`, and three items for each of `a`, `b` and `c`.
+struct Songs {
+    cluster: Cluster,
+    turn: Cell<usize>,
+}
+
+impl Songs {
+    fn start() -> Self {
+        let songs = Self { cluster: Cluster::start_with(3, &[("ring.partitions", "8")]), turn: Cell::new(0) };
+        ask(&songs.cluster.nodes[0], &["create", "songs", "--key", "artist", "--sort", "n:N", "--mode", "leader"]);
+        for (artist, n) in ["a", "b", "c"].into_iter().flat_map(|artist| [1, 2, 10].map(|n| (artist, n))) {
+            let item = format!("{{'artist': '{artist}', 'n': {n}, 'name': '{artist}{n}', 'tags': {{'all': ['x']}}}}");
+            assert_eq!(songs.run(&format!("INSERT INTO songs VALUE {item}")), json!({"Items": []}));
+        }
+        songs
+    }
+
+    fn call(&self, operation: &str, parameters: &Value) -> Value {
+        let node = &self.cluster.nodes[self.turn.replace(self.turn.get() + 1) % 3];
+        Connection::open(&node.http).and_then(|mut it| it.ask(operation, parameters)).expect("an answer").json()
+    }
+
+    fn run(&self, statement: &str) -> Value {
+        self.call("ExecuteStatement", &json!({"Statement": statement, "ConsistentRead": true}))
+    }
+
+    fn together(&self, operation: &str, statements: &[&str]) -> Value {
+        let all: Vec<Value> = statements.iter().map(|text| json!({"Statement": text})).collect();
+        self.call(operation, &json!({"Statements": all, "TransactStatements": all}))
+    }
+
+    /// Returns the names that a `SELECT` finds, in pages of at most `limit` items read.
+    fn names(&self, rest: &str, limit: u32) -> String {
+        let (mut names, mut token) = (Vec::new(), Value::Null);
+        loop {
+            let request = json!({"Statement": format!("SELECT name FROM {rest}"), "Limit": limit, "NextToken": token});
+            let page = self.call("ExecuteStatement", &request);
+            let items = page["Items"].as_array().unwrap_or_else(|| panic!("{rest}: {page}"));
+            assert!(items.len() <= limit as usize);
+            names.extend(items.iter().map(|item| item["name"]["S"].as_str().expect("a name").to_owned()));
+            token = page["NextToken"].clone();
+            if token.is_null() {
+                return names.join(" ");
+            }
+        }
+    }
+}
+
+fn assert_refused(answer: &Value, expected: &str) {
+    assert!(answer["__type"].is_string() && answer.to_string().contains(expected), "{answer}");
+}
+
+#[test]
+fn a_select_finds_the_same_items_in_pages_of_any_size() {
+    let songs = Songs::start();
+    ask(&songs.cluster.nodes[0], &["index", "create", "songs", "by-name", "--key", "name"]);
+    let by_index = r#"songs."by-name" WHERE name IN ['c2', 'a1']"#;
+    for node in &songs.cluster.nodes {
+        node.wait_until("the index is built", || ask(node, &["index", "list", "songs"]).to_string().contains("active"));
+    }
+    let cases = [
+        ("songs WHERE artist = 'b' AND n > 1 ORDER BY n DESC", "b10 b2"),
+        ("songs WHERE artist IN ['a', 'x', 'c', 'a'] AND n <> 2 ORDER BY artist DESC, n", "c1 c10 a1 a10"),
+        ("songs WHERE (artist = 'a' AND n = 2) OR (artist = 'c' AND n = 1)", "a2 c1"),
+        ("songs WHERE begins_with(name, 'c1') AND other IS MISSING", "c1 c10"),
+        (by_index, "a1 c2"),
+    ];
+    for ((rest, expected), limit) in cases.into_iter().flat_map(|case| [1, 2, 3, 100].map(|limit| (case, limit))) {
+        assert_eq!(songs.names(rest, limit), expected, "{rest}, {limit} at a time");
+    }
+    let nested = songs.run("SELECT tags.all[0], absent FROM songs WHERE artist = 'a' AND n = 1");
+    assert_eq!(nested, json!({"Items": [{"all[0]": {"S": "x"}}]}));
+
+    let first = songs.call("ExecuteStatement", &json!({"Statement": "SELECT * FROM songs", "Limit": 1}));
+    let other = json!({"Statement": "SELECT n FROM songs", "NextToken": first["NextToken"]});
+    assert_refused(&songs.call("ExecuteStatement", &other), "does not belong");
+    assert_refused(&songs.run("SELECT * FROM songs ORDER BY n"), "ORDER BY needs");
+}
+
+#[test]
+fn a_write_needs_its_whole_key_and_meets_its_condition() {
+    let songs = Songs::start();
+    let refusals = [
+        ("INSERT INTO songs VALUE {'artist': 'a', 'n': 1}", "DuplicateItemException"),
+        ("UPDATE songs SET name = 'x' WHERE artist = 'a' AND n = 7", "ConditionalCheckFailedException"),
+        ("UPDATE songs SET n = 5 WHERE artist = 'a' AND n = 1", "part of the key"),
+        ("DELETE FROM songs WHERE artist = 'a' AND n = 1 AND name = 'other'", "ConditionalCheckFailedException"),
+        ("DELETE FROM songs WHERE artist = 'a' AND n = 1 OR n = 2", "mandatory equality"),
+        ("DELETE FROM songs WHERE artist = 'a' AND n = 1 AND", "line 1, column 51"),
+        ("DELETE FROM songs", "mandatory equality"),
+    ];
+    refusals.iter().for_each(|(statement, expected)| assert_refused(&songs.run(statement), expected));
+    assert_eq!(songs.run("DELETE FROM songs WHERE artist = 'a' AND n = 7 AND name = 'x'"), json!({"Items": []}));
+    assert_eq!(songs.names("songs WHERE artist = 'a'", 9), "a1 a2 a10");
+
+    let update =
+        songs.run("UPDATE songs SET name = 'new' REMOVE tags WHERE n = 1 AND artist = 'a' RETURNING MODIFIED NEW *");
+    assert_eq!(update, json!({"Items": [{"name": {"S": "new"}}]}));
+    let delete = songs.run("DELETE FROM songs WHERE artist = 'a' AND n = 1 AND name = 'new' RETURNING ALL OLD *");
+    assert_eq!(delete, json!({"Items": [{"artist": {"S": "a"}, "n": {"N": "1"}, "name": {"S": "new"}}]}));
+    assert_eq!(songs.names("songs WHERE artist = 'a'", 9), "a2 a10");
+}
+
+#[test]
+fn a_transaction_does_all_or_nothing_and_a_batch_what_it_can() {
+    let songs = Songs::start();
+    let (delete, duplicate) =
+        ("DELETE FROM songs WHERE artist = 'a' AND n = 1", "INSERT INTO songs VALUE {'artist': 'b', 'n': 1}");
+    let check = "EXISTS(SELECT * FROM songs WHERE artist = 'c' AND n = 1 AND name = 'c1')";
+    let read = "SELECT name FROM songs WHERE artist = 'a' AND n = 1";
+    assert_refused(&songs.together("ExecuteTransaction", &[delete, duplicate, check]), "[None, DuplicateItem, None]");
+    assert_refused(
+        &songs.together("ExecuteTransaction", &[delete, &check.replace("c1", "x")]),
+        "ConditionalCheckFailed]",
+    );
+    assert_refused(&songs.together("ExecuteTransaction", &[delete, "DELETE FROM"]), "expected a name");
+    assert_refused(&songs.together("BatchExecuteStatement", &[delete, read]), "cannot be mixed");
+    assert_refused(&songs.together("BatchExecuteStatement", &[delete, delete]), "duplicates");
+    assert_eq!(songs.together("ExecuteTransaction", &[read]), json!({"Responses": [{"Item": {"name": {"S": "a1"}}}]}));
+
+    assert_eq!(songs.together("ExecuteTransaction", &[delete, check]), json!({"Responses": []}));
+    assert_eq!(songs.together("ExecuteTransaction", &[read]), json!({"Responses": [{}]}));
+    let batch = songs.together("BatchExecuteStatement", &[duplicate, "nonsense", &delete.replace('1', "2")]);
+    let codes = [0, 1, 2].map(|at| batch["Responses"][at]["Error"]["Code"].as_str());
+    assert_eq!(codes, [Some("DuplicateItem"), Some("ValidationError"), None]);
+    assert_eq!(songs.names("songs WHERE artist = 'a'", 9), "a10");
+}
