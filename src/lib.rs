@@ -41,6 +41,8 @@ pub mod metadata;
 #[doc(hidden)]
 pub mod metrics;
 #[doc(hidden)]
+pub mod seed;
+#[doc(hidden)]
 pub mod sim;
 #[doc(hidden)]
 pub mod storage;

@@ -58,6 +58,9 @@ pub struct AdminParts {
     pub metrics: Metrics,
 }
 
+/// The durability of a node without a disk.
+const IN_MEMORY: &str = "none: all data is in memory, and is lost when the node ends";
+
 /// The actor that serves status and metrics.
 pub struct AdminSession {
     parts: AdminParts,
@@ -140,7 +143,7 @@ fn status(parts: &AdminParts, view: &View, hints: Vec<HintsPending>, uptime_s: u
         quorum: numbers(view.quorum),
         effective_quorum: numbers(effective),
         sloppy: view.sloppy,
-        durability: parts.durability.clone(),
+        durability: if parts.storage.is_durable() { parts.durability.clone() } else { IN_MEMORY.to_owned() },
         disk_used_bytes: usage.used_bytes,
         disk_free_bytes: usage.free_bytes,
         read_only,

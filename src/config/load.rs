@@ -18,9 +18,9 @@ const QUOTE_MAX_CHARS: usize = 80;
 /// A configuration that is being loaded.
 #[derive(Default)]
 pub(super) struct Loading {
-    config: Config,
+    pub(super) config: Config,
     /// Where each key that was accepted comes from; later sources replace earlier ones.
-    origins: Origins,
+    pub(super) origins: Origins,
     /// Keys that were given an invalid value.
     broken: Vec<&'static str>,
     problems: Vec<Problem>,
@@ -186,7 +186,7 @@ impl Loading {
         }
     }
 
-    fn report(&mut self, origin: Origin, fault: Fault) {
+    pub(super) fn report(&mut self, origin: Origin, fault: Fault) {
         self.problems.push(Problem { origin: Some(origin), fault });
     }
 

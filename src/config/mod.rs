@@ -16,6 +16,7 @@ mod access_keys;
 mod bucket_key;
 pub mod declare;
 mod file_text;
+mod in_memory;
 mod keys;
 mod load;
 mod nearest;

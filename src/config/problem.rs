@@ -198,6 +198,9 @@ pub enum Fault {
         "cluster.seeds = {seeds} and cluster.founders = {founders} exclude each other: a node with seeds is joined to a cluster, founders make a new one"
     )]
     SeedsAndFounders { seeds: String, founders: String },
+    /// An in-memory node is configured as a member of a larger cluster.
+    #[error("{key} cannot be used with --in-memory: a node that keeps no data is always a cluster of its own")]
+    InMemoryMember { key: &'static str },
     /// The list of founders does not name this node.
     #[error(
         "cluster.founders = {value} lacks this node's own address {own} ({own_key}): list every founder, this one included"

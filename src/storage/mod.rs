@@ -13,7 +13,8 @@
 //! [`Storage`] is the whole contract: a checksum-verified point read, an ordered scan, an atomic
 //! commit, a sync. [`FjallStorage`] implements it on a disk. [`MemoryStorage`] implements it in
 //! memory, and can simulate crashes, torn writes, corruption and a full disk. Both store every
-//! value inside the same [`frame`]. [`GroupCommit`] lets many submitters share one disk sync.
+//! value inside the same [`frame`], as does [`VolatileStorage`], the engine of an in-memory node.
+//! [`GroupCommit`] lets many submitters share one disk sync.
 //! [`DataDirectory`] ensures that one process owns the folder and that no two starts of a node
 //! share a generation.
 
@@ -40,6 +41,7 @@ pub use fjall::options::EngineOptions;
 pub use fjall::storage::FjallStorage;
 pub use group_commit::{CommitOutcome, Committer, CommitterSource, Durability, GroupCommit, OutcomeSink, Ticket};
 pub use memory::storage::MemoryStorage;
+pub use memory::volatile::VolatileStorage;
 pub use space::Space;
 pub use space_gate::{SpaceProbe, SpaceReading};
 pub use traits::{SCAN_PAGE_BYTES, ScanPage, ScanRange, Storage, Usage};

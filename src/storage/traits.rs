@@ -69,6 +69,11 @@ pub trait Storage: Send + Sync + 'static {
     /// [`CommitError::Io`] if that is not certain. The node must then stop.
     fn sync(&self) -> Result<(), CommitError>;
 
+    /// Whether synced writes outlive the process.
+    fn is_durable(&self) -> bool {
+        true
+    }
+
     /// Starts reclaiming disk space in the background, after much has been deleted. Returns true if
     /// that has begun or there is nothing to do. Otherwise call it again a little later.
     fn collect_garbage(&self) -> bool {

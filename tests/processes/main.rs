@@ -16,6 +16,7 @@ mod fault_proxy;
 mod history;
 mod hostile;
 mod http_client;
+mod in_memory;
 mod leader_tables;
 mod machine;
 mod operator_cases;
@@ -134,4 +135,5 @@ mod shipped {
     mod quickstart_page;
     mod shop;
     mod systemd;
+    mod testing_page;
 }

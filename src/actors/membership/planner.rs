@@ -95,6 +95,9 @@ impl Planner {
 /// Identifies the node that waits to be joined at this address.
 async fn identify_newcomer(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Result<Enrolled, StageError> {
     let refused = |reason: String| StageError::NotWaiting { address: address.to_owned(), reason };
+    if !parts.storage.is_durable() {
+        return Err(refused("this cluster is an in-memory node, which takes no other members".to_owned()));
+    }
     let asked = ask_node(&parts.local, address, parts.connector.as_ref(), parts.secret.as_ref(), nonce);
     let answer = timeout(NEWCOMER_PATIENCE, asked).await.map_err(|_| refused("no answer".to_owned()))?;
     let welcome = answer.map_err(|error| refused(error.to_string()))?;

@@ -36,7 +36,7 @@ pub struct StatusView {
     pub effective_quorum: QuorumView,
     /// Whether fallbacks may stand in.
     pub sloppy: bool,
-    /// `always` or `interval`.
+    /// `always`, `interval`, or `none` for an in-memory node.
     pub durability: String,
     /// Bytes of the data directory.
     pub disk_used_bytes: u64,

@@ -2,6 +2,7 @@
 //! out.
 
 mod certificates;
+mod gate;
 mod listen;
 mod log;
 mod playground;
@@ -14,12 +15,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use slipring::config::{Config, environment};
+use slipring::config::{Config, ConfigError, environment};
 use slipring::console::simulator;
 use slipring::metrics::Metrics;
+use slipring::seed::Seed;
 
 use certificates::Certificates;
 use log::{Log, LogError, complain, show};
+use process::Options;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -38,14 +41,46 @@ struct Arguments {
     /// Check the configuration, print what is in effect, and exit.
     #[arg(long)]
     check: bool,
-    /// End when the program that started this one does, also where it is killed
-    #[arg(long, hide = true)]
+    /// Run a single node for tests, which keeps its data in memory and loses it when it ends.
+    #[arg(long)]
+    in_memory: bool,
+    /// With --in-memory: the HTTP port, or 0 for a free one. The bridge then takes a free port.
+    #[arg(long, value_name = "PORT", requires = "in_memory")]
+    port: Option<u16>,
+    /// With --in-memory: create the tables and load the items of this folder before serving.
+    #[arg(long, value_name = "FOLDER")]
+    seed: Option<PathBuf>,
+    /// Stop when the thread that started this process ends, even if it is killed (Linux only).
+    #[arg(long)]
     with_parent: bool,
     /// The standard input is a socket to the playground that has started this node
     #[arg(long, hide = true)]
     in_playground: bool,
     #[command(subcommand)]
     command: Option<Command>,
+}
+
+impl Arguments {
+    /// Explains why these arguments do not go together, if they do not.
+    fn conflict(&self) -> Option<&'static str> {
+        match self {
+            Self { seed: Some(_), in_memory: false, .. } => Some(
+                "--seed needs --in-memory, because a restart would load the seed over newer data. \
+                 Load a durable node with `slipring-admin import`",
+            ),
+            Self { in_memory: true, command: Some(_), .. } => {
+                Some("--in-memory starts a single node, and a playground keeps its data on disk: choose one of them")
+            }
+            _ => None,
+        }
+    }
+
+    fn load_config(&self) -> Result<Config, ConfigError> {
+        match self.in_memory {
+            true => Config::load_in_memory(self.config.as_deref(), &environment(), self.port),
+            false => Config::load(self.config.as_deref(), &environment()),
+        }
+    }
 }
 
 #[derive(Subcommand)]
@@ -58,12 +93,16 @@ enum Command {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if let Some(conflict) = arguments.conflict() {
+        complain(&format!("slipring-node: {conflict}"));
+        return ExitCode::from(USAGE);
+    }
     match &arguments.command {
         Some(Command::Playground(arguments)) => return playground::run(arguments),
         Some(Command::Worker) => return simulator::work(),
         None => {}
     }
-    let config = match Config::load(arguments.config.as_deref(), &environment()) {
+    let config = match arguments.load_config() {
         Ok(config) => config,
         Err(problems) => {
             complain(&format!("slipring-node: the configuration is not valid; nothing was started\n{problems}"));
@@ -75,6 +114,13 @@ fn main() -> ExitCode {
         // If this fails, the node merely outlives its playground, like any other process.
         let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
     }
+    let seed = match arguments.seed.as_deref().map(Seed::read).transpose() {
+        Ok(seed) => seed,
+        Err(error) => {
+            complain(&format!("slipring-node: --seed: {error}"));
+            return ExitCode::from(USAGE);
+        }
+    };
     if arguments.check {
         return check(&config);
     }
@@ -89,7 +135,8 @@ fn main() -> ExitCode {
             };
         }
     };
-    match process::run(config, metrics, arguments.in_playground) {
+    let options = Options { in_memory: arguments.in_memory, seed, in_playground: arguments.in_playground };
+    match process::run(config, metrics, options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("{error}");

@@ -1,9 +1,10 @@
 //! The lifecycle of a node process: open the data directory, found or join a cluster, serve, stop.
 //!
-//! Every start is a recovery, whether the previous process was stopped or killed.
+//! Every start is a recovery, whether the previous process was stopped or killed. An in-memory node
+//! has no data directory, so it founds a new cluster each time.
 
 use std::mem::ManuallyDrop;
-use std::net::TcpListener as StdListener;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -38,19 +39,22 @@ use slipring::messages::leaders::HandOverLeadership;
 use slipring::messages::lives::RunsTwice;
 use slipring::messages::storage::StorageFailed;
 use slipring::metrics::Metrics;
+use slipring::seed::{Seed, SeedError, SeedTarget};
 use slipring::storage::{
     ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, EngineOptions, FjallStorage, GroupCommit,
-    OpenError, ReadError, StateFile, StateFileError, Storage, fitting_cache_bytes,
+    OpenError, ReadError, StateFile, StateFileError, Storage, VolatileStorage, fitting_cache_bytes,
 };
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::wire::handshake::Secret;
-use slipring::wire::transport::{LocalDialler, LocalListener, WithLocal};
+use slipring::wire::transport::{Acceptor, LocalDialler, LocalListener, WithLocal};
 use thiserror::Error;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 use super::certificates::{CertificateError, Certificates};
+use super::gate::Gated;
 use super::listen::{ListenError, listen};
+use super::log::show;
 use super::stop::{Connections, StopSignals};
 use super::transport::Transport;
 
@@ -59,6 +63,9 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often the open files are counted.
 const COUNT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The generation of an in-memory node. The upper half of a generation counts the starts.
+const FIRST_GENERATION: u64 = 1 << 32;
 
 /// Why the node could not start or had to stop. All acknowledged writes are on disk.
 #[derive(Debug, Error)]
@@ -85,6 +92,8 @@ pub enum StartError {
     DamagedClusterFile { path: PathBuf, source: serde_json::Error },
     #[error(transparent)]
     View(#[from] ViewError),
+    #[error("--seed: {0}")]
+    Seed(#[from] SeedError),
     #[error("the storage cannot be read: {0}")]
     Storage(#[from] ReadError),
     #[error("the system refused: {}{}", .0, advice(.0))]
@@ -120,8 +129,15 @@ impl StartError {
     }
 }
 
+/// What the command line adds to the configuration.
+pub struct Options {
+    pub in_memory: bool,
+    pub seed: Option<Seed>,
+    pub in_playground: bool,
+}
+
 /// Runs a node until it is told to stop.
-pub fn run(mut config: Config, metrics: Metrics, in_playground: bool) -> Result<(), StartError> {
+pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(), StartError> {
     metrics.backups.interval.set(config.backup.interval_s);
     let files = divide_files(&mut config, &metrics);
     let certificates = Certificates::load(&config)?;
@@ -129,16 +145,14 @@ pub fn run(mut config: Config, metrics: Metrics, in_playground: bool) -> Result<
     certificates.map(|certificates| certificates.keep_renewing(metrics.clone())).transpose()?;
     let bridge = listen("bridge.listen", config.bridge.listen)?;
     let http = listen("http.listen", config.http.listen)?;
-    let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
-    let local = identity(&config, claimed.directory_id())?;
-    let mut founded = stored_cluster(&config, &claimed, &local)?;
-    // All checks that can refuse the start have passed. The directory is modified from here on.
-    let directory = claimed.begin()?;
-    if let Some(founded) = &mut founded {
-        note_lost_engine(&directory, founded)?;
-    }
-    let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(&config, files.engine))?);
-    let commit = Arc::new(GroupCommit::start(Arc::clone(&storage) as Arc<dyn Storage>, durability(&config))?);
+    let Home { local, founded, directory, storage } = if options.in_memory {
+        // The system may have chosen the ports.
+        (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
+        Home::in_memory(&config)?
+    } else {
+        Home::on_disk(&config, files.engine)?
+    };
+    let commit = Arc::new(GroupCommit::start(Arc::clone(&storage), durability(&config))?);
     let http_connections_max = files.http;
     let node = Opened {
         config: Arc::new(config),
@@ -150,12 +164,42 @@ pub fn run(mut config: Config, metrics: Metrics, in_playground: bool) -> Result<
         metrics,
         transport,
         http_connections_max,
-        in_playground,
+        options,
     };
     // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
     // is gone.
     let system = ManuallyDrop::new(System::new());
     system.block_on(node.live(bridge, http))
+}
+
+/// Where a node keeps its data, and what it has found there.
+struct Home {
+    local: LocalIdentity,
+    founded: Option<FoundedCluster>,
+    directory: Option<DataDirectory>,
+    storage: Arc<dyn Storage>,
+}
+
+impl Home {
+    fn on_disk(config: &Config, files: usize) -> Result<Self, StartError> {
+        let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
+        let local = identity(config, claimed.directory_id())?;
+        let mut founded = stored_cluster(config, &claimed, &local)?;
+        // All checks that can refuse the start have passed. The directory is modified from here on.
+        let directory = claimed.begin()?;
+        if let Some(founded) = &mut founded {
+            note_lost_engine(&directory, founded)?;
+        }
+        let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(config, files))?);
+        Ok(Self { local, founded, directory: Some(directory), storage })
+    }
+
+    fn in_memory(config: &Config) -> Result<Self, StartError> {
+        warn!("this node keeps its data in memory: all of it is lost when the node ends");
+        // The metadata log reserves the id 0.
+        let local = identity(config, rng().random_range(1..=u64::MAX))?;
+        Ok(Self { local, founded: None, directory: None, storage: Arc::new(VolatileStorage::default()) })
+    }
 }
 
 /// A member whose engine folder is missing or empty has lost its records, as if its disk were new.
@@ -204,13 +248,14 @@ struct Opened {
     local: LocalIdentity,
     /// The cluster that the data directory already belongs to, if any.
     founded: Option<FoundedCluster>,
-    directory: DataDirectory,
-    storage: Arc<FjallStorage>,
+    /// `None` for an in-memory node.
+    directory: Option<DataDirectory>,
+    storage: Arc<dyn Storage>,
     commit: Arc<GroupCommit>,
     metrics: Metrics,
     transport: Transport,
     http_connections_max: usize,
-    in_playground: bool,
+    options: Options,
 }
 
 impl Opened {
@@ -218,7 +263,8 @@ impl Opened {
         let (health, metrics, mut signals) = (Health::starting(), self.metrics.clone(), StopSignals::listen());
         actix_rt::spawn(count_files(metrics.clone()));
         let workers = self.config.worker_threads(cores());
-        let (console, local_bridge) = self.console(&health)?;
+        let (dialler, local_bridge) = LocalDialler::pair();
+        let console = self.console(&health, dialler.clone())?;
         let admission = self.admission(console.as_ref())?;
         let (tell, mut started) = mpsc::unbounded_channel();
         let server = http::serve(http, workers, health.clone(), metrics.clone(), admission, tell)?;
@@ -236,12 +282,26 @@ impl Opened {
         };
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
-        let (listeners, hand_over) =
-            start_actors(&blueprint, &view, &handles, (bridge, local_bridge), &self.transport).await?;
+        let (gate, is_open) = watch::channel(self.options.seed.is_none());
+        let Started { stores, listeners, hand_over } =
+            start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport).await?;
+        if let Some(seed) = &self.options.seed {
+            let secret = blueprint.secret.clone();
+            tokio::select! {
+                biased;
+                () = signals.next() => return Ok(()),
+                loaded = seed.load(SeedTarget { stores: &stores, bridge: dialler, secret, health: &health }) => loaded?,
+            }
+            gate.send_replace(true);
+        }
+        handles.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
         console.inspect(|console| console.use_clock(Arc::clone(&blueprint.wall)));
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
+        if self.options.in_memory {
+            show(&announcement(&self.config, self.transport.http.is_some()));
+        }
         let open_connections = Connections { health, http: server, bridge: listeners, hand_over, metrics };
         let limits = &self.config.limits;
         let stopped = async {
@@ -263,11 +323,10 @@ impl Opened {
         }
     }
 
-    /// Starts the console, if it is enabled. Also returns the listener for its connections.
-    fn console(&self, health: &Health) -> Result<(Option<Console>, LocalListener), StartError> {
-        let (bridge, listener) = LocalDialler::pair();
+    /// Starts the console, if it is enabled.
+    fn console(&self, health: &Health, bridge: LocalDialler) -> Result<Option<Console>, StartError> {
         if !self.config.console.enabled {
-            return Ok((None, listener));
+            return Ok(None);
         }
         let parts = ConsoleParts {
             config: Arc::clone(&self.config),
@@ -277,9 +336,9 @@ impl Opened {
             bridge,
             health: health.clone(),
             metrics: self.metrics.clone(),
-            playground: self.in_playground.then(Playground::on_standard_input).transpose()?,
+            playground: self.options.in_playground.then(Playground::on_standard_input).transpose()?,
         };
-        Ok((Some(Console::start(parts)?), listener))
+        Ok(Some(Console::start(parts)?))
     }
 
     fn admission(&self, console: Option<&Console>) -> Result<Admission, StartError> {
@@ -316,7 +375,9 @@ impl Opened {
             founded = founding => founded?,
             () = answer_while_founding(acceptor.as_ref(), local, secret, &nonces) => return Err(StartError::WorkerLost),
         };
-        self.directory.write_file(StateFile::Cluster, &cluster_file(&founded)?)?;
+        if let Some(directory) = &self.directory {
+            directory.write_file(StateFile::Cluster, &cluster_file(&founded)?)?;
+        }
         Ok(founded)
     }
 
@@ -328,7 +389,8 @@ impl Opened {
         secret: Option<Secret>,
         guard: actix::Addr<EndGuard>,
     ) -> Blueprint {
-        let replica = ReplicaId { directory: self.directory.directory_id(), epoch: self.directory.generation() };
+        let generation = self.directory.as_ref().map_or(FIRST_GENERATION, DataDirectory::generation);
+        let replica = ReplicaId { directory: local.directory, epoch: generation };
         let (name, tolerance_ms) = (local.member.member.id.clone(), self.config.limits.max_clock_skew_ms);
         let time = ClusterTime::new(name, Arc::new(unix_ms), tolerance_ms, self.metrics.clone());
         Blueprint {
@@ -338,7 +400,7 @@ impl Opened {
             replica,
             founded,
             secret,
-            storage: Arc::clone(&self.storage) as Arc<dyn Storage>,
+            storage: Arc::clone(&self.storage),
             commit: Arc::clone(&self.commit) as Arc<dyn CommitterSource>,
             wall: time.wall(),
             time,
@@ -368,15 +430,35 @@ async fn failed_sync(commit: &GroupCommit) -> String {
     }
 }
 
-/// Starts all shards, then the control actors on this thread, then the rest of each worker. Returns
-/// the listeners of the bridge.
+/// The line from which a test learns that an in-memory node serves, and where.
+fn announcement(config: &Config, has_tls: bool) -> String {
+    let reachable = |address: SocketAddr| match address {
+        SocketAddr::V4(any) if any.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, any.port()).into(),
+        SocketAddr::V6(any) if any.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, any.port()).into(),
+        address => address,
+    };
+    let (http, bridge) = (reachable(config.http.listen), reachable(config.bridge.listen));
+    let scheme = if has_tls { "https" } else { "http" };
+    format!("{{\"endpoint\":\"{scheme}://{http}\",\"bridge\":\"{bridge}\"}}\n")
+}
+
+/// The running actors, as the process uses them.
+struct Started {
+    /// One for the door of each worker.
+    stores: Vec<Store>,
+    /// The listeners of the bridge.
+    listeners: Vec<Recipient<TakeLeave>>,
+    hand_over: Recipient<HandOverLeadership>,
+}
+
+/// Starts all shards, then the control actors on this thread, then the rest of each worker.
 async fn start_actors(
     blueprint: &Blueprint,
     view: &Arc<View>,
     workers: &[Worker],
-    (bridge, local): (StdListener, LocalListener),
+    (bridge, local, is_open): (StdListener, LocalListener, watch::Receiver<bool>),
     transport: &Transport,
-) -> Result<(Vec<Recipient<TakeLeave>>, Recipient<HandOverLeadership>), StartError> {
+) -> Result<Started, StartError> {
     let mut shards: Vec<Shard> = Vec::new();
     for (number, worker) in workers.iter().enumerate() {
         let blueprint = blueprint.clone();
@@ -393,10 +475,10 @@ async fn start_actors(
     let (mut stores, census, mut local) = (Vec::new(), Census::default(), Some(local));
     for (number, worker) in workers.iter().enumerate() {
         let (foundation, listener, transport) = (foundation.clone(), bridge.try_clone()?, transport.clone());
-        // The first worker also serves the console.
-        let local = local.take();
+        // The first worker also serves the console and the seed.
+        let (local, is_open) = (local.take(), is_open.clone());
         let start = move || -> std::io::Result<WorkerDoors> {
-            let mut acceptor = transport.acceptor(listener)?;
+            let mut acceptor: Box<dyn Acceptor> = Box::new(Gated { acceptor: transport.acceptor(listener)?, is_open });
             if let Some(local) = local {
                 acceptor = Box::new(WithLocal(acceptor, local));
             }
@@ -409,8 +491,7 @@ async fn start_actors(
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
-    workers.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
-    Ok((listeners, foundation.control.hand_over()))
+    Ok(Started { stores, listeners, hand_over: foundation.control.hand_over() })
 }
 
 /// Builds the store of a worker's HTTP APIs.

@@ -16,7 +16,12 @@ const UNKNOWN_CACHE_BYTES: u64 = 32 * 1024 * 1024;
 /// The size of a cache that fits this machine, in bytes.
 #[must_use]
 pub fn fitting_cache_bytes() -> u64 {
-    memory_bytes(Path::new("/")).map_or(UNKNOWN_CACHE_BYTES, |bytes| bytes / CACHE_PART)
+    available_bytes().map_or(UNKNOWN_CACHE_BYTES, |bytes| bytes / CACHE_PART)
+}
+
+/// The memory that this process may use, if that is known.
+pub(crate) fn available_bytes() -> Option<u64> {
+    memory_bytes(Path::new("/"))
 }
 
 fn memory_bytes(root: &Path) -> Option<u64> {

@@ -18,13 +18,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::journal::{self, JournalWrite};
-use crate::storage::traits::PageBuilder;
+use super::tables::{Tables, scan_table};
 use crate::storage::{
     Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage, Write, frame,
 };
-
-/// Keys to frames. One map for all spaces would let a scan run from one into the next.
-type Tables = BTreeMap<Space, BTreeMap<Bytes, Bytes>>;
 
 /// A disk in memory. Clones are handles to the same disk.
 #[derive(Clone, Default)]
@@ -250,21 +247,6 @@ impl Storage for MemoryStorage {
     }
 }
 
-fn scan_table(table: Option<&BTreeMap<Bytes, Bytes>>, space: Space, range: ScanRange<'_>, limit: usize) -> ScanPage {
-    let mut page = PageBuilder::new(limit);
-    let (Some(bounds), Some(table)) = (range.bounds(), table) else {
-        return page.finish();
-    };
-    let mut entries = table.range::<[u8], _>((as_slice(&bounds.0), as_slice(&bounds.1)));
-    while let Some((key, stored)) = if range.descends() { entries.next_back() } else { entries.next() } {
-        if page.is_full() {
-            return page.finish_full();
-        }
-        page.record(key.clone(), frame::open(space, key, stored).ok());
-    }
-    page.finish()
-}
-
 fn journal_write(write: &Write) -> JournalWrite {
     match write {
         Write::Put { space, key, value } => (*space, key.clone(), Some(frame::seal(*space, key, value))),
@@ -280,10 +262,6 @@ fn apply(tables: &mut Tables, writes: &[JournalWrite]) {
             None => table.remove(key),
         };
     }
-}
-
-fn as_slice(bound: &std::ops::Bound<Vec<u8>>) -> std::ops::Bound<&[u8]> {
-    bound.as_ref().map(Vec::as_slice)
 }
 
 /// Checks the reads and the crashes of the memory engine against a model.

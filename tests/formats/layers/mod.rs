@@ -34,6 +34,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("http", 4),
     ("admin", 4),
     ("console", 4),
+    ("seed", 4),
     ("sim", 4),
     ("bin", 5),
 ];

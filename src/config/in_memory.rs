@@ -1,0 +1,143 @@
+//! The configuration of an in-memory node: other defaults, its ports, and what it refuses.
+//!
+//! ```text
+//!   defaults for tests  <  file  <  environment  <  --port
+//! ```
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::Path;
+
+use super::load::Loading;
+use super::{Config, ConfigError, Fault, Origin};
+
+/// The address on which an in-memory node serves HTTP, even without access keys, unless
+/// `http.listen` is set. The container image sets it, because a published port cannot reach
+/// loopback. It does not affect a durable node.
+const HOST_VARIABLE: &str = "SLIPRING_IN_MEMORY_HOST";
+
+impl Config {
+    /// Like [`load`](Self::load), for a node that keeps nothing. `port` replaces the port of
+    /// `http.listen`.
+    ///
+    /// # Errors
+    ///
+    /// Every problem found, including keys that would make the node a member of a larger cluster.
+    pub fn load_in_memory(
+        path: Option<&Path>,
+        env: &BTreeMap<String, String>,
+        port: Option<u16>,
+    ) -> Result<Config, ConfigError> {
+        let mut loading = Loading::default();
+        loading.config = defaults(port.is_some());
+        if let Some(path) = path {
+            loading.read_file(path);
+        }
+        loading.read_environment(env);
+        if let Some(host) = env.get(HOST_VARIABLE).filter(|_| !loading.origins.contains_key("http.listen")) {
+            listen_on(&mut loading, host);
+        }
+        if let Some(port) = port {
+            loading.config.http.listen.set_port(port);
+        }
+        refuse_other_members(&mut loading);
+        // The configured directory may be a durable node's. Uploads and restores still need a
+        // folder, for files without names.
+        loading.config.node.data_dir = std::env::temp_dir();
+        loading.finish()
+    }
+}
+
+fn defaults(has_own_port: bool) -> Config {
+    let mut config = Config::default();
+    // Nodes with the default name refuse this one.
+    config.cluster.name = "in-memory".to_owned();
+    // Many such nodes share a machine, and their tables are small.
+    config.node.workers = 1;
+    config.ring.partitions = 16;
+    config.storage.cache_bytes = 4 << 20;
+    // No load balancer needs notice, and no old copy of the data can bring deleted items back.
+    config.limits.stop_notice_ms = 0;
+    config.garbage.tombstones_min_age_s = 60;
+    if has_own_port {
+        // Otherwise nodes with different HTTP ports would still clash on the bridge.
+        config.bridge.listen.set_port(0);
+    }
+    config
+}
+
+fn listen_on(loading: &mut Loading, host: &str) {
+    let Ok(host) = host.parse::<IpAddr>() else {
+        let origin = Origin::Environment { variable: HOST_VARIABLE.to_owned() };
+        return loading.report(origin, Fault::Unreadable { reason: "it is not an IP address".to_owned() });
+    };
+    loading.config.http.listen.set_ip(host);
+    // The variable opens only HTTP. A bridge on another address still needs its secret.
+    if loading.config.bridge.listen.ip().is_loopback() && !loading.origins.contains_key("cluster.insecure") {
+        loading.config.cluster.insecure = true;
+    }
+}
+
+/// A cluster would count this node's copy toward W, and lose it when the node ends.
+fn refuse_other_members(loading: &mut Loading) {
+    let cluster = &mut loading.config.cluster;
+    let lists = [("cluster.seeds", &mut cluster.seeds), ("cluster.founders", &mut cluster.founders)];
+    // The lists are emptied, so that no other check advises how to correct them.
+    for (key, addresses) in lists.map(|(key, addresses)| (key, std::mem::take(addresses))) {
+        if let Some(origin) = loading.origins.get(key).filter(|_| !addresses.is_empty()) {
+            loading.report(origin.clone(), Fault::InMemoryMember { key });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Config, HOST_VARIABLE};
+
+    fn load(env: &[(&str, &str)], port: Option<u16>) -> Result<Config, String> {
+        let env = env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        Config::load_in_memory(None, &env, port).map_err(|problems| problems.to_string())
+    }
+
+    fn addresses(env: &[(&str, &str)], port: Option<u16>) -> [String; 2] {
+        let config = load(env, port).unwrap();
+        [config.http.listen, config.bridge.listen].map(|address| address.to_string())
+    }
+
+    #[test]
+    fn a_port_frees_the_bridge_unless_that_is_configured() {
+        assert_eq!(addresses(&[], None), ["127.0.0.1:8000", "127.0.0.1:7400"]);
+        assert_eq!(addresses(&[], Some(9000)), ["127.0.0.1:9000", "127.0.0.1:0"]);
+        let both = [("SLIPRING__HTTP__LISTEN", "[::1]:1"), ("SLIPRING__BRIDGE__LISTEN", "127.0.0.1:2")];
+        assert_eq!(addresses(&both, Some(0)), ["[::1]:0", "127.0.0.1:2"]);
+    }
+
+    #[test]
+    fn the_host_variable_opens_only_http_and_only_in_memory() {
+        let host = (HOST_VARIABLE, "0.0.0.0");
+        assert_eq!(addresses(&[host], None), ["0.0.0.0:8000", "127.0.0.1:7400"]);
+        assert_eq!(addresses(&[host, ("SLIPRING__HTTP__LISTEN", "127.0.0.1:1")], None)[0], "127.0.0.1:1");
+        for other in [("SLIPRING__BRIDGE__LISTEN", "10.0.0.1:7400"), ("SLIPRING__CLUSTER__INSECURE", "false")] {
+            assert!(load(&[host, other], None).unwrap_err().contains("cluster.insecure"), "{other:?}");
+        }
+        assert!(load(&[("SLIPRING__HTTP__LISTEN", "0.0.0.0:8000")], None).is_err());
+        assert!(load(&[(HOST_VARIABLE, "anywhere")], None).unwrap_err().contains("not an IP address"));
+        let durable = Config::load(None, &[(host.0.to_owned(), host.1.to_owned())].into());
+        assert_eq!(durable.unwrap(), Config::default());
+    }
+
+    #[test]
+    fn seeds_and_founders_are_refused() {
+        for variable in ["SLIPRING__CLUSTER__SEEDS", "SLIPRING__CLUSTER__FOUNDERS"] {
+            let refused = load(&[(variable, r#"["127.0.0.1:7401"]"#)], None).unwrap_err();
+            assert!(refused.contains(variable) && refused.contains("--in-memory"), "{refused}");
+            assert!(load(&[(variable, "[]")], None).is_ok());
+        }
+    }
+
+    #[test]
+    fn the_configured_data_directory_is_not_used() {
+        let config = load(&[("SLIPRING__NODE__DATA_DIR", "/var/lib/slipring")], None).unwrap();
+        assert_eq!(config.node.data_dir, std::env::temp_dir());
+    }
+}

@@ -1,0 +1,114 @@
+//! `--seed`: creates the tables of a folder and loads their items, before the node serves.
+//!
+//! ```text
+//!   plan     which file belongs to which table
+//!   folder   NAME.table.json ──▶ Request ──▶ the CreateTable operation
+//!            files of items ──▶ `slipring-admin import`, over the bridge within this process
+//! ```
+//!
+//! Only an in-memory node takes a seed. So it always starts empty, and a seed can neither overwrite
+//! newer data nor be left half loaded.
+
+mod error;
+mod folder;
+mod plan;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tracing::{info, warn};
+
+use crate::admin::answer::Format;
+use crate::admin::command::ImportArguments;
+use crate::admin::connection::link::Link;
+use crate::admin::connection::report::Report;
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::import;
+use crate::http::Health;
+use crate::http::dynamodb::{Api as _, Caller};
+use crate::http::store::Store;
+use crate::wire::handshake::Secret;
+use crate::wire::transport::LocalDialler;
+pub use error::SeedError;
+use error::without_options;
+use folder::SeedTable;
+
+/// The tables of a seed folder, with the paths of their items.
+pub struct Seed {
+    tables: Vec<SeedTable>,
+}
+
+/// A node whose actors run, and which serves no client yet.
+pub struct SeedTarget<'a> {
+    /// The stores of all workers.
+    pub stores: &'a [Store],
+    pub bridge: LocalDialler,
+    pub secret: Option<Secret>,
+    /// Tells `/health` which file is being loaded.
+    pub health: &'a Health,
+}
+
+impl Seed {
+    /// Checks the names in the folder, and reads the definitions of its tables.
+    pub fn read(folder: &Path) -> Result<Self, SeedError> {
+        Ok(Self { tables: folder::read(folder)? })
+    }
+
+    /// Creates all tables and then loads their items. Stops after the first file that has an error.
+    pub async fn load(&self, target: SeedTarget<'_>) -> Result<(), SeedError> {
+        target.health.wait_for("creating the tables of the seed");
+        for table in &self.tables {
+            create(table, target.stores).await?;
+        }
+        let link = Arc::new(Link::local(target.bridge, target.secret, None));
+        for table in &self.tables {
+            for path in &table.items {
+                target.health.wait_for(&format!("loading the seed of `{}`", table.name));
+                load_items(&link, &table.name, path).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns once every worker knows the table.
+async fn create(table: &SeedTable, stores: &[Store]) -> Result<(), SeedError> {
+    if let Some(first) = stores.first() {
+        let created = first.run(table.create.clone(), &Caller::default()).await;
+        created.map_err(|error| SeedError::Refused { path: table.path.clone(), source: error.into() })?;
+    }
+    for store in stores {
+        // This fails only if the process is ending.
+        let _ = store.views.clone().wait_for(|view| view.table(&table.name).is_some()).await;
+    }
+    info!(table = table.name, "the seed has created a table");
+    Ok(())
+}
+
+async fn load_items(link: &Arc<Link>, table: &str, path: &Path) -> Result<(), SeedError> {
+    let (mut session, report) = (Session::new(Arc::clone(link), None), Report::default());
+    session.report = Some(report.clone());
+    let arguments = ImportArguments {
+        table: table.to_owned(),
+        file: path.to_owned(),
+        key: None,
+        encoding: None,
+        types: Vec::new(),
+        decimal_mark: None,
+        bare_cells: false,
+        concurrency: 32,
+        retry_for: 60,
+    };
+    let answer = import::run(&session, &arguments, Format::default()).await;
+    let answer = answer.map_err(|failure| SeedError::Import { table: table.to_owned(), source: failure.into() })?;
+    let remarks = std::mem::take(&mut report.read().remarks);
+    if answer.exit != Exit::Ok {
+        return Err(SeedError::Records { path: path.to_owned(), remarks });
+    }
+    for remark in remarks.iter().chain(&answer.notes) {
+        warn!("{}: {}", path.display(), without_options(remark));
+    }
+    info!(table, "the seed has loaded {}: {}", path.display(), answer.output.trim_end());
+    Ok(())
+}
