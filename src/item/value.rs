@@ -197,6 +197,13 @@ impl Item {
     }
 }
 
+impl AttributeValue {
+    /// Checks the nesting depth, the names and the sets of a value that is part of no item.
+    pub(super) fn validate_alone(&self) -> Result<(), ItemError> {
+        validate_value(self, &Path::VALUE)
+    }
+}
+
 fn validate_names<'a>(
     entries: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>,
     path: &Path<'_>,

@@ -68,7 +68,13 @@ impl Cursor<'_> {
     }
 
     pub(super) fn source(&mut self) -> Parsed<Source> {
-        if self.next_name().is_some() { self.path().map(Source::Path) } else { self.value().map(Source::Value) }
+        if self.next_name().is_some() {
+            return self.path().map(Source::Path);
+        }
+        // The item's leader cannot decode a deeper value, and would close the connection.
+        let (begin, value) = (self.offset(), self.value()?);
+        value.validate_alone().map_err(|error| self.error_at(begin, &error.to_string()))?;
+        Ok(Source::Value(value))
     }
 
     pub(super) fn value(&mut self) -> Parsed<AttributeValue> {
