@@ -5,6 +5,7 @@ use std::sync::Arc;
 use actix::Recipient;
 use tokio::sync::watch;
 
+use super::statement_relay::AttachEvaluator;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
 use crate::messages::cluster::{TakeLeave, View};
@@ -52,6 +53,8 @@ pub struct WorkerDoors {
     pub indexes: Recipient<DescribeIndexes>,
     /// Backups of this node.
     pub backups: BackupRecipients,
+    /// Takes the evaluator of the statements that arrive over the bridge.
+    pub statements: Recipient<AttachEvaluator>,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     /// Closes the worker's bridge connections at shutdown.

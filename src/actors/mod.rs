@@ -19,6 +19,7 @@ pub mod membership;
 pub mod metadata_log;
 pub mod node;
 pub mod sequencer;
+pub(crate) mod statement_relay;
 pub mod tombstones;
 pub mod transactions;
 pub mod unfilled;

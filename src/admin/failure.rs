@@ -20,6 +20,7 @@ use crate::messages::metadata::{ChangeError, RecoverError};
 use crate::messages::repair::ControlRepairError;
 use crate::messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
 use crate::messages::ring::StageError;
+use crate::messages::statement::{StatementFailure, StatementFailureKind};
 use crate::metadata::CommandError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
@@ -71,6 +72,9 @@ pub enum Failure {
     /// An index check was refused, or its outcome is unknown.
     #[error(transparent)]
     CheckIndex(#[from] CallError<CheckIndexError>),
+    /// A statement was refused or not answered. If it `writes`, its outcome may be unknown.
+    #[error("{error}")]
+    Statement { error: CallError<StatementFailure>, writes: bool },
     /// The table has no index of that name; nothing was sent.
     #[error("the table `{table}` has no index `{index}`; `index list {table}` shows those that it has")]
     NoSuchIndex { table: String, index: String },
@@ -145,6 +149,7 @@ impl Failure {
             Self::Recover(error) => recover_exit(error),
             Self::Index(error) => index_exit(error),
             Self::CheckIndex(error) => check_exit(error),
+            Self::Statement { error, writes } => statement_exit(error, *writes),
             Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } => Exit::NotFound,
             Self::NothingWaits { .. } => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,
@@ -160,6 +165,7 @@ impl Failure {
             Self::Connect { .. } | Self::Write(CallError::Refused(_)) | Self::Read(CallError::Refused(_)) => {
                 matches!(self.exit(), Exit::Unavailable | Exit::Throttled | Exit::Unknown)
             }
+            Self::Statement { .. } => matches!(self.exit(), Exit::Unavailable | Exit::Throttled),
             Self::Write(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
             Self::Read(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
             Self::Describe(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
@@ -174,6 +180,7 @@ impl Failure {
                 *outcome == WriteOutcome::Unknown
             }
             Self::Write(error) => write_exit(error) == Exit::Unknown,
+            Self::Statement { .. } => self.exit() == Exit::Unknown,
             _ => false,
         }
     }
@@ -234,6 +241,23 @@ fn read_exit(error: &CallError<GetError>) -> Exit {
         CallError::Refused(refusal) => get_exit(refusal),
         CallError::ConnectionLost | CallError::TimedOut { .. } => Exit::Unavailable,
         CallError::BadAnswer { .. } => Exit::Failed,
+        CallError::NotSent { .. } => Exit::Usage,
+    }
+}
+
+fn statement_exit(error: &CallError<StatementFailure>, writes: bool) -> Exit {
+    let unfinished = if writes { Exit::Unknown } else { Exit::Unavailable };
+    match error {
+        CallError::Refused(failure) => match failure.kind {
+            StatementFailureKind::Invalid => Exit::Usage,
+            StatementFailureKind::NotFound => Exit::NotFound,
+            StatementFailureKind::Conflict => Exit::Conflict,
+            StatementFailureKind::Overloaded => Exit::Throttled,
+            StatementFailureKind::NotServing => Exit::Unavailable,
+            StatementFailureKind::Unfinished => unfinished,
+        },
+        CallError::BadAnswer { .. } if !writes => Exit::Failed,
+        CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => unfinished,
         CallError::NotSent { .. } => Exit::Usage,
     }
 }

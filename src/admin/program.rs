@@ -7,7 +7,8 @@ use clap::Parser;
 
 use super::answer::{Answer, Format, Paint, say};
 use super::cli::command::{Command, Program};
-use super::cli::parse::{Request, parse_line};
+use super::cli::parse::{Request, is_statement, parse_line};
+use super::cli::statement_text::StatementEnd;
 use super::cli::usage::UsageError;
 use super::commands::run::run;
 use super::conclusion::{conclude, failed};
@@ -16,6 +17,7 @@ use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
 use super::repl;
+use crate::item::partiql::CHARS_MAX;
 use crate::record_reader::JsonScanner;
 
 /// Runs the program with the arguments of the process.
@@ -62,10 +64,10 @@ async fn one(session: &Session, command: &Command, format: Format) -> Exit {
 /// Runs every line, even after a failure. The exit code is that of the last line that failed.
 async fn script(session: &Session, mut format: Format) -> Exit {
     let mut worst = Exit::Ok;
-    for (number, line) in (1_u64..).zip(script_lines(io::stdin().lock())) {
-        let request = match line {
-            // Editors on Windows put this mark before the first line.
-            Ok(line) => parse_line(line.trim_start_matches('\u{feff}')).map_err(Failure::from),
+    let mut lines = (1_u64..).zip(script_lines(io::stdin().lock()));
+    while let Some((number, line)) = lines.next() {
+        let request = match line.and_then(|first| whole_command(&first, lines.by_ref().map(|(_, line)| line))) {
+            Ok(line) => parse_line(&line).map_err(Failure::from),
             Err(source) => return failed(&Failure::File { path: "standard input".to_owned(), source }),
         };
         let exit = match request {
@@ -87,6 +89,23 @@ async fn script(session: &Session, mut format: Format) -> Exit {
         }
     }
     worst
+}
+
+/// Returns the command that begins with this line. A statement takes all lines up to its semicolon,
+/// even if it is too long, because its first lines alone could be a write with a weaker condition.
+fn whole_command(first: &str, mut following: impl Iterator<Item = io::Result<String>>) -> io::Result<String> {
+    // Editors on Windows put this mark before the first line.
+    let mut text = first.trim_start_matches('\u{feff}').to_owned();
+    let mut end = StatementEnd::default();
+    let mut is_whole = !is_statement(&text) || end.is_in(&text);
+    while !is_whole && let Some(line) = following.next().transpose()? {
+        is_whole = end.is_in(&line);
+        // Whatever is left out lies behind text that already makes the statement too long.
+        if text.trim().len() <= CHARS_MAX * char::MAX.len_utf8() {
+            text.extend(["\n", &line]);
+        }
+    }
+    Ok(text)
 }
 
 /// Like [`BufRead::lines`], but a line that is too long for any command is an error.

@@ -6,16 +6,15 @@
 //! | `argument` | the next positional argument |
 //! | `--name` | an option, which is left out if its value is empty |
 //! | `:` and `=` | appends this sign and the value to the option before it, as in `--key id:N` |
-//! | `line` | a whole command, as typed in a session |
+//! | `line` | a whole command or a statement, as typed in a session |
 
 use std::fmt;
 
 use super::fields::Fields;
 use crate::admin::command::Command;
-use crate::admin::parse::{Request, parse_words};
+use crate::admin::parse::{Request, parse_words, words_of};
 use crate::admin::usage::UsageError;
 use crate::admin::view::units::shortened;
-use crate::admin::words;
 
 /// A longer word is shortened for display.
 const WORD_CHARS_MAX: usize = 300;
@@ -47,7 +46,7 @@ impl CommandLine {
 
     pub(crate) fn of_form(fields: &Fields) -> Result<Self, UsageError> {
         if let Some(line) = fields.get("line").map(str::trim) {
-            return Ok(Self(words::split(line.strip_prefix("slipring-admin ").unwrap_or(line))?));
+            return Ok(Self(words_of(line.strip_prefix("slipring-admin ").unwrap_or(line))?));
         }
         let all = |name| fields.all(name).collect::<Vec<_>>();
         let mut options: Vec<(&str, String)> = Vec::new();
@@ -103,7 +102,8 @@ fn quoted(word: &str) -> String {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Command, CommandLine, Fields, words};
+    use super::{Command, CommandLine, Fields};
+    use crate::admin::words;
 
     #[test]
     fn a_form_spells_its_command() {

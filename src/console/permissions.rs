@@ -31,6 +31,11 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         Command::Query(query) | Command::Explain(query) if query.limit > ITEMS_MAX => {
             return Err(NotOffered::TooManyItems);
         }
+        Command::Sql(sql) if sql.limit > ITEMS_MAX => return Err(NotOffered::TooManyItems),
+        Command::Sql(sql) => {
+            let statement = &sql.statement.parsed;
+            (if statement.is_read() { Role::Read } else { Role::Write }, only(&statement.table))
+        }
         // The session hides the tables that the key does not have.
         Command::Tables => (Role::Read, Scope::Tables(Vec::new())),
         Command::Describe { table } => (Role::Read, only(table)),

@@ -37,11 +37,13 @@ use actix_web::{HttpResponse, web};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::actors::statement_relay::AttachEvaluator;
 use crate::messages::Overloaded;
-use crate::metrics::Metrics;
+use crate::messages::statement::{RunStatement, StatementFailure, StatementPage};
+use crate::metrics::{Metrics, StatementMetrics};
 use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
-use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
+use dynamodb::{Api, ApiError, Caller, Endpoint, Operation, Reply, Request};
 pub use hosts::Hosts;
 pub(crate) use hosts::is_loopback;
 // `census` is the module's released name.
@@ -130,6 +132,7 @@ pub struct Door {
     shut: Option<Closed>,
     /// Counts the requests that their access key may not make.
     denied: Counter,
+    statements: StatementMetrics,
     /// Set once the server stops accepting connections, so that long polls end early.
     closing: Arc<AtomicBool>,
 }
@@ -157,7 +160,8 @@ impl Closed {
 
 impl Door {
     fn of(closing: &Arc<AtomicBool>, metrics: &Metrics) -> Self {
-        Self { closing: Arc::clone(closing), denied: metrics.security.denied_requests.clone(), ..Self::default() }
+        let (denied, statements) = (metrics.security.denied_requests.clone(), metrics.statements.clone());
+        Self { closing: Arc::clone(closing), denied, statements, ..Self::default() }
     }
 
     /// Returns a door that refuses every request.
@@ -169,6 +173,23 @@ impl Door {
     pub fn open(&self, store: Store) {
         // It is opened once, when the worker's actors have started.
         let _ = self.store.set(store);
+    }
+
+    /// Returns what runs the statements of `slipring-admin` and the console behind this door.
+    pub fn evaluator(&self) -> AttachEvaluator {
+        let door = self.clone();
+        AttachEvaluator(Box::new(move |statement| Box::pin(door.clone().run_statement(statement))))
+    }
+
+    async fn run_statement(self, statement: RunStatement) -> Result<StatementPage, StatementFailure> {
+        let page = self.store().ok_or_else(StatementFailure::not_serving)?.run_statement(statement).await;
+        self.count_statements("sql", page.as_ref().err());
+        Ok(page?)
+    }
+
+    fn count_statements(&self, operation: &'static str, error: Option<&ApiError>) {
+        let outcome = error.map_or("ok", |error| if error.status() < 500 { "refused" } else { "failed" });
+        self.statements.answered(operation, outcome);
     }
 
     fn enter(&self) -> Result<&Store, Closed> {
@@ -224,9 +245,19 @@ impl Default for Admission {
 impl Api for Door {
     async fn run(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         match self.enter() {
-            Ok(store) => store.run(request, caller).await.inspect_err(|error| {
-                self.denied.inc_by(matches!(error, ApiError::AccessDenied { .. }).into());
-            }),
+            Ok(store) => {
+                let operation = request.operation();
+                let reply = store.run(request, caller).await;
+                if matches!(
+                    operation,
+                    Operation::ExecuteStatement | Operation::BatchExecuteStatement | Operation::ExecuteTransaction
+                ) {
+                    self.count_statements(operation.name(), reply.as_ref().err());
+                }
+                reply.inspect_err(|error| {
+                    self.denied.inc_by(matches!(error, ApiError::AccessDenied { .. }).into());
+                })
+            }
             Err(Closed::LacksTls) => Err(ApiError::AccessDenied { message: TLS_REQUIRED.into() }),
             Err(Closed::Full(limit)) => Err(ApiError::Throttling { message: limit.to_string().into() }),
             Err(Closed::NotServing) => Err(ApiError::ServiceUnavailable { message: NOT_SERVING.into() }),

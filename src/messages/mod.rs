@@ -23,6 +23,7 @@ pub mod repair;
 pub mod replica;
 pub mod ring;
 pub mod search;
+pub mod statement;
 pub mod storage;
 pub mod together;
 pub mod transaction;

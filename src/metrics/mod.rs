@@ -22,6 +22,7 @@ mod repair;
 mod ring;
 mod routing;
 mod security;
+mod statements;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -65,6 +66,7 @@ pub use repair::RepairMetrics;
 pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
+pub(crate) use statements::StatementMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
@@ -310,6 +312,7 @@ pub struct Registered {
     pub transactions: TransactionMetrics,
     pub(crate) leaders: LeaderMetrics,
     pub(crate) console: ConsoleMetrics,
+    pub(crate) statements: StatementMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
     /// Bridge connections that were closed because of what the other side sent.
@@ -393,6 +396,7 @@ impl Metrics {
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
         let (transactions, console) = (TransactionMetrics::new(&mut registry), ConsoleMetrics::new(&mut registry));
+        let statements = StatementMetrics::new(&mut registry);
         let (leaders, security) = (LeaderMetrics::new(&mut registry), SecurityMetrics::new(&mut registry));
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
@@ -447,6 +451,7 @@ impl Metrics {
             transactions,
             leaders,
             console,
+            statements,
             connections,
             refused_connections,
             disk,

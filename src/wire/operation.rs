@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::handshake::Role;
 use crate::messages::{
     admin, archive, backup, balancing, client, detection, garbage, hints, index, leaders, lives, load, metadata,
-    modify, repair, replica, ring, transaction,
+    modify, repair, replica, ring, statement, transaction,
 };
 
 /// A message that travels over the bridge.
@@ -242,4 +242,6 @@ operations! {
     DescribeLeaders = 112 for Admin, leaders::DescribeLeaders => Vec<leaders::LeaderRow>, admin::AdminError;
     /// List the tables with all their settings.
     DescribeTables = 113 for Client, client::DescribeTables => Vec<crate::item::TableSchema>, admin::AdminError;
+    /// Run a PartiQL statement.
+    RunStatement = 130 for Admin, statement::RunStatement => statement::StatementPage, statement::StatementFailure;
 }

@@ -53,6 +53,32 @@ inBrowser("paging goes through all items once, and back", async (tab) => {
   }
 });
 
+inBrowser("the query field takes statements, and a write waits for a click", async (tab) => {
+  const run = async (statement) => {
+    await tab.fill({ Condition: statement });
+    await tab.follow("Run");
+  };
+  await tab.open("items", { table: "in-lww" });
+  await run('select id from "people";');
+  const keys = await keysShown(tab);
+  while (await tab.control("Next").isEnabled()) {
+    await tab.follow("Next");
+    keys.push(...(await keysShown(tab)));
+  }
+  assert.deepEqual([keys.length, new Set(keys).size], [60, 60]);
+  await run("SELECT * FORM people");
+  await tab.sees("expected FROM at line 1, column 10", ".error");
+
+  admin("create", "typed", "--key", "id", "--mode", "leader");
+  await run("INSERT INTO typed VALUE {'id': 'a', 'text': '<b>\"it''s\"</b>'}");
+  await tab.inspect("items statement");
+  assert.deepEqual(stored("typed", "a"), []);
+  await tab.succeeds("Run the statement");
+  assert.deepEqual(stored("typed", "a"), [{ id: "a", text: '<b>"it\'s"</b>' }]);
+  await run("SELECT text FROM typed");
+  assert.deepEqual(await tab.texts(".items th"), ["text"]);
+});
+
 inBrowser("a query is built or typed, and says what it has read", async (tab) => {
   await tab.open("items", { table: "people" });
   await tab.page.getByText("Build the condition").click();

@@ -187,3 +187,25 @@ fn a_missing_key_is_added_and_another_one_refused() {
     assert!(keyed(&orders(), "u", None, "{}").is_err());
     assert!(keyed(&orders(), "u", None, r#"{"at": "7"}"#).is_err());
 }
+
+#[test]
+fn a_statement_keeps_its_quotes_and_delete_stays_a_command() {
+    let statements = [
+        (r#"SELECT * FROM "orders" WHERE note = 'it''s \ "here"';"#, false),
+        ("select*from orders", false),
+        ("Insert Into orders Value {'id': 1}", true),
+        ("update orders\nset a = 1 where id = 1;", true),
+        ("delete from orders where id = 1", true),
+        ("DELETE FROM orders", true),
+    ];
+    for (line, writes) in statements {
+        let Command::Sql(sql) = command(line) else { panic!("{line} is no statement") };
+        assert_eq!(sql.statement, line.parse().unwrap());
+        assert_eq!((command(line).writes(), command(line).can_be_watched()), (writes, !writes), "{line}");
+    }
+    for line in ["delete orders from", "delete from orders", "delete from where --sort 1", "del FROM orders"] {
+        assert!(matches!(command(line), Command::Delete(_)), "{line}");
+    }
+    let expected = "Statement wasn't well formed, can't be processed: expected FROM at line 1, column 10";
+    assert_eq!([complaint("select * form t;"), complaint("sql 'select * form t'")], [expected; 2]);
+}

@@ -96,6 +96,7 @@ mod dynamodb_api {
     mod odd_requests;
     mod rust_sdk;
     mod statements;
+    mod statements_equal_requests;
     mod transactions_survive_kill;
     mod update_table;
     mod writes_stay_written;
@@ -110,6 +111,7 @@ mod admin_tool {
     mod csv_files;
     mod import_export;
     mod import_settles_with_all_replicas;
+    mod sql;
 }
 
 /// Few open files, a closed log, a wrong clock, an earlier release's data.

@@ -139,6 +139,17 @@ fn an_interrupted_restore_is_served_nowhere_and_goes_on_by_itself() {
         let written = do_put(&client, &put("1", "new", None)).await;
         assert!(matches!(written, Err(CallError::Refused(PutError::Restoring { .. }))));
     });
+    for text in ["SELECT * FROM again WHERE key = '1'", "INSERT INTO again VALUE {'key': 'new'}"] {
+        let one = json!({"Statement": text});
+        let request = json!({"Statement": text, "Statements": [one], "TransactStatements": [one]});
+        for operation in ["ExecuteStatement", "ExecuteTransaction"] {
+            assert_eq!(site.call(operation, &request).error(), "ResourceNotFoundException", "{operation}: {text}");
+        }
+        let batch = site.call("BatchExecuteStatement", &request).json();
+        assert_eq!(batch["Responses"][0]["Error"]["Code"], "ResourceNotFound", "{text}");
+        let (exit, said) = refusal(node, &["sql", text]);
+        assert!(exit == 4 && said.contains("is being restored"), "{text}: {exit} {said}");
+    }
     let backup = json!({"TableName": "again", "BackupName": "half"});
     assert_eq!(site.call("CreateBackup", &backup).error(), "TableInUseException");
     let update = json!({"TableName": "again", "DeletionProtectionEnabled": true});

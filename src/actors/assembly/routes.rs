@@ -9,6 +9,7 @@ use crate::actors::bridge::routes::Routes;
 use crate::actors::client_recipients::ClientRecipients;
 use crate::actors::coordinator::coordination::any_shard;
 use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
+use crate::actors::statement_relay::StatementRelay;
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
 use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::{
@@ -31,6 +32,7 @@ use crate::messages::modify::{Modify, SequenceModify};
 use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
 use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use crate::messages::statement::RunStatement;
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
@@ -38,6 +40,7 @@ pub(super) fn routes(
     foundation: &Foundation,
     clients: &ClientRecipients,
     coordinator: &Addr<ReplicationCoordinator>,
+    statements: &Addr<StatementRelay>,
 ) -> Routes {
     let Foundation { shards, sequencers, control, .. } = foundation;
     let Control {
@@ -114,6 +117,7 @@ pub(super) fn routes(
         .together::<ShareBackupFolder>(backups.clone())
         .together::<ReadLoad>(load.clone())
         .each::<ReadLives>(lives.clone())
+        .each::<RunStatement>(statements.clone())
         .each::<DescribeStatus>(admin.clone())
         .each::<ReadMetrics>(admin.clone())
         .each::<DescribeNodes>(ring.clone())

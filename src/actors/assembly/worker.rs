@@ -26,6 +26,7 @@ use crate::actors::expiry::item_expirer::{ExpirerParts, ItemExpirer};
 use crate::actors::node::AttachLogs;
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::actors::sequencer::write_sequencer::Attach;
+use crate::actors::statement_relay::StatementRelay;
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
 use crate::messages::backup::BackupRecipients;
@@ -99,9 +100,10 @@ pub fn start_worker(
         let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
+    let statements = StatementRelay::default().start();
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
-        routes: routes(foundation, &clients, &coordinator),
+        routes: routes(foundation, &clients, &coordinator, &statements),
         refused: blueprint.metrics.refused_connections.clone(),
     };
     let parts = ListenerParts {
@@ -138,6 +140,7 @@ pub fn start_worker(
         surely: coordinator.recipient(),
         indexes,
         backups,
+        statements: statements.recipient(),
         views,
         leave: listener.recipient(),
     }

@@ -9,8 +9,10 @@ use encoding_rs::Encoding;
 use super::archive_command::{ArchiveCommand, RestoreArguments};
 use super::help_texts::{
     ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
-    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, TASK_HELP, TOP_HELP,
+    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, TASK_HELP,
+    TOP_HELP,
 };
+use super::statement_text::SqlArguments;
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::encoding;
 use crate::admin::mode::Mode;
@@ -99,6 +101,9 @@ pub enum Command {
     /// Show which index a query uses, and how many items it reads
     #[command(after_help = "Example:\n  explain people 'city = \"Oslo\" and age > 30'")]
     Explain(QueryArguments),
+    /// Run a PartiQL statement: SELECT, INSERT, UPDATE or DELETE
+    #[command(after_help = SQL_HELP)]
+    Sql(SqlArguments),
     /// Manage secondary indexes: list, create, drop, verify, repair
     #[command(subcommand, after_help = INDEX_HELP)]
     Index(IndexCommand),
@@ -741,6 +746,7 @@ impl Command {
             || changes_backups
             || matches!(self, Self::Archive(command) if *command != ArchiveCommand::List)
             || changes_members
+            || matches!(self, Self::Sql(sql) if !sql.statement.parsed.is_read())
             || matches!(self, Self::Put(_) | Self::Delete(_) | Self::Import(_) | Self::Restore(_))
     }
 

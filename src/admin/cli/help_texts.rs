@@ -17,6 +17,7 @@ Session commands:
   \\timing [on|off]  print how long each command took
   exit              leave (also Ctrl-D); Ctrl-C cancels a line or a running command
 
+A PartiQL statement needs no command, and ends with a semicolon: SELECT * FROM orders;
 `help COMMAND` shows its arguments and examples.";
 
 /// What follows the help of `scan`.
@@ -38,6 +39,17 @@ Examples:
   query people 'city = \"Oslo\" and age > 30'
   query people 'begins_with(name, \"Ad\")' --limit 5
   query people --index by-age --descending";
+
+/// What follows the help of `sql`.
+pub(crate) const SQL_HELP: &str = "\
+Put strings in single quotes, and names with special characters in double quotes. A SELECT that names no partition \
+key reads the whole table. In a session or a script, you can leave `sql` out and end the statement with a semicolon.
+
+Examples:
+  sql \"SELECT name, age FROM people WHERE city = 'Oslo'\" --limit 100
+  INSERT INTO people VALUE {'id': 'ada', 'age': 36};
+  UPDATE people SET age = age + 1 WHERE id = 'ada' RETURNING ALL NEW *;
+  DELETE FROM people WHERE id = 'ada';";
 
 /// What follows the help of `index`.
 pub(crate) const INDEX_HELP: &str = "\

@@ -5,5 +5,6 @@ pub mod command;
 pub(super) mod help_texts;
 pub mod json_text;
 pub mod parse;
+pub mod statement_text;
 pub mod usage;
 pub mod words;

@@ -1,9 +1,10 @@
-//! Parses a line of the REPL or of a script, which is a command or a session setting.
+//! Parses a line of the REPL or of a script, which is a command, a statement or a session setting.
 
 use clap::Parser;
 use clap::error::ErrorKind;
 
 use super::command::{Command, Line};
+use super::statement_text::begins_like_statement;
 use super::usage::UsageError;
 use super::words;
 
@@ -37,13 +38,24 @@ pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     if let Some(setting) = line.strip_prefix('\\') {
         return parse_setting(setting);
     }
-    let words = words::split(line)?;
+    let words = words_of(line)?;
     match words.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
         ["exit" | "quit"] => Ok(Request::Exit),
         ["help", name @ ("exit" | "quit")] => Ok(Request::Help(format!("{name}: leave the session\n"))),
         ["help"] | ["?"] => Ok(Request::Help(overview())),
         _ => parse_words(words),
     }
+}
+
+/// Whether a line is a PartiQL statement. `delete from KEY` is the command `delete` on the table
+/// `from`. As a statement, it would lack its `WHERE`.
+pub(crate) fn is_statement(line: &str) -> bool {
+    begins_like_statement(line) && !words::split(line).is_ok_and(|words| parse_words(words).is_ok())
+}
+
+/// Splits a line into words. A statement becomes the argument of `sql`, with its quotes.
+pub(crate) fn words_of(line: &str) -> Result<Vec<String>, UsageError> {
+    if is_statement(line) { Ok(vec!["sql".to_owned(), line.to_owned()]) } else { words::split(line) }
 }
 
 /// Parses a command that is already split into words.

@@ -1,11 +1,14 @@
 //! Errors in a command that are detected before anything is sent.
 
+use std::error::Error as _;
+
 use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use thiserror::Error;
 
 use super::command::Line;
 use super::json_text::JsonTextError;
+use super::statement_text::MalformedStatement;
 use crate::admin::exit::Exit;
 use crate::admin::files::encoding::NotText;
 use crate::admin::mode::Mode;
@@ -138,6 +141,9 @@ impl UsageError {
         let unknown = error.get(ContextKind::InvalidSubcommand);
         if let (ErrorKind::InvalidSubcommand, Some(ContextValue::String(command))) = (error.kind(), unknown) {
             return Self::UnknownCommand { command: command.clone(), hint: nearest_command(command) };
+        }
+        if let Some(mistake) = error.source().and_then(|cause| cause.downcast_ref::<MalformedStatement>()) {
+            return Self::Arguments { text: mistake.to_string() };
         }
         let text = error.render().to_string();
         let text = text.strip_prefix("error: ").unwrap_or(&text);

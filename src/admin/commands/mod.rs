@@ -12,6 +12,7 @@ pub(super) mod repair;
 pub(crate) mod run;
 pub(super) mod scan;
 pub(super) mod security;
+pub(crate) mod sql;
 pub(crate) mod status;
 pub(super) mod tables;
 pub(crate) mod tasks;

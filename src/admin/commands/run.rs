@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use super::{
-    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, status, tables, tasks,
-    top,
+    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, sql, status, tables,
+    tasks, top,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -62,6 +62,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Scan(arguments) => scan::run(session, arguments, format).await,
         Command::Query(arguments) => query::run(session, arguments, format).await,
         Command::Explain(arguments) => query::explain(session, arguments, format).await,
+        Command::Sql(arguments) => sql::run(session, arguments, format).await,
         Command::Index(command) => indexes::run(session, command, format).await,
         Command::Backup(command) => backups::run(session, command, format).await,
         Command::Archive(command) => archives::run(session, command, format).await,

@@ -4,7 +4,8 @@ use clap::CommandFactory as _;
 use reedline::{Completer, CompletionResult, Span, Suggestion, ValidationResult, Validator};
 
 use crate::admin::cli::command::Line;
-use crate::admin::cli::parse::parse_line;
+use crate::admin::cli::parse::{is_statement, parse_line};
+use crate::admin::cli::statement_text::StatementEnd;
 use crate::admin::connection::session::TableNames;
 
 /// Completes commands, their options, and the names of tables.
@@ -88,12 +89,13 @@ impl Completer for CommandCompleter {
     }
 }
 
-/// Lets unfinished JSON or an open quote continue on the next line.
+/// Lets unfinished JSON, an open quote or an unfinished statement continue on the next line.
 pub(super) struct WholeLine;
 
 impl Validator for WholeLine {
     fn validate(&self, line: &str) -> ValidationResult {
         match parse_line(line) {
+            _ if is_statement(line) && !StatementEnd::default().is_in(line) => ValidationResult::Incomplete,
             Err(error) if error.is_incomplete() => ValidationResult::Incomplete,
             _ => ValidationResult::Complete,
         }
@@ -138,5 +140,8 @@ mod tests {
         assert!(goes_on("get kv 'a"));
         assert!(!goes_on("put kv a {\"b\": }"));
         assert!(!goes_on("put kv a {\"b\": 1}"));
+        assert!(goes_on("DELETE FROM t WHERE id = ';'"));
+        assert!(!goes_on("DELETE FROM t WHERE id = 'it''s'\nAND \"a'\" = 1;"));
+        assert!(!goes_on("delete kv a"));
     }
 }

@@ -486,6 +486,7 @@ async fn start_actors(
         };
         let doors = on_worker(&worker.arbiter, start).await??;
         listeners.push(doors.leave.clone());
+        doors.statements.do_send(worker.door.evaluator());
         stores.push(store(doors, blueprint, &census));
     }
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.

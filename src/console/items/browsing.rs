@@ -1,4 +1,4 @@
-//! Reads one page of the items that match a condition.
+//! Reads one page of the items that match a condition, or that a `SELECT` finds.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::command::QueryArguments;
 use crate::admin::commands::query::{SLICE, plan, read_slice};
+use crate::admin::commands::sql::Rows;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
+use crate::admin::statement_text::StatementText;
 use crate::console::visit::Problem;
 use crate::dynamo::ring::PartitionId;
 use crate::item::expression::Access;
@@ -22,7 +24,8 @@ pub(crate) struct ItemPage {
     /// The first matching sibling of each key, and how many siblings the key has.
     pub(crate) items: Vec<(Item, usize)>,
     pub(crate) read: usize,
-    pub(crate) access: Access,
+    /// `None` for a statement, whose way the node chooses.
+    pub(crate) access: Option<Access>,
     /// The cursor of the next page.
     pub(crate) next: Option<String>,
 }
@@ -73,7 +76,25 @@ pub(crate) async fn browse(
     };
     let next =
         next.and_then(|place| rmp_serde::to_vec(&Cursor { table: table.id, index: index_of(&search), place }).ok());
-    Ok(ItemPage { items, read, access: search.access().clone(), next: next.map(|bytes| URL_SAFE_NO_PAD.encode(bytes)) })
+    Ok(ItemPage {
+        items,
+        read,
+        access: Some(search.access().clone()),
+        next: next.map(|bytes| URL_SAFE_NO_PAD.encode(bytes)),
+    })
+}
+
+/// A page ends where a request ends, so one with a condition can have almost twice `limit` items.
+pub(crate) async fn selected(
+    session: &Session,
+    statement: &StatementText,
+    limit: u32,
+    cursor: Option<&str>,
+) -> Result<ItemPage, Problem> {
+    let is_enough = |rows: &Rows| rows.items.len() >= limit as usize || rows.read >= READ_MAX;
+    let rows = Rows::fetch(session, statement, (cursor.map(str::to_owned), limit), is_enough).await?;
+    let items = rows.items.into_iter().map(|item| (item, 1)).collect();
+    Ok(ItemPage { items, read: rows.read, access: None, next: rows.next_token })
 }
 
 fn resume(search: &mut Search, table: &TableSchema, partitions: usize, cursor: &str) -> Option<()> {

@@ -7,7 +7,8 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 
 pub(crate) fn show() -> Page {
-    let hint = "`help` lists the commands, and `help COMMAND` explains one. Add `--json` for JSON.";
+    let hint = "`help` lists the commands, and `help COMMAND` explains one. Add `--json` for JSON. \
+                A PartiQL statement needs no command.";
     let form = html! {
         form.own.inline action="run" method="post" {
             div.row.code {

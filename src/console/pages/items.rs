@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::files::{export_dialog, import_dialog};
+use super::statement::{allowed_statement, confirmation, is_statement, sql_line};
 use crate::admin::command::QueryArguments;
+use crate::admin::statement_text::StatementText;
 use crate::admin::view::units::{grouped, shortened};
 use crate::config::Role;
 use crate::console::command_line::CommandLine;
@@ -14,7 +16,7 @@ use crate::console::html::forms::{field, hidden, opener, select};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, error};
-use crate::console::items::browsing::{ItemPage, browse};
+use crate::console::items::browsing::{ItemPage, browse, selected};
 use crate::console::items::item_address;
 use crate::console::visit::{Problem, Visit};
 use crate::item::expression::Access;
@@ -27,10 +29,21 @@ const COLUMNS_MAX: usize = 12;
 
 const CELL_CHARS_MAX: usize = 60;
 
+/// What stands under the query.
+enum Shown {
+    Items(ItemPage),
+    /// A statement that waits for a click.
+    Write(StatementText),
+}
+
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();
     let tables = session.tables().await?;
-    let table = match visit.query.get("table") {
+    let typed = visit.query.get("where").filter(|text| !text.trim().is_empty());
+    let statement = typed.filter(|text| is_statement(text)).map(|text| allowed_statement(visit, text)).transpose()?;
+    let mut named = statement.iter().flatten().map(|statement| statement.parsed.table.as_str());
+    let named = named.find(|name| tables.iter().any(|table| table.name.as_str() == *name));
+    let table = match named.or(visit.query.get("table")) {
         Some(name) => session.table(name).await?,
         // The built-in table is the least interesting one.
         None => match tables.iter().min_by_key(|table| table.name.as_str() == "kv") {
@@ -40,13 +53,20 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     };
     let arguments = QueryArguments {
         table: table.name.to_string(),
-        condition: visit.query.get("where").filter(|text| !text.trim().is_empty()).map(str::to_owned),
+        condition: typed.map(str::to_owned),
         index: visit.query.get("index").map(str::to_owned),
         descending: visit.query.get("descending").is_some(),
         limit: PAGE_ITEMS,
     };
-    let found = browse(&session, &table, &arguments, visit.query.get("after")).await;
-    let columns = found.as_ref().map(|found| columns(&table, found)).unwrap_or_default();
+    let line = statement.as_ref().map_or_else(|| command_line(&arguments), |_| sql_line(visit.query.text("where")));
+    let after = visit.query.get("after");
+    let found = match statement {
+        None => browse(&session, &table, &arguments, after).await.map(Shown::Items),
+        Some(Ok(read)) if read.parsed.is_read() => selected(&session, &read, PAGE_ITEMS, after).await.map(Shown::Items),
+        Some(Ok(write)) => Ok(Shown::Write(write)),
+        Some(Err(mistake)) => Err(Problem::Refused(mistake.to_string())),
+    };
+    let columns = if let Ok(Shown::Items(found)) = &found { columns(&table, found) } else { Vec::new() };
     let may_write = visit.is_on(Role::Write, &[&arguments.table]);
     let tools = html! {
         @if may_write {
@@ -56,12 +76,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         (opener("Export", "export", ""))
     };
     let results = match &found {
-        Ok(found) => html! { (grid(&table, &columns, found, &arguments)) (pager(visit, found, &arguments)) },
+        Ok(Shown::Items(page)) => html! { (grid(&table, &columns, page, &arguments)) (pager(visit, page, &arguments)) },
+        Ok(Shown::Write(statement)) => confirmation(&table, statement),
         Err(problem) => error(problem),
     };
     let content = html! {
         section.panel.own #find { (chooser(&tables, &table)) (query_form(&table, &columns, &arguments)) }
-        (Panel::of("Results", command_line(&arguments)).tools(true, tools).around(&results))
+        (Panel::of("Results", line).tools(true, tools).around(&results))
         @if may_write { (import_dialog(&table)) }
         (export_dialog(&table))
     };
@@ -89,12 +110,13 @@ fn query_form(table: &TableSchema, columns: &[(String, &str)], arguments: &Query
     let indexes: Vec<_> = [("", "Automatic")].into_iter().chain(indexes.map(|it| (&*it.name, &*it.name))).collect();
     let operators = ["=", "!=", "<", "<=", ">", ">=", "between", "begins with", "contains", "exists", "does not exist"];
     let condition = arguments.condition.as_deref().unwrap_or_default();
+    let example = r#"city = "Oslo" and age > 30, or a statement: SELECT * FROM …"#;
     html! {
         form #query action="items" {
             (hidden("table", table.name.as_str()))
             div.row {
                 div.wide.code {
-                    (field("Condition", "where").value(condition).placeholder(r#"city = "Oslo" and age > 30"#))
+                    (field("Condition", "where").value(condition).placeholder(example))
                 }
                 (select("Index", "index", &indexes, arguments.index.as_deref().unwrap_or_default()))
                 (select("Order", "descending", &[("", "Ascending"), ("1", "Descending")],
@@ -136,13 +158,20 @@ fn columns(table: &TableSchema, found: &ItemPage) -> Vec<(String, &'static str)>
     let mut others: Vec<_> = others.into_iter().filter(|(name, _)| keys.iter().all(|key| key.name != **name)).collect();
     others.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
     let others = others.into_iter().take(COLUMNS_MAX).map(|(name, (_, kind))| (name.clone(), kind));
-    keys.iter().map(|key| (key.name.clone(), key.kind.type_name())).chain(others).collect()
+    // A `SELECT` may leave the keys out.
+    let is_shown = |name| found.items.first().is_none_or(|(item, _)| item.get(name).is_some());
+    keys.iter()
+        .filter(|key| is_shown(&key.name))
+        .map(|key| (key.name.clone(), key.kind.type_name()))
+        .chain(others)
+        .collect()
 }
 
 fn grid(table: &TableSchema, columns: &[(String, &str)], found: &ItemPage, arguments: &QueryArguments) -> Markup {
     if found.items.is_empty() {
         let why = match (&found.next, &arguments.condition) {
             (Some(_), _) => "no item has matched so far: the next page reads on",
+            _ if found.access.is_none() => "no item was found. In a statement, a string stands in single quotes.",
             (None, Some(condition)) if condition.contains(['"', '\'']) => "no item matches the condition",
             (None, Some(_)) => "no item matches the condition. A word without quotes is the name of an attribute.",
             (None, None) => "there are no items here",
@@ -188,9 +217,10 @@ fn pager(visit: &Visit, found: &ItemPage, arguments: &QueryArguments) -> Markup 
         div.pager {
             p.note {
                 @match &found.access {
-                    Access::Key(_) => "By the table's key",
-                    Access::Index(index, _) => { "By the index " code { (index) } },
-                    Access::Scan => "By a scan",
+                    Some(Access::Key(_)) => "By the table's key",
+                    Some(Access::Index(index, _)) => { "By the index " code { (index) } },
+                    Some(Access::Scan) => "By a scan",
+                    None => "By a statement",
                 }
                 ": read " (grouped(found.read as u64)) ", returned " (found.items.len())
             }

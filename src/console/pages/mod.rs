@@ -13,4 +13,5 @@ pub(super) mod overview;
 pub(super) mod repair;
 pub(super) mod ring;
 pub(super) mod sign_in;
+mod statement;
 pub(super) mod tables;

@@ -20,7 +20,7 @@ mod tokens;
 mod values;
 
 pub(crate) use keys::{partition_values, sort_test, split_key};
-pub(crate) use tokens::StatementError;
+pub(crate) use tokens::{CHARS_MAX, StatementError};
 
 use super::expression::{Condition, DocumentPath, PathStep, Update};
 use super::value::Item;

@@ -56,7 +56,8 @@ proptest! {
     #[test]
     fn a_where_clause_holds_where_the_same_condition_expression_does((partiql, expression) in spelled_twice()) {
         // The expression language refuses redundant parentheses and double negations.
-        let Ok(expected) = Condition::parse(ExpressionKind::Condition, &expression, &mut placeholders()) else { return Ok(()) };
+        let expected = Condition::parse(ExpressionKind::Condition, &expression, &mut placeholders());
+        let Ok(expected) = expected else { return Ok(()) };
         let parsed = condition(&partiql);
         prop_assert!(items().all(|item| parsed.holds(&item) == expected.holds(&item)));
     }
@@ -78,8 +79,10 @@ proptest! {
     #[test]
     fn any_text_survives_its_quotes(text in "\\PC{1,12}|['\"?]{1,4}") {
         let (value, name) = (text.replace('\'', "''"), text.replace('"', "\"\""));
-        let statement = Statement::parse(&format!("INSERT INTO \"{name}\" VALUE {{'{value}': '{value}'}}"), &[]).unwrap();
-        prop_assert_eq!(statement.verb, Verb::Insert([(text.clone(), AttributeValue::S(text.clone()))].into_iter().collect()));
+        let insert = format!("INSERT INTO \"{name}\" VALUE {{'{value}': '{value}'}}");
+        let statement = Statement::parse(&insert, &[]).unwrap();
+        let item = [(text.clone(), AttributeValue::S(text.clone()))].into_iter().collect();
+        prop_assert_eq!(statement.verb, Verb::Insert(item));
         prop_assert_eq!(statement.table, text);
     }
 
@@ -113,14 +116,16 @@ fn an_update_is_the_same_as_its_update_expression() {
 #[test]
 fn a_mistake_is_refused_with_its_place() {
     let deep = format!("SELECT * FROM t WHERE {}a = 1", "(".repeat(250));
+    let long = format!("SELECT * FROM t WHERE a = '{}'", "é".repeat(8_192));
     let cases = [
+        (long.as_str(), "exceeds 8192 characters at line 1, column 8193"),
         ("SELECT * FROM t WHERE a = 'open", "a quote is never closed at line 1, column 27"),
         ("DELETE FROM t WHERE a = 1\n  garbage", "expected the end of the statement at line 2, column 3"),
         ("DELETE FROM t WHERE a = 1 RETURNING ALL NEW *", "RETURNING ALL OLD * at line 1, column 27"),
         ("UPDATE t.i SET a = 1", "only a SELECT can name an index at line 1, column 9"),
         ("UPDATE t SET a = 1 REMOVE a.b", "overlap"),
         ("SELECT COUNT(*) FROM t", "expected FROM at line 1, column 13"),
-        ("SELECT * FROM t LIMIT 1", "instead of LIMIT"),
+        ("SELECT * FROM t LIMIT 1", "not LIMIT at line 1, column 17"),
         ("INSERT INTO t VALUE {'é': 1, 'é': 2}", "twice at line 1, column 30"),
         ("INSERT INTO t VALUE {'a': <<1, 'b'>>}", "of one type at line 1, column 27"),
         ("SELECT * FROM t WHERE a = ?", "Number of parameters"),

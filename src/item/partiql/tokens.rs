@@ -4,6 +4,9 @@ use std::slice;
 
 use crate::item::value::AttributeValue;
 
+/// DynamoDB's limit on the length of a statement.
+pub(crate) const CHARS_MAX: usize = 8_192;
+
 /// Deeper parentheses, negations or values are refused, so that no statement exhausts the stack.
 const DEPTH_MAX: usize = 40;
 
@@ -48,6 +51,9 @@ pub(super) type Parsed<T> = Result<T, StatementError>;
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str, parameters: &'a [AttributeValue]) -> Parsed<Self> {
+        if let Some((offset, _)) = text.char_indices().nth(CHARS_MAX) {
+            return Err(malformed(text, offset, &format!("it exceeds {CHARS_MAX} characters")));
+        }
         let (mut tokens, mut rest) = (Vec::new(), text.trim_start());
         while !rest.is_empty() {
             let offset = text.len() - rest.len();

@@ -10,6 +10,7 @@ mod indexes;
 mod leaders;
 mod modify;
 mod samples;
+mod statements;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -103,6 +104,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("CopyLogs", 111),
     ("DescribeLeaders", 112),
     ("DescribeTables", 113),
+    ("RunStatement", 130),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -253,6 +255,7 @@ fn record_operations() -> Records {
     leaders::log_operations(&mut records);
     leaders::admin_operations(&mut records);
     leaders::metadata_changes(&mut records);
+    statements::operations(&mut records);
     records
 }
 

@@ -89,6 +89,7 @@ fn arguments(command: &str) -> &'static str {
     match command {
         "describe" | "scan" | "query" | "index list" | "archive on" | "archive off" | "archive verify" => "TABLE",
         "explain" => "TABLE 'id = \"a\"'",
+        "sql" => "'SELECT * FROM TABLE'",
         "get" | "where" | "delete" | "index drop" | "index verify" | "index repair" => "TABLE any",
         "put" => "TABLE any {}",
         "create" => "TABLE --key id",
@@ -158,4 +159,31 @@ fn a_key_neither_sees_nor_reaches_another_table_beside_its_own() {
     let started = visit(node, ("POST", "export?table=other"), &sign_in(node, "read"), &form).body;
     let download = started.split('"').find(|part| part.starts_with("download?")).expect("an address");
     assert!(!visit(node, ("GET", download), &cookie, &[]).headers.contains_key("content-disposition"));
+}
+
+#[test]
+fn a_statement_needs_its_role_and_its_table_and_no_get_writes() {
+    let cluster = started();
+    let node = &cluster.nodes[0];
+    // The address names a table that every key has, and the statement may name another.
+    let query = |cookie: &str, statement: &str| {
+        let fields = [("table", "mine"), ("where", statement)];
+        let fields = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        visit(node, ("GET", &format!("items?{fields}")), cookie, &[])
+    };
+    let insert = |table: &str| format!("insert into {table} value {{'id': 'a', 'word': 'kept-in-{table}'}}");
+    let stored = || ["mine", "other"].map(|table| ask(node, &["scan", table])["items"].as_array().map(Vec::len));
+    let offers = |cookie: &str, table: &str| query(cookie, &insert(table)).body.contains("Run the statement");
+    try_each_key(node, "a typed write", |role| role != "read", Reach::OneTable, offers);
+    assert_eq!(stored(), [Some(0); 2]);
+    let runs = |cookie: &str, table: &str| !is_denied(&run(node, cookie, &insert(table)));
+    try_each_key(node, "a posted write", |role| role != "read", Reach::OneTable, runs);
+    assert_eq!(stored(), [Some(1); 2]);
+    let shows = |cookie: &str, table: &str| {
+        let answer = query(cookie, &format!("SELECT word FROM {table}"));
+        assert_ne!(answer.body.contains("kept-in-"), is_denied(&answer), "{answer:?}");
+        answer.body.contains(&format!("kept-in-{table}"))
+    };
+    try_each_key(node, "a typed read", |_| true, Reach::OneTable, shows);
+    assert!(query(&sign_in(node, "read"), "update > 3").body.contains("By a scan"));
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, ask};
+use crate::cluster::{Cluster, admin, ask};
 use crate::dynamodb::Connection;
 
 /// The table `songs` has the keys `artist` and `n`, and three items for each of `a`, `b` and `c`.
@@ -133,4 +133,76 @@ fn a_transaction_does_all_or_nothing_and_a_batch_what_it_can() {
     let codes = [0, 1, 2].map(|at| batch["Responses"][at]["Error"]["Code"].as_str());
     assert_eq!(codes, [Some("DuplicateItem"), Some("ValidationError"), None]);
     assert_eq!(songs.names("songs WHERE artist = 'a'", 9), "a10");
+}
+
+#[test]
+fn a_statement_that_is_malformed_too_long_or_too_deep_changes_nothing() {
+    let songs = Songs::start();
+    let before = songs.run("SELECT * FROM songs");
+    let delete = "DELETE FROM songs WHERE artist = 'a' AND n = 1";
+    let update = "UPDATE songs SET name = 'x' WHERE artist = 'a' AND n = 1";
+    let insert = "INSERT INTO songs VALUE {'artist': 'z', 'n': 1}";
+    // Each tail follows a statement that would succeed, and has its mistake at this offset.
+    let tails = [(" )", 1), (" 'open", 1), ("; DELETE FROM songs", 2), (" -- AND n = 2", 1), (" LIMIT 1", 1)];
+    let mut cases: Vec<(String, String)> = Vec::new();
+    for (valid, (tail, at)) in [delete, update, insert].into_iter().flat_map(|valid| tails.map(|tail| (valid, tail))) {
+        cases.push((format!("{valid}{tail}"), format!("at line 1, column {}", valid.len() + at + 1)));
+    }
+    let nested = format!("{delete} AND\n{}n = 1{}", "(".repeat(3_000), ")".repeat(3_000));
+    cases.push((nested, "levels are nested at line 2, column 42".to_owned()));
+    let list = update.replace("'x'", &format!("\n{}{}", "[".repeat(3_000), "]".repeat(3_000)));
+    cases.push((list, "levels are nested at line 2, column 42".to_owned()));
+    cases.push((format!("{delete}{}", " ".repeat(8_192)), "less than or equal to 8192".to_owned()));
+    for (statement, expected) in &cases {
+        assert_refused(&songs.run(statement), expected);
+        assert_refused(&songs.together("ExecuteTransaction", &[&delete.replace('1', "2"), statement]), expected);
+    }
+    assert_eq!(songs.run("SELECT * FROM songs"), before);
+    let counted =
+        |labels: &str| songs.cluster.metric_sum(&format!("slipring_statement_requests_total{{operation={labels}}}"));
+    assert_eq!(counted(r#""ExecuteStatement",outcome="ok""#), 11.0);
+    // The statement that is too long is refused with its request, before it is counted.
+    assert_eq!(counted(r#""ExecuteTransaction",outcome="refused""#), 17.0);
+}
+
+/// What one node accepts, the item's leader on another node must be able to read.
+#[test]
+fn a_statement_of_any_depth_is_done_or_refused_through_every_node() {
+    let songs = Songs::start();
+    for depth in 1..=42 {
+        let list = format!("{}1{}", "[".repeat(depth), "]".repeat(depth));
+        let condition = format!("{}n = 1{}", "(n = 1 OR n = 2 AND ".repeat(depth), ")".repeat(depth));
+        let statements = [
+            format!("UPDATE songs SET deep = {list} WHERE artist = 'a' AND n = 1"),
+            format!("DELETE FROM songs WHERE artist = 'z' AND n = 1 AND deep <> {list} AND {condition}"),
+            format!("DELETE FROM songs WHERE artist = 'z' AND n = 1 AND {condition}"),
+            format!("INSERT INTO songs VALUE {{'artist': 'deep', 'n': {depth}, 'deep': {list}}}"),
+        ];
+        // Four statements go to three nodes, so each form reaches every node in turn.
+        for statement in &statements {
+            let answer = songs.run(statement);
+            let is_refused = answer["__type"].as_str().is_some_and(|name| name.ends_with("#ValidationException"));
+            let is_done = answer == json!({"Items": []});
+            assert!((is_done && depth <= 40) || (is_refused && depth > 30), "{statement}: {answer}");
+        }
+    }
+}
+
+#[test]
+fn a_page_does_not_go_on_in_a_later_table_of_the_same_name() {
+    let songs = Songs::start();
+    let nodes = &songs.cluster.nodes;
+    let mut request = json!({"Statement": "SELECT * FROM songs", "Limit": 1});
+    request["NextToken"] = songs.call("ExecuteStatement", &request)["NextToken"].take();
+    let wait_for = |exists: bool| {
+        let knows = |node| admin(node, &["describe", "songs"]).status.success();
+        nodes[0].wait_until("all nodes know of the change", || nodes.iter().all(|node| knows(node) == exists));
+    };
+    ask(&nodes[0], &["drop", "songs", "--confirm", "songs"]);
+    wait_for(false);
+    assert_refused(&songs.call("ExecuteStatement", &request), "ResourceNotFoundException");
+    ask(&nodes[0], &["create", "songs", "--key", "artist", "--sort", "n:N", "--mode", "leader"]);
+    wait_for(true);
+    assert_refused(&songs.call("ExecuteStatement", &request), "its table was dropped");
+    assert_eq!(songs.names("songs", 1), "");
 }

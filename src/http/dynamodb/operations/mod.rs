@@ -13,6 +13,7 @@
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
 //! | `items`, `queries`, `batches`, `transactions` | item operations |
 //! | `statements`, `selects` | PartiQL's operations; the pages of a `SELECT` |
+//! | `admin_statements` | the statements that arrive over the bridge |
 //! | `page`, `index_view` | one page of a query or scan; an index as a request sees it |
 //! | `tables`, `definitions`, `describe`, `settings` | table operations |
 //! | `table_update`, `throughput` | `UpdateTable`; billing modes and their units |
@@ -26,6 +27,7 @@
 //! serializes the writes of that key.
 
 mod access;
+mod admin_statements;
 mod archives;
 mod backups;
 mod batches;

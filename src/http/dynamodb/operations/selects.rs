@@ -24,6 +24,8 @@ const PARTITIONS_MAX: usize = 50;
 #[derive(Default)]
 pub(super) struct Rows {
     pub(super) items: Vec<Item>,
+    /// How many items a `SELECT` has read.
+    pub(super) read: u32,
     pub(super) next_token: Option<String>,
     pub(super) cost: Cost,
 }
@@ -70,6 +72,7 @@ impl Store {
             let matching = found.items.into_iter().filter(|item| condition.is_none_or(|it| it.holds(item)));
             rows.items.extend(matching.map(|item| select.row(item)));
             rows.cost += found.cost;
+            rows.read += found.scanned;
             (limit, bytes) = (limit.map(|limit| limit.saturating_sub(found.scanned)), bytes + found.bytes);
             is_full = found.last.is_some() || limit == Some(0) || bytes >= PAGE_MAX_BYTES;
             part += usize::from(found.last.is_none());
@@ -90,7 +93,8 @@ fn resumed(token: Option<&str>, belongs_to: u64) -> Result<(usize, Option<Item>)
         let after = resume.after.as_deref().map(Item::from_bytes).transpose().ok()?;
         (resume.belongs_to == belongs_to).then_some((resume.part, after))
     };
-    decode().ok_or_else(|| ApiError::validation("The NextToken does not belong to this statement and its parameters"))
+    let foreign = "The NextToken does not belong to this statement and its parameters, or its table was dropped";
+    decode().ok_or_else(|| ApiError::validation(foreign))
 }
 
 fn plan(table: &Table, select: &Select, condition: Option<&Condition>) -> Result<Plan, ApiError> {

@@ -40,16 +40,7 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         let statement = Statement::parse(&request.statement, request.parameters.as_deref().unwrap_or_default())?;
         authorize_statements(caller.key, Operation::ExecuteStatement, [&statement])?;
-        let rows = match &statement.verb {
-            Verb::Select(select) => {
-                let table = self.table(&statement.table).await?;
-                self.select(&table, (select, statement.condition.as_ref()), &request).await?
-            }
-            _ => {
-                let shows = shows_item(request.return_values_on_condition_check_failure);
-                self.write_single(&self.single(&statement).await?, shows).await?
-            }
-        };
+        let rows = self.rows_of(&statement, &request).await?;
         Ok(Reply::object(|out| {
             out.name("Items").array(|out| rows.items.iter().for_each(|item| out.item(item)));
             if let Some(token) = &rows.next_token {
@@ -57,6 +48,16 @@ impl Store {
             }
             capacity::write(out, request.return_consumed_capacity, &statement.table, &rows.cost);
         }))
+    }
+
+    /// Runs a statement that stands alone.
+    pub(super) async fn rows_of(&self, statement: &Statement, request: &ExecuteStatement) -> Result<Rows, ApiError> {
+        if let Verb::Select(select) = &statement.verb {
+            let table = self.table(&statement.table).await?;
+            return self.select(&table, (select, statement.condition.as_ref()), request).await;
+        }
+        let shows = shows_item(request.return_values_on_condition_check_failure);
+        self.write_single(&self.single(statement).await?, shows).await
     }
 
     /// Each statement succeeds or fails by itself, once the batch as a whole is accepted.
@@ -171,7 +172,7 @@ impl Store {
     async fn read_single(&self, single: &Single<'_>, consistent: Option<bool>) -> Result<Rows, ApiError> {
         let item = self.read(&single.table, &single.key, consistent).await?;
         let cost = capacity::of_read(item.as_ref().map_or(0, Item::size), consistent).into();
-        Ok(Rows { items: Vec::from_iter(single.row(item)), next_token: None, cost })
+        Ok(Rows { items: Vec::from_iter(single.row(item)), cost, ..Rows::default() })
     }
 
     async fn write_single(&self, single: &Single<'_>, shows: bool) -> Result<Rows, ApiError> {
@@ -194,7 +195,7 @@ impl Store {
             Verb::Delete(Some(_)) => old,
             _ => None,
         };
-        Ok(Rows { items: Vec::from_iter(returned.filter(|item| !item.is_empty())), next_token: None, cost })
+        Ok(Rows { items: Vec::from_iter(returned.filter(|item| !item.is_empty())), cost, ..Rows::default() })
     }
 }
 

@@ -1,0 +1,49 @@
+//! A PartiQL statement in the query field of the page Items.
+
+use maud::{Markup, html};
+
+use crate::admin::command::Command;
+use crate::admin::statement_text::{MalformedStatement, SqlArguments, StatementText, begins_like_statement};
+use crate::console::command_line::CommandLine;
+use crate::console::html::forms::hidden;
+use crate::console::permissions::needs;
+use crate::console::visit::{Problem, Visit};
+use crate::item::expression::Condition;
+use crate::item::{TableBinding, TableSchema};
+
+/// `update > 3` is a condition on the attribute `update`.
+pub(super) fn is_statement(text: &str) -> bool {
+    begins_like_statement(text) && Condition::from_plain_text(text).is_err()
+}
+
+/// Parses a statement, and refuses a visitor who may not run it with `sql`.
+pub(super) fn allowed_statement(
+    visit: &Visit,
+    text: &str,
+) -> Result<Result<StatementText, MalformedStatement>, Problem> {
+    let parsed = text.parse::<StatementText>();
+    if let Ok(statement) = &parsed {
+        let command = Command::Sql(SqlArguments { statement: statement.clone(), limit: 1 });
+        let (role, scope) = needs(&command)?;
+        visit.check(role, &scope)?;
+    }
+    Ok(parsed)
+}
+
+pub(super) fn sql_line(text: &str) -> CommandLine {
+    CommandLine::new("sql", &[text], &[])
+}
+
+/// The query is sent by GET, which a link or a reload can do too. So a write needs another click.
+pub(super) fn confirmation(table: &TableSchema, statement: &StatementText) -> Markup {
+    html! {
+        form.inline #statement action="run" method="post" {
+            (hidden("command", "sql")) (hidden("argument", &statement.text))
+            (hidden("binding", &TableBinding::of(table).to_string()))
+            p { "This statement writes, so it runs only when you confirm it." }
+            pre tabindex="0" { (statement.text) }
+            div.row { button.primary { "Run the statement" } }
+            div.result role="status" {}
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The statements that `slipring-admin` and the console send over the bridge. They need no access
+//! key here, because an admin's connection may do everything, and the console checks its visitors.
+
+use super::Store;
+use crate::http::dynamodb::error::ApiError;
+use crate::http::dynamodb::requests::ExecuteStatement;
+use crate::item::Item;
+use crate::item::partiql::Statement;
+use crate::messages::statement::{RunStatement, StatementFailure, StatementFailureKind, StatementPage};
+
+impl Store {
+    pub(in crate::http) async fn run_statement(&self, asked: RunStatement) -> Result<StatementPage, ApiError> {
+        let statement = Statement::parse(&asked.text, &[])?;
+        let request = ExecuteStatement {
+            statement: asked.text,
+            next_token: asked.next_token,
+            limit: Some(asked.limit.max(1)),
+            parameters: None,
+            consistent_read: None,
+            return_consumed_capacity: None,
+            return_values_on_condition_check_failure: None,
+        };
+        let rows = self.rows_of(&statement, &request).await?;
+        let items = rows.items.iter().map(Item::to_bytes).collect();
+        Ok(StatementPage { items, read: rows.read, next_token: rows.next_token })
+    }
+}
+
+impl From<ApiError> for StatementFailure {
+    fn from(error: ApiError) -> Self {
+        let kind = match error {
+            ApiError::Validation { .. } => StatementFailureKind::Invalid,
+            ApiError::ResourceNotFound { .. } => StatementFailureKind::NotFound,
+            ApiError::ConditionalCheckFailed { .. } | ApiError::DuplicateItem | ApiError::TransactionConflict => {
+                StatementFailureKind::Conflict
+            }
+            ApiError::Throttling { .. } => StatementFailureKind::Overloaded,
+            _ => StatementFailureKind::Unfinished,
+        };
+        Self { kind, reason: error.message().map_or_else(|| error.name().to_owned(), Into::into) }
+    }
+}
