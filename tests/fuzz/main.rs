@@ -12,3 +12,4 @@ mod harness;
 mod imports;
 mod items;
 mod mutation;
+mod statements;
