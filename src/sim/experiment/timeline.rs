@@ -56,7 +56,7 @@ pub enum StepKind {
 pub enum Aspect {
     /// Whether it is a replica or the leader of the key.
     Role,
-    /// [`UP`], or its faults.
+    /// That it is up, or its faults.
     State,
     /// Its copy of the key, and its hints.
     Holds,
