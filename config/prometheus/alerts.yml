@@ -91,3 +91,10 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} is invalid or expires soon, or its renewal was refused"
           action: "slipring-admin status says which; replace the files, and the node takes them without a restart"
+      - alert: SlipringStreamStuck
+        expr: slipring_stream_stalled_logs > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "changes on {{ $labels.instance }} cannot reach their stream"
+          action: "slipring-admin streams shows which shard cannot be read; bring its replicas back (docs/streams.md)"

@@ -1,10 +1,11 @@
 //! Checks that the shop keeps its promises while six customers shop at once: `--check orders`.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 
+use crate::ledger::Ledger;
 use crate::shop::{Line, Outcome, Shop, order_number};
 
 /// The stock of each product. The shoppers want more than that.
@@ -20,6 +21,8 @@ pub enum Check {
     Carts,
     /// An order happens once and completely, or not at all.
     Orders,
+    /// The ledger books each order once.
+    Ledger,
 }
 
 impl Check {
@@ -31,6 +34,7 @@ impl Check {
             Self::Sales => sales_never_exceed_the_stock(shops).await,
             Self::Carts => carts_add_up_and_products_are_offered_once(shops).await,
             Self::Orders => orders_are_all_or_nothing(shops).await,
+            Self::Ledger => the_ledger_books_each_order_once(shops).await,
         }
     }
 }
@@ -103,6 +107,22 @@ async fn orders_are_all_or_nothing(shops: &[Shop; 3]) {
 }
 
 /// Creates the tables, and offers three products.
+async fn the_ledger_books_each_order_once(shops: &[Shop; 3]) {
+    let mut ledger = Ledger::at(shops[1].endpoint(), shops[0].stream_of_orders().await.expect("a stream"));
+    let (mut revenue_cents, lines) = (0, [line("tea", 2)]);
+    for (orders, shop) in (1..=6).zip(shops.iter().cycle()) {
+        shop.add_to_cart("ada", &lines[0]).await.expect("an answer");
+        let placed = shop.place("ada", &order_number(orders.into(), &format!("order-{orders}")), &lines).await;
+        let Ok(Outcome::Placed { total_cents }) = placed else { panic!("the order was not placed: {placed:?}") };
+        revenue_cents += total_cents;
+        let began = Instant::now();
+        while ledger.orders < orders && began.elapsed() < Duration::from_secs(30) {
+            ledger.catch_up().await.expect("an answer");
+        }
+        assert_eq!((ledger.orders, ledger.revenue_cents), (orders, revenue_cents));
+    }
+}
+
 async fn open(shops: &[Shop; 3]) {
     shops[0].open().await.expect("the tables are created");
     shops[1].open().await.expect("they are there already");

@@ -5,14 +5,17 @@
 //! cargo run --example shop -- --endpoint http://127.0.0.1:8000 --endpoint http://127.0.0.1:8001
 //! ```
 //!
-//! `docs/shop.md` tells what happens; `shop.rs` is all of the shop, and `checks.rs` tests it.
+//! `docs/shop.md` tells what happens; `shop.rs` is the shop, `ledger.rs` follows its orders, and
+//! `checks.rs` tests both.
 
 mod checks;
+mod ledger;
 mod shop;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Parser;
+use ledger::Ledger;
 use shop::{Failure, Line, Outcome, Shop, order_number};
 
 const PRODUCTS: [(&str, u64, u64); 3] = [("tea", 450, 20), ("coffee", 700, 12), ("mug", 1200, 5)];
@@ -65,6 +68,9 @@ async fn main() -> Result<(), Failure> {
         let product = clerk.product(product).await?.ok_or("it was offered")?;
         println!("{}: {} in stock, {} sold", product.name, product.stock, product.sold);
     }
+    let mut ledger = Ledger::at(clerk.endpoint(), clerk.stream_of_orders().await?);
+    ledger.catch_up().await?;
+    println!("the ledger has {} orders of {} ct", ledger.orders, ledger.revenue_cents);
     Ok(())
 }
 

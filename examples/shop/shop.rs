@@ -12,7 +12,8 @@
 //! order is one transaction: the stock goes down, order and payment are written and the cart is
 //! emptied, or nothing of it.
 //!
-//! Carts have an index by product, and what lies in them for a week without a change goes.
+//! Carts have an index by product, and what lies in them for a week without a change goes. The
+//! orders have a stream, which `ledger.rs` follows.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -26,8 +27,8 @@ use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{
     AttributeDefinition, AttributeValue, BillingMode, CancellationReason, Delete, GlobalSecondaryIndex,
-    KeySchemaElement, KeyType, Projection, ProjectionType, Put, ScalarAttributeType, TimeToLiveSpecification,
-    TransactWriteItem, Update,
+    KeySchemaElement, KeyType, Projection, ProjectionType, Put, ScalarAttributeType, StreamSpecification,
+    StreamViewType, TimeToLiveSpecification, TransactWriteItem, Update,
 };
 
 const PRODUCTS: &str = "shop-products";
@@ -99,21 +100,30 @@ pub enum Outcome {
 #[derive(Clone)]
 pub struct Shop {
     client: Client,
+    endpoint: String,
 }
 
 impl Shop {
     /// A shop whose tables are at this endpoint, such as `http://127.0.0.1:8000`.
     pub fn at(endpoint: &str) -> Self {
-        let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| "any".to_owned());
-        let (id, secret) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"));
         let config = Config::builder()
             .behavior_version(BehaviorVersion::latest())
             .region(Region::new("us-east-1"))
             .endpoint_url(endpoint)
-            .credentials_provider(Credentials::new(id, secret, None, None, "shop"))
+            .credentials_provider(credentials())
             .http_client(aws_smithy_http_client::Builder::new().build_http())
             .build();
-        Self { client: Client::from_conf(config) }
+        Self { client: Client::from_conf(config), endpoint: endpoint.to_owned() }
+    }
+
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
+    }
+
+    /// The ARN of the stream of the orders.
+    pub async fn stream_of_orders(&self) -> Result<String, Failure> {
+        let table = self.client.describe_table().table_name(ORDERS).send().await?.table;
+        Ok(table.and_then(|table| table.latest_stream_arn).ok_or("the table of orders has no stream: turn one on")?)
     }
 
     /// Creates the tables that are not there yet.
@@ -130,6 +140,10 @@ impl Shop {
                 let index = index.set_key_schema(Some(key_schema(&["product", "customer"])?));
                 let all = Projection::builder().projection_type(ProjectionType::All).build();
                 create = create.global_secondary_indexes(index.projection(all).build()?);
+            }
+            if table == ORDERS {
+                let stream = StreamSpecification::builder().stream_enabled(true);
+                create = create.stream_specification(stream.stream_view_type(StreamViewType::NewImage).build()?);
             }
             match create.send().await.map_err(|error| error.into_service_error()) {
                 Ok(_) if table == CARTS => self.let_carts_expire().await?,
@@ -257,6 +271,12 @@ impl Shop {
 }
 
 /// The attributes of a partition key and perhaps a sort key.
+/// The access key from the environment. A cluster without keys takes any.
+pub fn credentials() -> Credentials {
+    let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| "any".to_owned());
+    Credentials::new(variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), None, None, "shop")
+}
+
 fn key_schema(key: &[&str]) -> Result<Vec<KeySchemaElement>, Failure> {
     let parts = key.iter().zip([KeyType::Hash, KeyType::Range]);
     let element = |(name, part): (&&str, _)| KeySchemaElement::builder().attribute_name(*name).key_type(part).build();

@@ -110,6 +110,7 @@ impl Handler<DescribeStatus> for AdminSession {
             status.warnings.extend(warnings_of_repair(&repair, &lost_hints));
             status.warnings.extend(warning_of_balance(&imbalance));
             status.warnings.extend(parts.metrics.backups.warnings());
+            status.warnings.extend(parts.metrics.streams.warning());
             status.warnings.extend(parts.metrics.process.warnings());
             status.warnings.extend(parts.metrics.security.warnings(&view.local));
             Ok(status)
@@ -235,7 +236,7 @@ fn warnings_of_quorum(view: &View) -> Vec<String> {
 /// Names the leader tables that lack a majority. Tables with the same N share one warning.
 fn warnings_of_majority(view: &View) -> Vec<String> {
     let mut by_n: BTreeMap<usize, Vec<&TableSchema>> = BTreeMap::new();
-    for table in view.tables.iter().filter(|table| table.has_leader()) {
+    for table in view.listed_tables().filter(|table| table.has_leader()) {
         by_n.entry(view.quorum_for(Some(table)).n()).or_default().push(table);
     }
     let warning = |tables: Vec<&TableSchema>| {

@@ -12,6 +12,7 @@ use crate::messages::cluster::{TakeLeave, View};
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
+use crate::messages::streams::StreamRecipients;
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
@@ -55,6 +56,8 @@ pub struct WorkerDoors {
     pub backups: BackupRecipients,
     /// Takes the evaluator of the statements that arrive over the bridge.
     pub statements: Recipient<AttachEvaluator>,
+    /// Reads streams.
+    pub streams: StreamRecipients,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     /// Closes the worker's bridge connections at shutdown.

@@ -20,6 +20,7 @@ pub mod metadata_log;
 pub mod node;
 pub mod sequencer;
 pub(crate) mod statement_relay;
+mod streams;
 pub mod tombstones;
 pub mod transactions;
 pub mod unfilled;

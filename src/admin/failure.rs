@@ -21,6 +21,7 @@ use crate::messages::repair::ControlRepairError;
 use crate::messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
 use crate::messages::ring::StageError;
 use crate::messages::statement::{StatementFailure, StatementFailureKind};
+use crate::messages::streams::StreamError;
 use crate::metadata::CommandError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
@@ -75,6 +76,12 @@ pub enum Failure {
     /// A statement was refused or not answered. If it `writes`, its outcome may be unknown.
     #[error("{error}")]
     Statement { error: CallError<StatementFailure>, writes: bool },
+    /// A stream could not be read.
+    #[error(transparent)]
+    Stream(#[from] CallError<StreamError>),
+    /// The table has no stream.
+    #[error("the table `{table}` has no stream; `alter {table} --stream new-and-old-images` turns one on")]
+    NoStream { table: String },
     /// The table has no index of that name; nothing was sent.
     #[error("the table `{table}` has no index `{index}`; `index list {table}` shows those that it has")]
     NoSuchIndex { table: String, index: String },
@@ -150,7 +157,10 @@ impl Failure {
             Self::Index(error) => index_exit(error),
             Self::CheckIndex(error) => check_exit(error),
             Self::Statement { error, writes } => statement_exit(error, *writes),
-            Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } => Exit::NotFound,
+            Self::Stream(error) => stream_exit(error),
+            Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } | Self::NoStream { .. } => {
+                Exit::NotFound
+            }
             Self::NothingWaits { .. } => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,
             Self::BackupTask { kind, .. } => task_exit(*kind),
@@ -162,7 +172,10 @@ impl Failure {
     /// Whether a retry may succeed, because a node is only down, starting or busy.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::Write(CallError::Refused(_)) | Self::Read(CallError::Refused(_)) => {
+            Self::Connect { .. }
+            | Self::Write(CallError::Refused(_))
+            | Self::Read(CallError::Refused(_))
+            | Self::Stream(_) => {
                 matches!(self.exit(), Exit::Unavailable | Exit::Throttled | Exit::Unknown)
             }
             Self::Statement { .. } => matches!(self.exit(), Exit::Unavailable | Exit::Throttled),
@@ -273,6 +286,16 @@ fn index_exit(error: &CallError<QueryIndexError>) -> Exit {
     }
 }
 
+fn stream_exit(error: &CallError<StreamError>) -> Exit {
+    match error {
+        CallError::Refused(StreamError::NotFound | StreamError::Trimmed { .. }) => Exit::NotFound,
+        CallError::Refused(StreamError::Read(refusal)) => get_exit(refusal),
+        CallError::ConnectionLost | CallError::TimedOut { .. } => Exit::Unavailable,
+        CallError::BadAnswer { .. } => Exit::Failed,
+        CallError::NotSent { .. } => Exit::Usage,
+    }
+}
+
 fn check_exit(error: &CallError<CheckIndexError>) -> Exit {
     match error {
         CallError::Refused(CheckIndexError::NoSuchIndex { .. }) => Exit::NotFound,
@@ -354,6 +377,7 @@ fn refused_exit(error: &ChangeError) -> Exit {
             | CommandError::Protected { .. }
             | CommandError::NotConvertible { .. }
             | CommandError::LeaderTablesUnknown { .. }
+            | CommandError::Stream { .. }
             | CommandError::TooFewMembers { .. } => Exit::Conflict,
             CommandError::BuiltIn { .. }
             | CommandError::Schema { .. }

@@ -33,7 +33,7 @@ mod program;
 mod repl;
 pub mod view;
 
-pub use cli::{archive_command, command, json_text, parse, statement_text, usage, words};
+pub use cli::{archive_command, command, json_text, parse, statement_text, stream_command, usage, words};
 pub use commands::import;
 pub use commands::run::with_key;
 pub use commands::tables::new_table;

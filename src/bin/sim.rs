@@ -15,7 +15,7 @@ use slipring::config::{Config, environment};
 use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
-use slipring::sim::{Cast, Defect, Delay, SimError, measure_detection, run, sweep};
+use slipring::sim::{Cast, Defect, Delay, Plan, Report, SimError, measure_detection, run, run_plan, sweep_with};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -54,9 +54,8 @@ enum Command {
         /// How many seeds run at the same time; without it as many as there are cores
         #[arg(long)]
         threads: Option<usize>,
-        /// Test the tester: build a mistake into the cluster
-        #[arg(long, value_parser = PossibleValuesParser::new(Defect::ALL.map(Defect::name)))]
-        defect: Option<String>,
+        #[command(flatten)]
+        variant: Variant,
     },
     /// Measure what speeds of failure detection cost, and print them as a table
     Detection {
@@ -78,9 +77,8 @@ enum Command {
         /// Print the whole timeline, also without a violation
         #[arg(long)]
         timeline: bool,
-        /// Build a mistake into the cluster
-        #[arg(long, value_parser = PossibleValuesParser::new(Defect::ALL.map(Defect::name)))]
-        defect: Option<String>,
+        #[command(flatten)]
+        variant: Variant,
     },
     /// Measure what a cluster costs, as a file describes it, and print a table
     Experiment {
@@ -109,14 +107,34 @@ enum Command {
     Worker,
 }
 
+/// How the run of a seed differs from its usual plan.
+#[derive(clap::Args)]
+struct Variant {
+    /// Test the tester: build a mistake into the cluster
+    #[arg(long, value_parser = PossibleValuesParser::new(Defect::ALL.map(Defect::name)))]
+    defect: Option<String>,
+    /// Give every seed a stream, and leave the other clients out
+    #[arg(long, conflicts_with = "defect")]
+    streams: bool,
+}
+
+impl Variant {
+    fn run(&self, seed: u64) -> Result<Report, SimError> {
+        if self.streams {
+            return run_plan(seed, &Plan::of_streams(seed));
+        }
+        run(seed, Defect::ALL.into_iter().find(|known| Some(known.name()) == self.defect.as_deref()))
+    }
+}
+
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
-        Command::Fuzz { seeds, first_seed, keep_going, threads, defect } => {
+        Command::Fuzz { seeds, first_seed, keep_going, threads, variant } => {
             let threads = threads.unwrap_or_else(|| available_parallelism().map_or(1, usize::from));
-            let fuzz = Fuzz { first_seed, seeds, keep_going, threads, defect: named(defect.as_deref()) };
+            let fuzz = Fuzz { first_seed, seeds, keep_going, threads, variant };
             fuzz.run()
         }
-        Command::Replay { seed, timeline, defect } => replay(seed, timeline, named(defect.as_deref())),
+        Command::Replay { seed, timeline, variant } => replay(seed, timeline, &variant),
         Command::Experiment { file, seed, json, plot, requests_max } => {
             return experiment(&file, seed, json, plot.as_deref(), requests_max);
         }
@@ -132,10 +150,6 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-fn named(defect: Option<&str>) -> Option<Defect> {
-    Defect::ALL.into_iter().find(|known| Some(known.name()) == defect)
 }
 
 /// The bounds of a simulation are the settings of `[console]`, which the environment can change.
@@ -206,7 +220,7 @@ struct Fuzz {
     seeds: u64,
     keep_going: bool,
     threads: usize,
-    defect: Option<Defect>,
+    variant: Variant,
 }
 
 impl Fuzz {
@@ -215,7 +229,8 @@ impl Fuzz {
         let (mut run, mut violated) = (0_u64, 0_u64);
         let (mut writes, mut acknowledged, mut reads, mut simulated_ms) = (0, 0, 0, 0);
         let seeds = self.first_seed..self.first_seed.saturating_add(self.seeds);
-        sweep(seeds, self.threads, self.defect, |seed, report| {
+        let run_seed = |seed| self.variant.run(seed);
+        sweep_with(seeds, self.threads, run_seed, |seed, report| {
             run += 1;
             writes += report.writes;
             acknowledged += report.acknowledged;
@@ -272,8 +287,8 @@ fn detection(nodes: &[usize], deaths: u64, lossy_hours: f64) -> Result<bool, Sim
     Ok(true)
 }
 
-fn replay(seed: u64, timeline: bool, defect: Option<Defect>) -> Result<bool, SimError> {
-    let report = run(seed, defect)?;
+fn replay(seed: u64, timeline: bool, variant: &Variant) -> Result<bool, SimError> {
+    let report = variant.run(seed)?;
     println!("{:?}", report.plan);
     println!("{} writes, {} acknowledged, {} reads", report.writes, report.acknowledged, report.reads);
     if timeline {

@@ -27,6 +27,7 @@
 //! | `member_link` | keeps the connection to one member open |
 //! | `routed` | the requests that have a key |
 //! | `router`, `router_state` | sends requests; the state that its clones and tasks share |
+//! | `stream_consumer`, `stream_place` | follows a table's stream from a saved place |
 //! | `options` | a router's options and counters |
 //! | `errors` | what can go wrong, and what that says about the data |
 //!
@@ -82,6 +83,8 @@ mod route_map;
 mod routed;
 mod router;
 mod router_state;
+mod stream_consumer;
+mod stream_place;
 
 pub use connection::{Client, ConnectOptions};
 pub use errors::{CallError, ConnectError, LearnError, RouteError, RouterError};
@@ -89,6 +92,8 @@ pub use learn::{Lesson, learn};
 pub use options::{RouterCounts, RouterOptions};
 pub use route_map::{Description, RouteMap, RouteMapError};
 pub use router::Router;
+pub use stream_consumer::{ConsumeError, StreamConsumer};
+pub use stream_place::{StreamPlace, StreamPlaceError};
 
 #[doc(inline)]
 pub use crate::wire::tls::{TlsError, Trust};

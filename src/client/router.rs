@@ -135,10 +135,12 @@ impl Router {
                 break;
             }
         }
-        Err(last.unwrap_or_else(|| {
-            let (members, last) = shared.connection_failure();
-            RouteError::NobodyConnected { members, last }
-        }))
+        Err(last.unwrap_or_else(|| self.nobody_connected()))
+    }
+
+    pub(super) fn nobody_connected<E>(&self) -> RouteError<E> {
+        let (members, last) = self.shared.connection_failure();
+        RouteError::NobodyConnected { members, last }
     }
 }
 

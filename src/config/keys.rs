@@ -429,6 +429,24 @@ declare_config! {
                 such a copy lacks later deletes.";
     }
 
+    /// The streams of tables.
+    [streams] StreamsSection {
+        /// How long a stream keeps its records. Use the same value on every node.
+        retention_s: u64 = 86_400,
+            unit "s", within Rule::Integer { min: 1, max: 365 * 86_400 },
+            choose "Make it longer than any outage of a consumer. DynamoDB keeps records for 24 hours.";
+        /// The most bytes that one stream keeps, divided evenly among its shards. Beyond that, its
+        /// oldest records are removed early. Use the same value on every node.
+        max_bytes: u64 = 10 << 30,
+            unit "bytes", within Rule::Integer { min: MIB, max: 10_000 * GIB },
+            choose "Allow for all changes within `streams.retention_s`. Each replica of a shard needs this space.";
+        /// The number of shards of a stream that a DynamoDB client turns on through this node.
+        shards: u16 = 1,
+            unit "", within Rule::Integer { min: 1, max: 100 },
+            choose "Keep 1, because many consumers read only the first shard. More shards spread the work of a busy \
+                stream over the nodes, and over its consumers.";
+    }
+
     /// Backups, and the archives for point-in-time recovery.
     [backup] BackupSection {
         /// The folder for backups, created if it is missing, or a bucket as `s3://BUCKET/PREFIX`.

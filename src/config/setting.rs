@@ -100,7 +100,7 @@ macro_rules! integer_field {
     )+};
 }
 
-integer_field!(u32, u64, usize);
+integer_field!(u16, u32, u64, usize);
 
 impl Field for bool {
     fn to_setting(&self) -> Setting {

@@ -20,6 +20,8 @@ pub(crate) enum NotOffered {
     Watch,
     #[error("a command lists at most {ITEMS_MAX} items here: the page Items goes through all of them")]
     TooManyItems,
+    #[error("the console shows the last {ITEMS_MAX} records at most, and refreshes them on the table's page Stream")]
+    TooManyRecords,
 }
 
 /// No arm is a wildcard, so that a new command does not compile without a rule.
@@ -36,8 +38,13 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
             let statement = &sql.statement.parsed;
             (if statement.is_read() { Role::Read } else { Role::Write }, only(&statement.table))
         }
+        Command::Stream(stream) if stream.is_unbounded() || stream.last > ITEMS_MAX => {
+            return Err(NotOffered::TooManyRecords);
+        }
         // The session hides the tables that the key does not have.
         Command::Tables => (Role::Read, Scope::Tables(Vec::new())),
+        Command::Streams { table } => (Role::Read, Scope::Tables(Vec::from_iter(table.as_deref()))),
+        Command::Stream(stream) => (Role::Read, only(&stream.table)),
         Command::Describe { table } => (Role::Read, only(table)),
         Command::Scan(scan) => (Role::Read, only(&scan.table)),
         Command::Query(query) | Command::Explain(query) => (Role::Read, only(&query.table)),

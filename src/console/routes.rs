@@ -37,12 +37,13 @@ enum Needs {
     Cluster(Role),
 }
 
-const ROUTES: [(&str, Needs, Serves); 28] = [
+const ROUTES: [(&str, Needs, Serves); 29] = [
     ("", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("items", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::items::show(it)))),
     ("item", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::item::show(it)))),
     ("tables", Needs::Key, Serves::Page(|it| Box::pin(pages::tables::list(it)))),
     ("table", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::tables::show(it)))),
+    ("stream", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::stream::show(it)))),
     ("ring", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::ring::show(it)))),
     ("nodes", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::nodes::show(it)))),
     ("load", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::load::show(it)))),

@@ -14,6 +14,7 @@ pub mod quorum;
 pub mod record_key;
 pub mod replicas;
 pub mod ring;
+pub(crate) mod streams;
 pub mod tombstones;
 pub mod versions;
 mod words;

@@ -20,6 +20,7 @@ use crate::messages::cluster::View;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
+use crate::messages::streams::StreamRecipients;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
 /// How long a request waits for an unknown table to appear, because another node may have just
@@ -50,6 +51,8 @@ pub struct Store {
     pub indexes: Recipient<DescribeIndexes>,
     /// The backup manager of this node.
     pub backups: BackupRecipients,
+    /// Reads of streams.
+    pub streams: StreamRecipients,
     /// Scans of a table.
     pub scan: Recipient<Scan>,
     /// Writes that go through the item's sequencer.
@@ -104,13 +107,15 @@ impl Store {
         self.view()
     }
 
+    /// Returns the current view, after waiting briefly for it to show what other nodes may know.
+    pub(super) async fn view_where(&self, is_so: impl Fn(&View) -> bool) -> Arc<View> {
+        self.wait_for(TABLE_PROPAGATION_WAIT, is_so).await;
+        self.view()
+    }
+
     /// Returns the current view, after waiting briefly for the table's restore to end.
     pub(super) async fn view_with_restored(&self, table: &str) -> Arc<View> {
-        self.wait_for(TABLE_PROPAGATION_WAIT, |view| {
-            view.table(table).is_none_or(|table| !table.settings.later.is_restoring)
-        })
-        .await;
-        self.view()
+        self.view_where(|view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await
     }
 
     /// Waits until this worker sees a committed metadata change, or until the timeout.

@@ -21,6 +21,7 @@
 //! | `table_settings` | a table's other settings in the DynamoDB API |
 //! | `table_binding`, `restore` | a stable reference to a table; the restore that fills a table |
 //! | `leadership` | marks a leader table, and tracks a conversion into one |
+//! | `stream` | a table's stream, and the changes that it shows |
 //! | `index_keys` | the keys by which an index is sorted |
 //! | `index_key_rules` | which values a write may give to the keys of indexes |
 //! | `codec` | the canonical binary encoding of items |
@@ -57,6 +58,7 @@ mod path;
 mod restore;
 mod schema;
 mod size;
+mod stream;
 mod table_binding;
 mod table_name;
 mod table_settings;
@@ -80,6 +82,8 @@ pub use modification::{Action, Modification, Refused};
 pub use number::{MAX_DIGITS, Number, NumberBytesError, NumberError};
 pub use restore::{Restore, RestoreOrigin, RestoreSource};
 pub use schema::{Conflict, MAX_KEY_NAME_BYTES, SchemaError, TableId, TableSchema};
+pub(crate) use stream::shard_key;
+pub use stream::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView};
 pub use table_binding::TableBinding;
 pub use table_name::{TableName, TableNameError};
 pub use table_settings::{

@@ -20,6 +20,7 @@ use super::key::{Key, KeyError, KeyKind};
 use super::key_attribute::KeyAttribute;
 use super::leadership::Leadership;
 use super::restore::Restore;
+use super::stream::{Stream, StreamSettings};
 use super::table_name::TableName;
 use super::table_settings::{SettingChange, SettingError, TableSettings};
 use super::value::{AttributeValue, Item};
@@ -116,6 +117,30 @@ impl TableSchema {
     #[must_use]
     pub fn has_leader(&self) -> bool {
         self.leadership().is_some()
+    }
+
+    /// Returns the stream that this table stores, if it is such a hidden table.
+    pub(crate) fn stream(&self) -> Option<&Stream> {
+        self.settings.later.stream.as_ref()
+    }
+
+    /// Returns those of the tables that store streams, each with its stream.
+    pub(crate) fn streams_among(tables: &[Self]) -> impl Iterator<Item = (&Self, &Stream)> {
+        tables.iter().filter_map(|table| Some((table, table.stream()?)))
+    }
+
+    /// Returns the hidden table that stores a new stream of this one. It has as many replicas.
+    pub(crate) fn for_its_stream(&self, id: TableId, settings: StreamSettings) -> Self {
+        let mut stored = Self {
+            name: TableName::of_stream(id.0),
+            id,
+            partition_key: KeyAttribute { name: "shard".to_owned(), kind: KeyKind::S },
+            sort_key: Some(KeyAttribute { name: "number".to_owned(), kind: KeyKind::N }),
+            n: self.n,
+            ..Self::kv().with_leader()
+        };
+        stored.settings.later.stream = Some(Stream { table: self.id.0, settings, is_open: true });
+        stored
     }
 
     /// Lists the names of the first few tables for a message, and counts the others.

@@ -63,6 +63,11 @@ impl TableName {
         Self("slipring.transactions".to_owned())
     }
 
+    /// The name of the hidden table that stores the stream with this id.
+    pub(crate) fn of_stream(id: u32) -> Self {
+        Self(format!("slipring.stream.{id}"))
+    }
+
     /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {

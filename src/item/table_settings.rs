@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::key_attribute::KeyAttribute;
 use super::leadership::Leadership;
 use super::restore::Restore;
+use super::stream::Stream;
 
 /// The maximum number of global secondary indexes of a table (a quota in the developer guide).
 pub const MAX_GLOBAL_INDEXES: usize = 20;
@@ -104,15 +105,19 @@ pub struct LaterSettings {
     /// Set for a leader table.
     #[serde(default)]
     pub leadership: Option<Leadership>,
+    /// Set for the hidden table that stores a stream.
+    #[serde(default)]
+    pub stream: Option<Stream>,
 }
 
 /// Fields are known by their position, so only those at the end can be left out.
 impl Serialize for LaterSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let has_leadership = self.leadership.is_some();
+        let has_stream = self.stream.is_some();
+        let has_leadership = has_stream || self.leadership.is_some();
         let has_restore = has_leadership || self.restore.is_some();
         let has_archive = has_restore || self.archive.is_some();
-        let fields = 4 + usize::from(has_archive) + usize::from(has_restore) + usize::from(has_leadership);
+        let fields = 4 + [has_archive, has_restore, has_leadership, has_stream].map(usize::from).iter().sum::<usize>();
         let mut out = serializer.serialize_struct("LaterSettings", fields)?;
         out.serialize_field("further_keys", &self.further_keys)?;
         out.serialize_field("hides_expired", &self.hides_expired)?;
@@ -126,6 +131,9 @@ impl Serialize for LaterSettings {
         }
         if has_leadership {
             out.serialize_field("leadership", &self.leadership)?;
+        }
+        if has_stream {
+            out.serialize_field("stream", &self.stream)?;
         }
         out.end()
     }

@@ -14,8 +14,13 @@ use super::codec::CodecError;
 use super::expiry::follows_from_an_attribute;
 use super::index_key_rules::IndexKeyRules;
 use super::modification::{Action, Modification, Refused};
+use super::stream::{ChangeKind, ItemChange, StreamView};
 use super::transaction::{Decision, Intent, TransactionId};
 use super::value::Item;
+
+/// A turn takes no more steps once its changes for a stream have this many bytes, because they must
+/// fit into one entry of the log.
+const CHANGES_BYTES: usize = 64 << 10;
 
 /// One operation that the sequencer applies to an item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +127,9 @@ pub struct Turn {
     /// The end of the item's own time to live, in ms since the Unix epoch.
     expires_at_ms: Option<u64>,
     changed: Changed,
+    /// The view of the table's stream, if it has one.
+    view: Option<StreamView>,
+    changes: Vec<ItemChange>,
 }
 
 /// What has changed the item in this turn.
@@ -153,12 +161,44 @@ impl Turn {
             now_ms,
             expires_at_ms: None,
             changed: Changed::No,
+            view: None,
+            changes: Vec::new(),
         })
     }
 
     /// From now on the turn refuses steps that break these rules.
     pub fn enforce(&mut self, index_keys: IndexKeyRules) {
         self.index_keys = index_keys;
+    }
+
+    /// From now on the turn notes each change for a stream. `expired` is the stored item if its
+    /// time to live has ended. The turn then begins by deleting it.
+    pub(crate) fn capture(&mut self, view: StreamView, expired: Option<&Bytes>) {
+        self.view = Some(view);
+        if expired.is_some() {
+            self.note(expired, None);
+            self.mark_as_expiry(0);
+            self.changed = Changed::OnlyByExpiry;
+        }
+    }
+
+    fn note(&mut self, old: Option<&Bytes>, new: Option<&Bytes>) {
+        self.changes.extend(self.view.and_then(|view| ItemChange::between(old, new, view)));
+    }
+
+    fn mark_as_expiry(&mut self, from: usize) {
+        let removals = self.changes[from..].iter_mut().filter(|change| change.kind == ChangeKind::Remove);
+        removals.for_each(|removal| removal.kind = ChangeKind::Expire);
+    }
+
+    /// Returns the changes for the table's stream, in order.
+    pub(crate) fn changes(&self) -> &[ItemChange] {
+        &self.changes
+    }
+
+    /// Whether further steps must be left to the next turn.
+    pub(crate) fn is_full(&self) -> bool {
+        self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
     }
 
     /// Records that the stored item is hidden from `at_ms` on.
@@ -198,8 +238,9 @@ impl Turn {
     /// [`CodecError`] if the resulting item is damaged.
     pub fn settle(&mut self, decision: Decision) -> Result<(), CodecError> {
         if let Held::Intent(intent) = &self.held {
-            let settled = intent.clone().settled(decision);
+            let (before, settled) = (intent.before.clone(), intent.clone().settled(decision));
             self.item = settled.as_deref().map(Item::from_bytes).transpose()?;
+            self.note(before.as_ref(), settled.as_ref());
             self.held = Held::Item(settled);
             self.changed = Changed::Yes;
         }
@@ -222,8 +263,9 @@ impl Turn {
                 outcome
             }
             Step::Expire(modification) => {
-                let was_changed = self.is_changed();
+                let (was_changed, noted) = (self.is_changed(), self.changes.len());
                 let outcome = self.change(modification);
+                self.mark_as_expiry(noted);
                 if !was_changed && self.is_changed() && self.item.is_none() {
                     self.changed = Changed::OnlyByExpiry;
                 }
@@ -256,6 +298,7 @@ impl Turn {
                 if is_plain_put || new.is_none() {
                     self.expires_at_ms = None;
                 }
+                self.note(old.as_ref(), new.as_ref());
                 self.item = next;
                 self.held = Held::Item(new.clone());
                 StepOutcome::Done { old, new }

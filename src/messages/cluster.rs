@@ -13,7 +13,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring, RingError};
-use crate::item::{TableBinding, TableId, TableSchema};
+use crate::item::{Stream, TableBinding, TableId, TableName, TableSchema};
 pub use crate::metadata::MemberAddress;
 use crate::metadata::{Enrolled, Metadata};
 
@@ -87,7 +87,7 @@ pub struct View {
     pub sloppy: bool,
     /// The nodes that can be reached now, this one included.
     pub reachable: BTreeSet<NodeId>,
-    /// The tables, in the order of their names.
+    /// The tables, in the order of their names. They include the hidden ones that store streams.
     pub tables: Arc<Vec<TableSchema>>,
 }
 
@@ -120,8 +120,35 @@ impl View {
         self.members.binary_search_by(|known| known.member.id.cmp(node)).is_ok()
     }
 
-    /// The table with this name.
+    /// The table with this name, unless it stores a stream.
     pub fn table(&self, name: &str) -> Option<&TableSchema> {
+        self.any_table(name).filter(|table| table.stream().is_none())
+    }
+
+    /// Returns the tables that clients see.
+    pub(crate) fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
+        self.tables.iter().filter(|table| table.stream().is_none())
+    }
+
+    pub(crate) fn table_with_id(&self, id: TableId) -> Option<&TableSchema> {
+        self.tables.iter().find(|known| known.id == id)
+    }
+
+    /// Returns the stream with this id, and the table that stores it.
+    pub(crate) fn stream(&self, id: TableId) -> Option<(&TableSchema, &Stream)> {
+        let table = self.any_table(TableName::of_stream(id.0).as_str())?;
+        Some((table, table.stream()?))
+    }
+
+    /// Returns the streams of a table with their ids, the oldest first.
+    pub(crate) fn streams_of(&self, table: TableId) -> Vec<(TableId, Stream)> {
+        let own = TableSchema::streams_among(&self.tables).filter(|(_, stream)| stream.table == table.0);
+        let mut streams: Vec<_> = own.map(|(stored, stream)| (stored.id, *stream)).collect();
+        streams.sort_unstable_by_key(|(id, _)| *id);
+        streams
+    }
+
+    fn any_table(&self, name: &str) -> Option<&TableSchema> {
         match self.tables.binary_search_by(|table| table.name.as_str().cmp(name)) {
             Ok(at) => self.tables.get(at),
             Err(_) => Some(TableSchema::transactions()).filter(|table| table.name.as_str() == name),
@@ -129,15 +156,17 @@ impl View {
     }
 
     /// Returns the table that serves a request. `asked` is a table name or a [`TableBinding`]. A
-    /// table that is being restored serves only the task that restores it.
+    /// table that is being restored serves only the task that restores it, and one that stores a
+    /// stream is served only by its binding.
     pub fn served_table(&self, asked: &str) -> Result<&TableSchema, TableRefusal> {
         let (table, binding) = match self.table(asked) {
             Some(table) if !table.settings.later.is_restoring => return Ok(table),
             Some(table) => (Some(table), None),
             None => {
                 let binding = TableBinding::parse(asked);
-                let bound =
-                    |binding: &TableBinding| self.table(binding.name.as_str()).filter(|table| table.id == binding.id);
+                let bound = |binding: &TableBinding| {
+                    self.any_table(binding.name.as_str()).filter(|table| table.id == binding.id)
+                };
                 (binding.as_ref().and_then(bound), binding)
             }
         };
@@ -152,7 +181,7 @@ impl View {
     pub fn stored_table(&self, storage_name: &str) -> Option<&TableSchema> {
         match TableSchema::stored_id(storage_name)? {
             TableId::TRANSACTIONS => Some(TableSchema::transactions()),
-            id => self.tables.iter().find(|known| known.id == id),
+            id => self.table_with_id(id),
         }
     }
 
@@ -166,7 +195,7 @@ impl View {
     /// of its own. While the table's N is changing, an explicit R is raised for the old replicas so
     /// that it overlaps every write to them.
     pub fn quorums(&self, storage_name: &str, r: Option<u8>, w: Option<u8>) -> Quorums {
-        let known = self.table(TableSchema::shown_name(storage_name));
+        let known = self.any_table(TableSchema::shown_name(storage_name));
         let known = known.filter(|table| TableSchema::stored_id(storage_name) == Some(table.id));
         let now = self.declared(known).wanting(r, w);
         let resized =

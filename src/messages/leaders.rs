@@ -16,13 +16,13 @@ use thiserror::Error;
 use super::LinkError;
 use super::admin::AdminError;
 use super::replica::{StaleEpoch, StorageRefusal};
-use crate::dynamo::leaders::log::{Append, Ballot, LogId, Position, Rejection, Tail};
+use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::{Change, Siblings};
 use crate::dynamo::versions::version::VersionVector;
-use crate::item::TableId;
+use crate::item::{StreamView, TableId};
 
 /// A message between two replicas of a log.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -134,6 +134,8 @@ pub(crate) struct LeaderRead {
     pub(crate) ballot: Ballot,
     /// `None` if this node's copy may be behind, so that a majority must be read instead.
     pub(crate) latest: Option<Siblings>,
+    /// The table's open stream. It is the same for the whole ballot.
+    pub(crate) stream: Option<(TableId, StreamView)>,
 }
 
 /// Appends a write to a log, and replies when the write may be acknowledged.
@@ -148,6 +150,8 @@ pub(crate) struct ProposeWrite {
     pub(crate) seen: VersionVector,
     /// `None` only confirms the read.
     pub(crate) change: Option<Change>,
+    /// What the write adds to the table's stream.
+    pub(crate) changes: Option<Box<Captured>>,
     /// Whether a table with asynchronous followers may acknowledge the write before its commit.
     pub(crate) may_be_asynchronous: bool,
     pub(crate) timeout: Duration,
@@ -207,6 +211,10 @@ pub(crate) struct LedLog {
     pub(crate) uncommitted: u64,
     /// How many entries of the log each follower lacks.
     pub(crate) lags: Vec<(NodeId, u64)>,
+    /// How many entries are not in their stream yet.
+    pub(crate) unfed: u64,
+    /// For how long the stream has taken none of them.
+    pub(crate) unfed_for: Duration,
 }
 
 /// Describes the leaders of the leader tables, with one row for each table and leader.

@@ -25,6 +25,7 @@ pub mod ring;
 pub mod search;
 pub mod statement;
 pub mod storage;
+pub mod streams;
 pub mod together;
 pub mod transaction;
 pub mod transfer;

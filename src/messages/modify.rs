@@ -135,6 +135,7 @@ pub struct ReadSurely {
     /// The ring epoch that the sender knows. The read never uses an older ring.
     pub least_epoch: u64,
     /// Whether to return a transaction's intent as it is stored, so that the caller can resolve it.
+    /// A sequencer, which names its epoch, then also gets a value whose time to live has ended.
     pub as_stored: bool,
     /// Whether to write the item back before replying, so that W replicas hold it. The read may
     /// have seen a write that was never acknowledged.

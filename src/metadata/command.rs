@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::membership::StagedChange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{ConversionStage, SettingChange, TableBinding, TableId, TableName, TableSchema};
+use crate::item::{ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema};
 
 /// How to change a table's N, R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,6 @@ pub struct Alteration {
 }
 
 /// One change of the tables.
-#[expect(clippy::large_enum_variant, reason = "tables are created now and then: nobody keeps many of these")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TableChange {
     /// Creates a table. Its `id` is given when the command is applied.
@@ -72,6 +71,17 @@ pub enum TableChange {
     ConvertToLeader { table: TableName },
     /// Reports that a member has done its part in a stage of some conversions.
     ConversionStageDone(StageReport),
+    /// Creates a leader table together with its stream.
+    CreateWithStream(TableSchema, StreamSettings),
+    /// Turns a leader table's stream on. It shows the changes from now on.
+    OpenStream { table: TableName, settings: StreamSettings },
+    /// Turns a table's stream off. It stays readable.
+    CloseStream { table: TableName },
+    /// Deletes a closed stream with its records.
+    DropClosedStream {
+        /// The id of the table that stores it.
+        stream: TableId,
+    },
 }
 
 /// A member's report on conversions to leader tables.

@@ -104,6 +104,9 @@ pub enum CommandError {
     /// Some members run an older version, or have not been connected since this node started.
     #[error("leader tables need every member up and upgraded once: start or upgrade {}", nodes.join(", "))]
     LeaderTablesUnknown { nodes: Vec<String> },
+    /// The table's stream cannot be turned on or off.
+    #[error("the stream of the table `{table}` cannot be changed: {reason}")]
+    Stream { table: TableName, reason: String },
 }
 
 impl From<SchemaError> for CommandError {

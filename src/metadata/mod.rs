@@ -13,6 +13,7 @@ mod command;
 mod command_error;
 mod membership;
 mod state;
+mod streams;
 
 pub use command::{Alteration, Command, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};

@@ -33,15 +33,15 @@ pub struct Metadata {
     defaults: [u8; 3],
     members: BTreeMap<NodeId, Enrolled>,
     #[serde(with = "shared")]
-    topology: Arc<Topology>,
+    pub(super) topology: Arc<Topology>,
     /// Changes of the members that wait to be committed.
     staged: Vec<StagedChange>,
     /// The revision in which a change was last staged.
     staged_at: u64,
-    /// Sorted by name.
-    tables: Vec<TableSchema>,
+    /// Sorted by name. They include the hidden tables that store streams.
+    pub(super) tables: Vec<TableSchema>,
     /// The id of the next table. Ids are never reused.
-    next_table: u32,
+    pub(super) next_table: u32,
     /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
     recent: VecDeque<(u64, Result<u64, CommandError>)>,
 }
@@ -446,6 +446,10 @@ impl Metadata {
             TableChange::ConversionStageDone(report) => Ok(self.stage_done(report)),
             TableChange::Drop { table } => self.drop_table(table),
             TableChange::Guarded { bindings, changes } => self.change_guarded(bindings, changes),
+            TableChange::CreateWithStream(schema, settings) => self.create_with_stream(schema, *settings),
+            TableChange::OpenStream { table, settings } => self.open_stream(table, *settings),
+            TableChange::CloseStream { table } => self.close_stream(table),
+            TableChange::DropClosedStream { stream } => Ok(self.drop_closed_stream(*stream)),
         }
     }
 
@@ -463,7 +467,7 @@ impl Metadata {
         Ok(changed)
     }
 
-    fn create(&mut self, schema: &TableSchema) -> Result<bool, CommandError> {
+    pub(super) fn create(&mut self, schema: &TableSchema) -> Result<bool, CommandError> {
         schema.validate()?;
         // A new table has no earlier writes, even if it is restored from one that was converting.
         let schema =
@@ -501,21 +505,23 @@ impl Metadata {
         if resizing || level.changes() {
             self.check_settled()?;
         }
-        let id = present.id;
+        // A stream has as many replicas as its table.
+        let ids: Vec<TableId> = self.streams_of(present.id).map(|(stream, _)| stream.id).chain([present.id]).collect();
+        self.tables.iter_mut().filter(|table| ids.contains(&table.id)).for_each(|table| table.n = n);
         self.tables[at] = altered;
         if level.changes() {
-            self.resize(id, before, level)?;
+            self.resize(&ids, before, level)?;
         }
         Ok(true)
     }
 
     /// Begins the move that changes a table's N or raises its W. The owners stay the same.
-    fn resize(&mut self, id: TableId, before: [u8; 3], own: Level) -> Result<(), CommandError> {
+    fn resize(&mut self, ids: &[TableId], before: [u8; 3], own: Level) -> Result<(), CommandError> {
         let levels = self.levels().into_iter().map(Level::same);
         let mut topology = Topology::clone(&self.topology);
         let ring = Ring::clone(topology.ring());
-        let begun =
-            topology.begin_resizing(ring, levels.chain([own]).collect(), [(id.0, before)].into(), BTreeSet::new());
+        let resized = ids.iter().map(|id| (id.0, before)).collect();
+        let begun = topology.begin_resizing(ring, levels.chain([own]).collect(), resized, BTreeSet::new());
         // The caller has checked that nothing moves.
         begun.map_err(|_| CommandError::RingMoves)?;
         self.set_topology(topology);
@@ -601,7 +607,8 @@ impl Metadata {
         if settings.deletion_protected && !settings.later.is_restoring {
             return Err(CommandError::Protected { table: table.clone() });
         }
-        self.tables.remove(at);
+        let id = self.tables.remove(at).id;
+        self.tables.retain(|table| table.stream().is_none_or(|stream| stream.table != id.0));
         Ok(true)
     }
 
@@ -620,8 +627,10 @@ impl Metadata {
         }
     }
 
-    fn existing(&self, table: &TableName) -> Result<usize, CommandError> {
-        self.place(table).map_err(|_| CommandError::NoSuchTable { table: table.clone() })
+    /// Returns the place of a table that clients may name.
+    pub(super) fn existing(&self, table: &TableName) -> Result<usize, CommandError> {
+        let at = self.place(table).ok().filter(|at| self.tables[*at].stream().is_none());
+        at.ok_or_else(|| CommandError::NoSuchTable { table: table.clone() })
     }
 
     fn place(&self, table: &TableName) -> Result<usize, usize> {

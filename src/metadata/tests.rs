@@ -14,7 +14,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId, Ring};
-use crate::item::{Conflict, ConversionStage, Leadership, TableId, TableName, TableSchema};
+use crate::item::{Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -582,4 +582,50 @@ fn a_resignation_is_void_in_a_later_epoch_and_for_the_last_sequencer() {
     assert_eq!(sidelined_after(&mut metadata, |epoch| resign("b", epoch - 1)), "a");
     assert_eq!(sidelined_after(&mut metadata, |epoch| resign("b", epoch)), "ab");
     assert_eq!(sidelined_after(&mut metadata, |epoch| resign("c", epoch)), "ab");
+}
+
+const STREAM: StreamSettings = StreamSettings { view: StreamView::KeysOnly, shards: 1, created_ms: 7 };
+
+fn with_a_stream() -> (Metadata, TableName) {
+    let (mut metadata, orders) = (founded(), table("orders").with_leader());
+    metadata.apply(1, &Command::ChangeTables(TableChange::CreateWithStream(orders.clone(), STREAM))).unwrap();
+    (metadata, orders.name)
+}
+
+#[test]
+fn opening_and_closing_a_stream_ends_all_ballots_and_gives_it_another_time() {
+    let (mut metadata, table) = with_a_stream();
+    let close = Command::ChangeTables(TableChange::CloseStream { table: table.clone() });
+    let open = Command::ChangeTables(TableChange::OpenStream { table, settings: STREAM });
+    for (number, (command, is_taken)) in (2..).zip([(&open, false), (&close, true), (&close, false), (&open, true)]) {
+        let before = metadata.topology().epoch();
+        assert_eq!(metadata.apply(number, command).is_ok(), is_taken);
+        assert_eq!(metadata.topology().fence(PartitionId(3)) > before, is_taken);
+    }
+    let streams = metadata.streams_of(TableId(1)).map(|(_, stream)| (stream.is_open, stream.settings.created_ms));
+    assert_eq!(streams.collect::<Vec<_>>(), [(false, 7), (true, 8)]);
+}
+
+#[test]
+fn a_stream_follows_its_table_and_cannot_be_named() {
+    let (mut metadata, table) = with_a_stream();
+    let hidden = TableName::of_stream(2);
+    assert_eq!(metadata.apply(2, &drop_table(hidden.clone())), Err(CommandError::NoSuchTable { table: hidden }));
+    metadata.apply(3, &Command::ChangeTables(TableChange::DropClosedStream { stream: TableId(2) })).unwrap();
+    let (n, r, w) = (QuorumChoice::Exactly(1), QuorumChoice::Keep, QuorumChoice::Keep);
+    metadata
+        .apply(4, &Command::ChangeTables(TableChange::Alter(Alteration { table: table.clone(), n, r, w })))
+        .unwrap();
+    let quorums: Vec<_> = metadata.tables()[1..].iter().filter_map(|table| metadata.quorums(table)).collect();
+    assert_eq!(quorums.iter().map(|it| (it.before.n(), it.now.n())).collect::<Vec<_>>(), [(3, 1), (3, 1)]);
+    metadata.apply(5, &drop_table(table)).unwrap();
+    assert_eq!(metadata.tables(), [TableSchema::kv()]);
+}
+
+#[test]
+fn a_table_is_not_created_without_the_stream_that_it_asks_for() {
+    let mut metadata = founded();
+    let create = TableChange::CreateWithStream(table("orders").with_leader(), StreamSettings { shards: 17, ..STREAM });
+    assert!(matches!(metadata.apply(1, &Command::ChangeTables(create)), Err(CommandError::Stream { .. })));
+    assert_eq!(metadata.tables(), [TableSchema::kv()]);
 }

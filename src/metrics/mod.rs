@@ -23,6 +23,7 @@ mod ring;
 mod routing;
 mod security;
 mod statements;
+mod streams;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -67,6 +68,7 @@ pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
 pub(crate) use statements::StatementMetrics;
+pub(crate) use streams::StreamMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
@@ -311,6 +313,7 @@ pub struct Registered {
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
     pub(crate) leaders: LeaderMetrics,
+    pub(crate) streams: StreamMetrics,
     pub(crate) console: ConsoleMetrics,
     pub(crate) statements: StatementMetrics,
     /// Bridge connections now open.
@@ -390,13 +393,12 @@ impl Metrics {
         let garbage = GarbageMetrics::new(&mut registry);
         let indexes = IndexMetrics::new(&mut registry);
         let backups = BackupMetrics::new(&mut registry);
-        let metadata = MetadataMetrics::new(&mut registry);
-        let ring = RingMetrics::new(&mut registry);
+        let (metadata, ring) = (MetadataMetrics::new(&mut registry), RingMetrics::new(&mut registry));
         let routing = RoutingMetrics::new(&mut registry);
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
         let (transactions, console) = (TransactionMetrics::new(&mut registry), ConsoleMetrics::new(&mut registry));
-        let statements = StatementMetrics::new(&mut registry);
+        let (statements, streams) = (StatementMetrics::new(&mut registry), StreamMetrics::new(&mut registry));
         let (leaders, security) = (LeaderMetrics::new(&mut registry), SecurityMetrics::new(&mut registry));
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
@@ -450,6 +452,7 @@ impl Metrics {
             routing,
             transactions,
             leaders,
+            streams,
             console,
             statements,
             connections,

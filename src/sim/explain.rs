@@ -31,7 +31,8 @@ impl Report {
         for line in self.lines.iter().filter(concerns) {
             let _ = writeln!(text, "{line}");
         }
-        let _ = writeln!(text, "again: slipring-sim replay --seed {}{defect}", self.seed);
+        let streams = if self.plan.has_only_streams() && self.plan.defect.is_none() { " --streams" } else { "" };
+        let _ = writeln!(text, "again: slipring-sim replay --seed {}{defect}{streams}", self.seed);
         text
     }
 

@@ -2,13 +2,14 @@
 //! serves again, and checks that no data was lost.
 
 use std::cell::{Cell, RefCell};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::task::LocalSet;
+use tokio::task::{JoinHandle, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::checkers::disk_checker::{self, DiskChecker};
@@ -25,6 +26,7 @@ use super::workloads::membership_changes::MembershipWorkload;
 use super::workloads::point_in_time::PointInTimeWorkload;
 use super::workloads::session::{Session, Value};
 use super::workloads::stage::Stage;
+use super::workloads::streams::StreamWorkload;
 use super::workloads::table_changes::TableChangeWorkload;
 use super::workloads::table_model::TableModel;
 use super::world::cluster::{Cluster, SimError, fork_rng};
@@ -114,32 +116,13 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
     let stage = set_stage(plan, &cluster, &network, &trace);
-    let clients: Vec<_> = (0..plan.clients)
-        .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(&mut rng)))
-        .map(|session| actix::spawn(KeyValueClient::new(session, plan).play(plan.clone())))
-        .collect();
-    let table_changes = TableChangeWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
-    let table_changes = actix::spawn(table_changes.work());
-    let bank = BankWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
-    let bank = actix::spawn(bank.work());
-    let last_write_wins = actix::spawn(write_pages(stage.clone(), plan.clone(), fork_rng(&mut rng)));
-    let (folder, model) = (backups.path().to_owned(), TableModel::default());
-    let point_in_time = PointInTimeWorkload::new(
-        stage.clone(),
-        plan,
-        folder.clone(),
-        model.clone(),
-        StdRng::seed_from_u64(seed ^ 1 << 63),
-    );
-    // This workload would slow down the search for defects that do not concern it.
-    let point_in_time = plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(point_in_time.work()));
-    let backup_workload = BackupWorkload::new(stage.clone(), plan, folder, model, fork_rng(&mut rng));
-    let backup_workload = actix::spawn(backup_workload.work());
+    let others =
+        (!plan.has_only_streams()).then(|| Clients::start(seed, plan, &cluster, &stage, backups.path(), &mut rng));
     let membership = MembershipWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
     let membership = actix::spawn(membership.work());
-    let api_clients = ApiClients::new(stage.clone(), cluster.api_ports(), plan, StdRng::seed_from_u64(seed ^ 1 << 62));
-    let api_clients = plan.checks_linearizability().then(|| actix::spawn(api_clients.work()));
     let converter = actix::spawn(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
+    let streams = StreamWorkload::new(stage.clone(), cluster.api_ports(), plan, seed ^ 1 << 58);
+    let streams = streams.map(|streams| actix::spawn(streams.work()));
     let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng)).strike_until(end).await;
@@ -163,32 +146,15 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let concluding = concluded(converter, &stage, "the leader table workload", LeaderTableWorkload::conclude);
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     stage.over.set(true);
-    for client in clients {
-        if let Err(error) = client.await {
-            stage.report(format!("a client has ended early: {error}"));
+    let concluding = async {
+        if let Some(others) = others {
+            others.conclude(&stage).await;
         }
-    }
-    if let Err(error) = last_write_wins.await {
-        stage.report(format!("the clients of the pages have ended early: {error}"));
-    }
-    let concluding = concluded(table_changes, &stage, "the table workload", TableChangeWorkload::conclude);
+        if let Some(streams) = streams {
+            concluded(streams, &stage, "the stream workload", std::convert::identity).await;
+        }
+    };
     supervise(&mut cluster, &mut disk_checker, concluding).await;
-    let concluding = concluded(bank, &stage, "the bank workload", BankWorkload::conclude);
-    supervise(&mut cluster, &mut disk_checker, concluding).await;
-    if let Some(clients) = api_clients {
-        supervise(&mut cluster, &mut disk_checker, concluded(clients, &stage, "an API client", ApiClients::conclude))
-            .await;
-    }
-    let concluding = concluded(backup_workload, &stage, "the backup workload", BackupWorkload::conclude);
-    supervise(&mut cluster, &mut disk_checker, concluding).await;
-    if let Some(point_in_time) = point_in_time {
-        supervise(
-            &mut cluster,
-            &mut disk_checker,
-            concluded(point_in_time, &stage, "a point-in-time restore", PointInTimeWorkload::conclude),
-        )
-        .await;
-    }
     sleep(QUIET).await;
     disk_checker.check(&cluster);
     disk_checker.expect_no_hints(&cluster);
@@ -196,6 +162,57 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     indexes::check(&cluster, &stage, &mut rng).await;
     cluster.end().await;
     Ok(report(seed, plan, &cluster, &stage))
+}
+
+/// The running workloads, except those of the members, the leader tables and the stream.
+struct Clients {
+    key_value: Vec<JoinHandle<()>>,
+    table_changes: JoinHandle<TableChangeWorkload>,
+    bank: JoinHandle<BankWorkload>,
+    last_write_wins: JoinHandle<()>,
+    point_in_time: Option<JoinHandle<PointInTimeWorkload>>,
+    backups: JoinHandle<BackupWorkload>,
+    api: Option<JoinHandle<ApiClients>>,
+}
+
+impl Clients {
+    fn start(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage, folder: &Path, rng: &mut StdRng) -> Self {
+        let (model, own_rng) = (TableModel::default(), |bit: u32| StdRng::seed_from_u64(seed ^ 1 << bit));
+        let point_in_time =
+            PointInTimeWorkload::new(stage.clone(), plan, folder.to_owned(), model.clone(), own_rng(63));
+        let api = ApiClients::new(stage.clone(), cluster.api_ports(), plan, own_rng(62));
+        Self {
+            key_value: (0..plan.clients)
+                .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(rng)))
+                .map(|session| actix::spawn(KeyValueClient::new(session, plan).play(plan.clone())))
+                .collect(),
+            table_changes: actix::spawn(TableChangeWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
+            bank: actix::spawn(BankWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
+            last_write_wins: actix::spawn(write_pages(stage.clone(), plan.clone(), fork_rng(rng))),
+            // This workload would slow down the search for defects that do not concern it.
+            point_in_time: plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(point_in_time.work())),
+            backups: actix::spawn(
+                BackupWorkload::new(stage.clone(), plan, folder.to_owned(), model, fork_rng(rng)).work(),
+            ),
+            api: plan.checks_linearizability().then(|| actix::spawn(api.work())),
+        }
+    }
+
+    async fn conclude(self, stage: &Stage) {
+        for client in self.key_value {
+            concluded(client, stage, "a client", std::future::ready).await;
+        }
+        concluded(self.last_write_wins, stage, "a client of the pages", std::future::ready).await;
+        concluded(self.table_changes, stage, "the table workload", TableChangeWorkload::conclude).await;
+        concluded(self.bank, stage, "the bank workload", BankWorkload::conclude).await;
+        if let Some(clients) = self.api {
+            concluded(clients, stage, "an API client", ApiClients::conclude).await;
+        }
+        concluded(self.backups, stage, "the backup workload", BackupWorkload::conclude).await;
+        if let Some(point_in_time) = self.point_in_time {
+            concluded(point_in_time, stage, "a point-in-time restore", PointInTimeWorkload::conclude).await;
+        }
+    }
 }
 
 fn set_stage(plan: &Plan, cluster: &Cluster, network: &Network, trace: &Trace) -> Stage {
@@ -213,7 +230,7 @@ fn set_stage(plan: &Plan, cluster: &Cluster, network: &Network, trace: &Trace) -
 
 /// Waits for a workload to stop, then runs its final checks.
 async fn concluded<T, F: Future<Output = ()>>(
-    working: tokio::task::JoinHandle<T>,
+    working: JoinHandle<T>,
     stage: &Stage,
     who: &str,
     conclude: impl FnOnce(T) -> F,

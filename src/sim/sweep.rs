@@ -16,6 +16,16 @@ pub fn sweep(
     seeds: Range<u64>,
     threads: usize,
     defect: Option<Defect>,
+    each: impl FnMut(u64, Report) -> ControlFlow<()>,
+) -> Result<(), SimError> {
+    sweep_with(seeds, threads, |seed| run(seed, defect), each)
+}
+
+/// Like [`sweep`], with a function that runs a seed.
+pub fn sweep_with(
+    seeds: Range<u64>,
+    threads: usize,
+    run: impl Fn(u64) -> Result<Report, SimError> + Sync,
     mut each: impl FnMut(u64, Report) -> ControlFlow<()>,
 ) -> Result<(), SimError> {
     let (next, enough) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
@@ -23,7 +33,7 @@ pub fn sweep(
     let work = |done: Sender<(u64, Result<Report, SimError>)>| {
         while !enough.load(Ordering::Relaxed) {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= end || done.send((seed, run(seed, defect))).is_err() {
+            if seed >= end || done.send((seed, run(seed))).is_err() {
                 return;
             }
         }

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::handshake::Role;
 use crate::messages::{
     admin, archive, backup, balancing, client, detection, garbage, hints, index, leaders, lives, load, metadata,
-    modify, repair, replica, ring, statement, transaction,
+    modify, repair, replica, ring, statement, streams, transaction,
 };
 
 /// A message that travels over the bridge.
@@ -242,6 +242,14 @@ operations! {
     DescribeLeaders = 112 for Admin, leaders::DescribeLeaders => Vec<leaders::LeaderRow>, admin::AdminError;
     /// List the tables with all their settings.
     DescribeTables = 113 for Client, client::DescribeTables => Vec<crate::item::TableSchema>, admin::AdminError;
+    /// Append a partition's changes to a shard of a stream.
+    FeedShard = 120 for Peer, streams::FeedShard => (), streams::FeedError;
+    /// Check that a closed stream has all changes of a partition.
+    DrainFeed = 121 for Peer, streams::DrainFeed => (), streams::FeedError;
+    /// Read a page of a stream.
+    ReadStream = 122 for Client, streams::ReadStream => streams::StreamPage, streams::StreamError;
+    /// Describe streams and their shards.
+    DescribeStreams = 123 for Client, streams::DescribeStreams => Vec<streams::StreamDescription>, streams::StreamError;
     /// Run a PartiQL statement.
     RunStatement = 130 for Admin, statement::RunStatement => statement::StatementPage, statement::StatementFailure;
 }

@@ -53,6 +53,24 @@ inBrowser("an index is created, verified and dropped", async (tab) => {
   assert.doesNotMatch(admin("index", "list"), /by-name/);
 });
 
+inBrowser("a stream is turned on, watched and turned off", async (tab) => {
+  admin("create", "tickets", "--key", "id", "--mode", "leader");
+  await tab.open("table", { table: "tickets" });
+  await tab.submit({ opener: "Turn on a stream", button: "Turn on" });
+  await tab.sees("NEW_AND_OLD_IMAGES", "#stream");
+  await tab.follow("Watch the changes");
+  await tab.sees(/no records/i, "#newest-records");
+  admin("put", "tickets", "t-1", '{"title": "<b>The printer is on fire</b>"}');
+  await tab.sees("<b>The printer is on fire</b>", row("INSERT"));
+  admin("put", "tickets", "t-1", '{"title": "The fire is out"}');
+  await tab.sees("The fire is out", row("MODIFY"));
+  await tab.inspect("stream");
+  await tab.follow("← Table tickets");
+  await tab.submit({ opener: "Turn the stream off", button: "Turn off" });
+  await tab.sees("disabled", "#stream");
+  admin("drop", "tickets", "--confirm", "tickets");
+});
+
 inBrowser("a backup is created, verified, restored and deleted", async (tab) => {
   await tab.open("");
   await tab.sees("The cluster has no backup");

@@ -32,9 +32,9 @@ def members(shapes, name, path, seen):
 
 
 def main():
-    model = botocore.loaders.Loader().load_service_model("dynamodb", "service-2")
+    models = [botocore.loaders.Loader().load_service_model(name, "service-2") for name in ("dynamodb", "dynamodbstreams")]
     operations = {}
-    for name, operation in sorted(model["operations"].items()):
+    for name, operation, model in sorted((*named, model) for model in models for named in model["operations"].items()):
         parameters = members(model["shapes"], operation["input"]["shape"], "", frozenset()) if "input" in operation else ()
         errors = sorted(error["shape"] for error in operation.get("errors", []))
         operations[name] = {"parameters": list(parameters), "errors": errors}

@@ -64,7 +64,7 @@ fn unknown_names_get_a_suggestion() {
         (
             "[xyzzy]",
             "node.toml:1: unknown section [xyzzy]: the sections are node, cluster, bridge, http, console, tls, ring, replication, routing, \
-             storage, limits, hinted_handoff, failure_detection, anti_entropy, garbage, backup, balancing, log",
+             storage, limits, hinted_handoff, failure_detection, anti_entropy, garbage, streams, backup, balancing, log",
         ),
     ]);
 }

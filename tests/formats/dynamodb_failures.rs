@@ -37,6 +37,9 @@ use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
+use slipring::messages::streams::{
+    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+};
 use slipring::messages::together::Together;
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use slipring::messages::transfer::{AskTransfers, Transfer};
@@ -216,6 +219,22 @@ async fn run(store: &Store, operation: Operation, body: &str) -> Result<String, 
     Ok(String::from_utf8(reply.as_bytes().to_vec()).expect("JSON"))
 }
 
+impl Handler<ReadStream> for Behind {
+    type Result = Result<StreamPage, StreamError>;
+
+    fn handle(&mut self, _: ReadStream, _: &mut Context<Self>) -> Self::Result {
+        Err(StreamError::NotFound)
+    }
+}
+
+impl Handler<DescribeStreams> for Behind {
+    type Result = Result<Vec<StreamDescription>, StreamError>;
+
+    fn handle(&mut self, _: DescribeStreams, _: &mut Context<Self>) -> Self::Result {
+        Err(StreamError::NotFound)
+    }
+}
+
 /// The API with nothing behind it but a failure.
 fn store(failure: Failure) -> Store {
     let behind = Behind(failure).start();
@@ -240,6 +259,11 @@ fn store(failure: Failure) -> Store {
             show: behind.clone().recipient(),
             archives: behind.clone().recipient(),
             transfers: behind.clone().recipient(),
+        },
+        streams: StreamRecipients {
+            read: behind.clone().recipient(),
+            describe: behind.clone().recipient(),
+            default_shards: 1,
         },
         scan: behind.clone().recipient(),
         modify: behind.clone().recipient(),

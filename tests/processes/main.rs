@@ -24,6 +24,7 @@ mod pages;
 mod python;
 mod restores;
 mod security;
+mod streams;
 
 /// Reads, writes and their quorums.
 mod quorum {

@@ -17,13 +17,20 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Reuses the environment of the last run, unless the requirements have changed.
+    /// The environment of the clients' suite.
     pub fn with_requirements() -> Self {
+        Self::of(&clients_folder())
+    }
+
+    /// Returns the environment for the `requirements.txt` of a folder. It reuses that of the last
+    /// run, unless the requirements have changed.
+    pub fn of(programs: &Path) -> Self {
         let _lock = machine::lock("python");
         let build = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the folder of the build");
-        let environment = Self { folder: build.join("clients-venv") };
-        let requirements = clients_folder().join("requirements.txt");
-        let wanted = std::fs::read(&requirements).expect("tests/clients/requirements.txt");
+        let environment =
+            Self { folder: build.join(format!("{}-venv", programs.file_name().expect("a name").display())) };
+        let requirements = programs.join("requirements.txt");
+        let wanted = std::fs::read(&requirements).expect("requirements.txt");
         // This file is written last, so it proves that the installation is complete.
         let installed = environment.folder.join("installed-requirements.txt");
         if std::fs::read(&installed).is_ok_and(|found| found == wanted) {
@@ -32,7 +39,7 @@ impl Environment {
         environment.create();
         let mut install = Command::new(environment.python());
         install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"]).arg(&requirements);
-        succeed(install, "pip cannot install tests/clients/requirements.txt: is there a network?");
+        succeed(install, "pip cannot install the requirements: is there a network?");
         std::fs::write(&installed, wanted).expect("the environment can be written to");
         environment
     }

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use slipring::sim::{Plan, Report, TableMode, play, run, run_plan, sweep};
+use slipring::sim::{Plan, Report, TableMode, play, run, run_plan, sweep, sweep_with};
 
 /// How many seeds each sweep runs by default. One seed takes about five seconds of processor time.
 const SEEDS: u64 = 8;
@@ -50,6 +50,27 @@ fn every_invariant_holds_for_the_seeds_of_the_day() {
     let first = first_fresh_seed();
     println!("the first seed is {first}: SLIPRING_SIM_FIRST_SEED={first} runs them again");
     all_hold(first..first + seeds_per_sweep());
+}
+
+#[test]
+fn replaying_a_stream_gives_its_table() {
+    let (threads, mut records) = (thread::available_parallelism().map_or(1, usize::from), 0);
+    let swept = sweep_with(
+        0..seeds_per_sweep(),
+        threads,
+        |seed| run_plan(seed, &Plan::of_streams(seed)),
+        |_, report| {
+            assert_eq!(report.violations, [], "{}", report.explain());
+            let counts = report
+                .lines
+                .iter()
+                .filter_map(|line| line.to_string().split_once("replayed records: ")?.1.parse::<u64>().ok());
+            records += counts.sum::<u64>();
+            ControlFlow::Continue(())
+        },
+    );
+    swept.expect("every run can be made");
+    assert!(records > seeds_per_sweep() * 100, "only {records} records were replayed: the runs prove little");
 }
 
 /// A full disk refuses to delete the mark of a dropped index, and the index is created anew.

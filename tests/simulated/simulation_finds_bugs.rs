@@ -157,6 +157,11 @@ fn a_deposed_leader_that_commits_under_its_old_ballot() {
 }
 
 #[test]
+fn a_feed_that_repeats_after_a_failover_is_found() {
+    is_found_by(Defect::FeedRepeatsAfterFailover, "a change is repeated");
+}
+
+#[test]
 fn a_sweep_builds_the_mistake_in_and_ends_when_it_is_told_to() {
     let (defect, mut seen) = (Some(Defect::EpochNotDurable), Vec::new());
     let swept = sweep(0..3, 2, defect, |seed, report| {

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //!  worker 0..W (the HTTP threads)   Node shard, WriteSequencer, ReplicationCoordinator, Links,
-//!                                   Peer per member, BridgeListener, BridgeSession per connection,
-//!                                   StatementRelay
+//!                                   StreamWriter, StreamReader, Peer per member, BridgeListener,
+//!                                   BridgeSession per connection, StatementRelay
 //!  control thread                   RingManager, FailureDetector, Links, MetadataLog, Planner,
 //!                                   HintedHandoff, AntiEntropy, GsiIndexer, BackupManager,
 //!                                   PartitionTransfer, GarbageCollector, LoadMonitor,

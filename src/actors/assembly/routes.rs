@@ -33,33 +33,20 @@ use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListB
 use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
 use crate::messages::statement::RunStatement;
+use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 
 pub(super) fn routes(
     foundation: &Foundation,
     clients: &ClientRecipients,
+    streams: &StreamRecipients,
     coordinator: &Addr<ReplicationCoordinator>,
     statements: &Addr<StatementRelay>,
 ) -> Routes {
     let Foundation { shards, sequencers, control, .. } = foundation;
-    let Control {
-        admin,
-        backups,
-        balancer,
-        detector,
-        garbage,
-        handoff,
-        indexer,
-        lives,
-        load,
-        log,
-        planner,
-        repair,
-        ring,
-        transfer,
-        ..
-    } = control;
+    let Control { admin, backups, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
+    let Control { planner, repair, ring, transfer, .. } = control;
     let routes = Routes::default()
         .together::<Put>(clients.put.clone())
         .together::<Get>(clients.get.clone())
@@ -73,6 +60,8 @@ pub(super) fn routes(
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
         .each::<DescribeTables>(coordinator.clone())
+        .each::<ReadStream>(streams.read.clone())
+        .each::<DescribeStreams>(streams.describe.clone())
         .writes::<CoordinateWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
         .writes::<WriteReplica>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
         .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
@@ -82,6 +71,8 @@ pub(super) fn routes(
         .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
         .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)
         .by_partition::<CopyLogs>(all(shards), |request| request.partition)
+        .by_partition::<FeedShard>(all(shards), |request| request.target)
+        .by_partition::<DrainFeed>(all(shards), |request| request.log.partition)
         .by_partition::<ReadRoot>(all(shards), |request| request.partition)
         .by_partition::<ReadLeaves>(all(shards), |request| request.partition)
         .by_partition::<ListBuckets>(all(shards), |request| request.partition)

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::control::Control;
 use super::routes::routes;
-use super::{Foundation, Sequencer, link, start_links};
+use super::{Foundation, Sequencer, Shard, link, start_links};
 use crate::actors::backup::backup_manager::{AttachClients, RestoreClients};
 use crate::actors::backup::location::BackupLocation;
 use crate::actors::blueprint::Blueprint;
@@ -27,13 +27,17 @@ use crate::actors::node::AttachLogs;
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::actors::sequencer::write_sequencer::Attach;
 use crate::actors::statement_relay::StatementRelay;
+use crate::actors::streams::stream_reader::{ReaderParts, StreamReader};
+use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, StreamWriter};
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
+use crate::dynamo::streams::shard::Retention;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::leaders::StepPartitionLog;
 use crate::messages::load::Enlist;
 use crate::messages::metadata::{AwaitViewOf, FollowMetadata};
+use crate::messages::streams::StreamRecipients;
 use crate::wire::transport::{Acceptor, Connector};
 
 /// Starts the rest of a worker on the current thread, and begins to accept connections.
@@ -101,9 +105,10 @@ pub fn start_worker(
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
     let statements = StatementRelay::default().start();
+    let streams = start_stream_reader(blueprint, &coordinator, &views);
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
-        routes: routes(foundation, &clients, &coordinator, &statements),
+        routes: routes(foundation, &clients, &streams, &coordinator, &statements),
         refused: blueprint.metrics.refused_connections.clone(),
     };
     let parts = ListenerParts {
@@ -124,15 +129,7 @@ pub fn start_worker(
     control.ring.do_send(Subscribe(listener.clone().recipient()));
     control.log.do_send(FollowMetadata(listener.clone().recipient()));
     let indexes = control.indexer.clone().recipient();
-    let backups = BackupRecipients {
-        is_ready: BackupLocation::configured(&blueprint.config).is_some(),
-        start: control.backups.clone().recipient(),
-        describe: control.backups.clone().recipient(),
-        list: control.backups.clone().recipient(),
-        show: control.backups.clone().recipient(),
-        archives: control.backups.clone().recipient(),
-        transfers: control.backups.clone().recipient(),
-    };
+    let backups = backup_recipients(foundation);
     let get_from_primaries = coordinator.clone().recipient();
     WorkerDoors {
         clients,
@@ -141,6 +138,7 @@ pub fn start_worker(
         indexes,
         backups,
         statements: statements.recipient(),
+        streams,
         views,
         leave: listener.recipient(),
     }
@@ -153,14 +151,69 @@ fn attach_logs(
     coordinator: &Addr<ReplicationCoordinator>,
     links: &Addr<Links>,
 ) {
-    let (shard, Control { log, repair, .. }) = (&foundation.shards[worker], &foundation.control);
-    shard.do_send(AttachLogs { rings: log.clone().recipient(), fetch: repair.clone().recipient() });
-    links.do_send(FollowLinks::new(shard.clone().recipient(), link::<StepPartitionLog>));
-    foundation.sequencers[worker].do_send(AttachLeader {
+    let (shard, sequencer) = (&foundation.shards[worker], &foundation.sequencers[worker]);
+    let Control { log, repair, .. } = &foundation.control;
+    let logs = AttachLeader {
         read: shard.clone().recipient(),
         propose: shard.clone().recipient(),
         count: coordinator.clone().recipient(),
+    };
+    let streams = start_stream_writer(foundation, worker, logs.clone(), coordinator);
+    let feeds = |peer: &_| FeedRecipients { feed: link(peer), drain: link(peer) };
+    links.do_send(FollowLinks::new(streams.clone().recipient(), feeds));
+    shard.do_send(AttachLogs {
+        rings: log.clone().recipient(),
+        fetch: repair.clone().recipient(),
+        streams: streams.recipient(),
+        modify: sequencer.clone().recipient(),
     });
+    links.do_send(FollowLinks::new(shard.clone().recipient(), link::<StepPartitionLog>));
+    sequencer.do_send(logs);
+}
+
+fn start_stream_writer(
+    Foundation { blueprint, view, shards, control, .. }: &Foundation,
+    worker: usize,
+    logs: AttachLeader,
+    coordinator: &Addr<ReplicationCoordinator>,
+) -> Addr<StreamWriter> {
+    let settings = &blueprint.config.streams;
+    let cx = ShardContext {
+        logs,
+        query: coordinator.clone().recipient(),
+        change_tables: control.log.clone().recipient(),
+        retention: Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes },
+        request_timeout: blueprint.request_timeout(),
+        wall: Arc::clone(&blueprint.wall),
+        metrics: blueprint.metrics.clone(),
+    };
+    let feeds = |shard: &Shard| FeedRecipients { feed: shard.clone().recipient(), drain: shard.clone().recipient() };
+    let writer = StreamWriter::new(cx, Arc::clone(view), worker, shards.iter().map(feeds).collect()).start();
+    control.ring.do_send(Subscribe(writer.clone().recipient()));
+    writer
+}
+
+fn start_stream_reader(
+    blueprint: &Blueprint,
+    coordinator: &Addr<ReplicationCoordinator>,
+    views: &watch::Receiver<Arc<View>>,
+) -> StreamRecipients {
+    let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
+    let reader = StreamReader::new(ReaderParts { query, views: views.clone(), metrics }).start();
+    let default_shards = blueprint.config.streams.shards;
+    StreamRecipients { read: reader.clone().recipient(), describe: reader.recipient(), default_shards }
+}
+
+fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {
+    BackupRecipients {
+        is_ready: BackupLocation::configured(&blueprint.config).is_some(),
+        start: control.backups.clone().recipient(),
+        describe: control.backups.clone().recipient(),
+        list: control.backups.clone().recipient(),
+        show: control.backups.clone().recipient(),
+        archives: control.backups.clone().recipient(),
+        transfers: control.backups.clone().recipient(),
+    }
 }
 
 fn start_transactions(

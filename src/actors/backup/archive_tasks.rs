@@ -31,7 +31,7 @@ pub(super) async fn set_archive(
     days: Option<u16>,
 ) -> Result<BackupSummary, BackupError> {
     let view = backups.view();
-    let table = view.tables.iter().find(|table| table.name.as_str() == name);
+    let table = view.listed_tables().find(|table| table.name.as_str() == name);
     let table = table.ok_or_else(|| BackupError::NoSuchTable { table: name.to_owned() })?;
     if table.settings.later.is_restoring {
         return Err(BackupError::TableRestoring { table: name.to_owned() });

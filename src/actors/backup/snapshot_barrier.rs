@@ -104,7 +104,7 @@ struct Plan {
 
 fn plan(view: &Arc<View>, only: &[String], is_sound: impl Fn(&NodeId) -> bool) -> Result<Plan, BarrierError> {
     let is_named = |table: &TableSchema| only.is_empty() || only.iter().any(|name| *name == *table.name.as_str());
-    let tables: Vec<TableSchema> = view.tables.iter().filter(|table| is_named(table)).cloned().collect();
+    let tables: Vec<TableSchema> = view.listed_tables().filter(|table| is_named(table)).cloned().collect();
     let all = view.members.iter().map(|known| known.member.id.clone());
     let (members, absent): (Vec<_>, Vec<_>) = all.partition(|node| view.reachable.contains(node) && is_sound(node));
     let coverage = Coverage::new(view, tables.iter().filter(|table| !table.settings.later.is_restoring));

@@ -478,7 +478,8 @@ async fn read_surely(
     if puts_back && !found.is_empty() {
         put_back(Rc::clone(&cx), read.clone(), found.clone()).await.map_err(not_put_back)?;
     }
-    let GetReply { versions, context } = reply(found, read.key.as_bytes(), (cx.wall)());
+    let GetReply { versions, context } =
+        reply(found, read.key.as_bytes(), if as_stored && decides { 0 } else { (cx.wall)() });
     if as_stored || !holds_intent(&versions) {
         return Ok(GetReply { versions, context });
     }
@@ -626,7 +627,7 @@ impl Handler<ListTables> for ReplicationCoordinator {
     type Result = Result<Vec<TableSchema>, AdminError>;
 
     fn handle(&mut self, _: ListTables, _: &mut Self::Context) -> Self::Result {
-        Ok(self.view.tables.iter().cloned().map(TableSchema::for_released_clients).collect())
+        Ok(self.view.listed_tables().cloned().map(TableSchema::for_released_clients).collect())
     }
 }
 
@@ -634,7 +635,7 @@ impl Handler<DescribeTables> for ReplicationCoordinator {
     type Result = Result<Vec<TableSchema>, AdminError>;
 
     fn handle(&mut self, _: DescribeTables, _: &mut Self::Context) -> Self::Result {
-        Ok(self.view.tables.as_ref().clone())
+        Ok(self.view.listed_tables().cloned().collect())
     }
 }
 

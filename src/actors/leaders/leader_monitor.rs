@@ -21,6 +21,9 @@ use crate::metrics::Metrics;
 /// How often the gauges of the logs are set.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A log counts as stalled once its stream has taken nothing for this long.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
+
 /// This node's monitor of leaders.
 pub(crate) struct LeaderMonitor {
     view: Arc<View>,
@@ -43,11 +46,16 @@ impl LeaderMonitor {
 
     fn set_gauges(&self) {
         if !self.view.has_leader_tables() {
+            self.metrics.streams.stalled.set(0);
             return;
         }
         let (survey, view, metrics) = (self.survey(false), Arc::clone(&self.view), self.metrics.clone());
         actix::spawn(async move {
-            let LogsSummary { uncommitted, lags, .. } = summary(&survey.await);
+            let logs = survey.await;
+            let LogsSummary { uncommitted, lags, .. } = summary(&logs);
+            let stalled = logs.iter().filter(|log| log.unfed_for >= STALLED_AFTER).count();
+            metrics.streams.stalled.set(i64::try_from(stalled).unwrap_or(i64::MAX));
+            metrics.streams.backlog.set(logs.iter().map(|log| log.unfed).sum::<u64>().cast_signed());
             let others = view.members.iter().map(|known| &known.member.id).filter(|node| **node != view.local);
             metrics.leaders.set_lags(&others.map(|node| (node.clone(), 0)).chain(lags).collect());
             metrics.leaders.uncommitted.set(uncommitted.cast_signed());
@@ -84,7 +92,7 @@ fn rows(view: &View, asked: &DescribeLeaders, led: Vec<LedLog>) -> Vec<LeaderRow
     }
     let is_asked = |table: &&TableSchema| asked.table.as_deref().is_none_or(|name| name == table.name.as_str());
     let (mut rows, mut by_n) = (Vec::new(), BTreeMap::new());
-    for table in view.tables.iter().filter(|table| table.has_leader()).filter(is_asked) {
+    for table in view.listed_tables().filter(|table| table.has_leader()).filter(is_asked) {
         let n = view.quorum_for(Some(table)).n();
         for (leader, &(partitions, term)) in &*by_n.entry(n).or_insert_with(|| appointments(view, n, asked.partition)) {
             let is_here = leader.as_ref() == Some(&view.local);

@@ -55,6 +55,10 @@ fn table_event(change: &TableChange) -> Event<'_> {
         }
         TableChange::ConvertToLeader { table } => Event::about_table("conversion to a leader table begun", table),
         TableChange::ConversionStageDone(report) => Event::about_node("stage of a conversion finished", &report.node),
+        TableChange::CreateWithStream(schema, _) => Event::about_table("table created with a stream", &schema.name),
+        TableChange::OpenStream { table, .. } => Event::about_table("stream turned on", table),
+        TableChange::CloseStream { table } => Event::about_table("stream turned off", table),
+        TableChange::DropClosedStream { .. } => Event::new("expired stream deleted"),
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));

@@ -65,7 +65,12 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
             let changes = changes.into_iter().map(without_leaders).collect::<Option<_>>()?;
             Some(TableChange::Guarded { bindings, changes })
         }
-        TableChange::ConvertToLeader { .. } | TableChange::ConversionStageDone(_) => None,
+        TableChange::ConvertToLeader { .. }
+        | TableChange::ConversionStageDone(_)
+        | TableChange::CreateWithStream(..)
+        | TableChange::OpenStream { .. }
+        | TableChange::CloseStream { .. }
+        | TableChange::DropClosedStream { .. } => None,
         other => Some(other),
     }
 }

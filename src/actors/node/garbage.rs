@@ -44,6 +44,9 @@ impl Node {
         // hidden at first, and its payload stays for a minimum age.
         let mut reaped = record.siblings.clone();
         if reaped.reap((self.wall)().saturating_sub(self.limits.expired_min_age_ms)) {
+            if self.expire_through_log(&key) {
+                return None;
+            }
             self.metrics.garbage.ttl_reaped.inc();
             let reaped = StoredRecord { born: record.born, siblings: reaped };
             self.store(at.clone(), &Slot::Own, &record.siblings, Rc::new(reaped));

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 
-use crate::dynamo::leaders::log::{Ballot, LogId};
+use crate::dynamo::leaders::log::{Ballot, Captured, LogId};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::preference_list::replicas_of;
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
-use crate::item::TableSchema;
+use crate::item::{ItemChange, StreamView, TableId, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutcome};
 use crate::messages::cluster::View;
@@ -40,6 +40,8 @@ pub(super) struct LeaderLog<'a> {
 pub(super) struct Basis {
     pub(super) ballot: Ballot,
     pub(super) seen: VersionVector,
+    /// The table's open stream.
+    pub(super) stream: Option<(TableId, StreamView)>,
 }
 
 impl LeaderLog<'_> {
@@ -56,14 +58,17 @@ impl LeaderLog<'_> {
     /// Commits the result of a turn. Without a change, it confirms what the turn has read.
     pub(super) async fn write(
         &self,
-        Basis { ballot, seen }: Basis,
+        Basis { ballot, seen, stream }: Basis,
         change: Option<Change>,
+        changes: &[ItemChange],
         may_be_asynchronous: bool,
         timeout: Duration,
     ) -> Result<(), ModifyError> {
         self.node.count.do_send(CountKey(self.key.clone()));
         let (log, key) = (self.id(), self.key.clone());
-        let propose = ProposeWrite { log, key, ballot, seen, change, may_be_asynchronous, timeout };
+        let value = change.as_ref().and_then(|change| change.value.as_ref());
+        let changes = stream.and_then(|(stream, _)| Captured::new(stream, changes.to_vec(), value));
+        let propose = ProposeWrite { log, key, ballot, seen, change, changes, may_be_asynchronous, timeout };
         self.node.propose.send(propose).await.map_err(|_| LinkError::Stopped)?.map_err(|error| self.failure(error))
     }
 

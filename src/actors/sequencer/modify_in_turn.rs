@@ -42,7 +42,7 @@ pub(crate) struct TurnContext {
     pub(crate) wall: WallClock,
 }
 
-/// Runs a turn. Returns the steps that must wait for a transaction.
+/// Runs a turn. Returns the steps that must wait for a transaction, or found the turn full.
 pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
     let now = Instant::now();
     for late in queue.extract_if(.., |queued| queued.overdue_at <= now) {
@@ -121,7 +121,7 @@ enum Found {
 struct Taken {
     /// Outcomes to send once W replicas hold the item. The other steps are already answered.
     answers: Vec<(ModifyReply, Result<Modified, ModifyError>)>,
-    /// Steps that wait for a transaction.
+    /// Steps that wait for a transaction, or for the next turn.
     waiting: Vec<Queued>,
 }
 
@@ -130,6 +130,10 @@ struct Taken {
 fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> Taken {
     let mut taken = Taken { answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
     for queued in queue {
+        if turn.is_full() {
+            taken.waiting.push(queued);
+            continue;
+        }
         let outcome = match turn.take(&queued.modify.step) {
             Ok(StepOutcome::Waits) => {
                 taken.waiting.push(Queued { has_waited: true, ..queued });
@@ -170,24 +174,26 @@ impl TurnContext {
         Ok(LeaderLog { node, view: &self.view, table, key: &self.key })
     }
 
-    /// Returns the item's latest version, and what the turn's write builds on.
+    /// Returns the item's latest version even if it has expired, and what the turn's write builds
+    /// on.
     async fn find(&self, subject: &Subject, table: &TableSchema) -> Result<(Option<Version>, Found), ModifyError> {
         let latest = |versions: Versions| versions.into_iter().max_by_key(Version::rank);
         if !table.has_leader() {
-            let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+            let GetReply { mut versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+            versions.retain(|version| version.is_visible((self.wall)()));
             let version = latest(versions);
             return Ok((version.clone(), Found::Quorum { version, context }));
         }
         let read = self.log(table)?.read(subject.time_left()).await?;
         let (seen, versions) = match read.latest {
-            Some(siblings) => siblings.into_visible((self.wall)()),
+            Some(siblings) => siblings.into_visible(0),
             None => {
                 let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
                 // The context is of another key only if the table was replaced meanwhile.
                 (context.for_key(self.key.as_bytes()).map_err(|_| ModifyError::NotFirst)?.clone(), versions)
             }
         };
-        Ok((latest(versions), Found::Leader(Basis { ballot: read.ballot, seen })))
+        Ok((latest(versions), Found::Leader(Basis { ballot: read.ballot, seen, stream: read.stream })))
     }
 
     async fn propose(
@@ -203,7 +209,7 @@ impl TurnContext {
                 expiry::expires_at_ms(value.as_deref(), turn.expires_at_ms(), &table.settings, (self.wall)());
             Change { value, expires_at_ms, tenure: 0 }
         });
-        self.log(table)?.write(basis, change, may_be_asynchronous, subject.time_left()).await
+        self.log(table)?.write(basis, change, turn.changes(), may_be_asynchronous, subject.time_left()).await
     }
 
     /// Reads the item and starts a turn. Resolves an intent that blocks a step, if its transaction
@@ -212,10 +218,14 @@ impl TurnContext {
         let table = self.table(subject)?;
         let key =
             Key::from_bytes(&subject.key).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
-        let (version, found) = self.find(subject, table).await?;
+        let (mut version, found) = self.find(subject, table).await?;
+        let expired = version.take_if(|version| !version.is_visible((self.wall)())).and_then(|version| version.value);
         let stored = version.as_ref().and_then(|version| version.value.clone());
         let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
+        if let Found::Leader(Basis { stream: Some((_, view)), .. }) = &found {
+            turn.capture(*view, expired.as_ref());
+        }
         // A backup may hold items that are older than an index of their table.
         if !table.settings.later.is_restoring {
             turn.enforce(table.index_key_rules());

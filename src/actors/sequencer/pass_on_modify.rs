@@ -79,7 +79,7 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
 
 /// Returns the node to ask after this many attempts have not reached the sequencer. Every second
 /// attempt goes through another member, which may have the link that this node lacks.
-fn next_hop(view: &View, sequencer: NodeId, misses: usize) -> NodeId {
+pub(crate) fn next_hop(view: &View, sequencer: NodeId, misses: usize) -> NodeId {
     if misses.is_multiple_of(2) {
         return sequencer;
     }

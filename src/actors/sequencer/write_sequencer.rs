@@ -88,7 +88,7 @@ struct KeyQueue {
     is_paused: bool,
 }
 
-/// A key's turn has ended. `waiting` holds the changes that a transaction blocked.
+/// A key's turn has ended. `waiting` holds the changes that it has left to a later one.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct TurnOver {
@@ -288,7 +288,7 @@ impl Handler<TurnOver> for WriteSequencer {
     fn handle(&mut self, TurnOver { key, waiting }: TurnOver, ctx: &mut Self::Context) {
         let Some(queue) = self.queues.get_mut(&key) else { return };
         self.waiting += waiting.len();
-        queue.is_paused = !waiting.is_empty();
+        queue.is_paused = !waiting.is_empty() && waiting.iter().all(|queued| queued.has_waited);
         let brings_the_end = |queued: &Queued| matches!(queued.modify.step, Step::Settle { .. });
         let settled = queue.requests.iter().take_while(|queued| brings_the_end(queued)).count();
         waiting.into_iter().rev().for_each(|queued| queue.requests.insert(settled, queued));

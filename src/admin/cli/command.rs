@@ -9,15 +9,16 @@ use encoding_rs::Encoding;
 use super::archive_command::{ArchiveCommand, RestoreArguments};
 use super::help_texts::{
     ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
-    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, TASK_HELP,
-    TOP_HELP,
+    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, STREAM_HELP,
+    TASK_HELP, TOP_HELP,
 };
 use super::statement_text::SqlArguments;
+use super::stream_command::{StreamArguments, StreamChoice};
+pub use super::task_name::TaskName;
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::encoding;
 use crate::admin::mode::Mode;
 use crate::item::KeyKind;
-use crate::messages::ring::TaskRow;
 
 /// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
 ///
@@ -145,10 +146,19 @@ pub enum Command {
         /// Only this table
         table: Option<String>,
     },
+    /// List the streams with their records and their size
+    #[command(after_help = "Examples:\n  streams\n  streams orders")]
+    Streams {
+        /// Only those of this table
+        table: Option<String>,
+    },
+    /// Print the changes in a table's stream, and follow new ones
+    #[command(after_help = STREAM_HELP)]
+    Stream(StreamArguments),
     /// Create a table
     #[command(after_help = CREATE_HELP)]
     Create(CreateArguments),
-    /// Change a table's mode, number of replicas, quorums or expiry
+    /// Change a table's mode, number of replicas, quorums, expiry or stream
     #[command(after_help = ALTER_HELP)]
     Alter(AlterArguments),
     /// Permanently delete a table and all its items
@@ -575,6 +585,15 @@ pub struct AlterArguments {
     /// Whether reads return expired items until they are deleted; applies to later writes
     #[arg(long, value_name = "HOW", group = "alteration")]
     pub expired: Option<ExpiredItems>,
+    /// Turn on a stream of the changes of a leader table
+    #[arg(long, value_enum, value_name = "VIEW", group = "alteration", conflicts_with = "no_stream")]
+    pub stream: Option<StreamChoice>,
+    /// The number of shards of that stream [default: 1]
+    #[arg(long, value_name = "N", requires = "stream")]
+    pub shards: Option<u16>,
+    /// Turn the stream off; its records stay readable until they expire
+    #[arg(long, group = "alteration")]
+    pub no_stream: bool,
     /// Abandon an unfinished restore, and serve the items that have arrived
     #[arg(long, group = "alteration")]
     pub end_restore: bool,
@@ -752,43 +771,7 @@ impl Command {
 
     /// Whether `watch` may repeat it.
     pub fn can_be_watched(&self) -> bool {
-        !self.writes() && !matches!(self, Self::Export(_) | Self::Watch(_))
-    }
-}
-
-/// Which task is meant.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskName {
-    /// The epoch in which the move began.
-    pub(crate) began: u64,
-    /// The owner of the part; `None`: all of them.
-    owner: Option<String>,
-}
-
-impl FromStr for TaskName {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.starts_with("convert-") {
-            return Err("a conversion retries by itself and cannot be cancelled; `tasks` shows its state".to_owned());
-        }
-        let parsed = text.strip_prefix("move-").and_then(|rest| {
-            let (number, owner) = rest.split_once('-').map_or((rest, None), |(number, owner)| (number, Some(owner)));
-            Some(Self { began: number.parse().ok()?, owner: owner.map(str::to_owned) })
-        });
-        parsed.ok_or_else(|| "a task has a name like move-7-d, or move-7 for all of that move".to_owned())
-    }
-}
-
-impl std::fmt::Display for TaskName {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "move-{}", self.began)?;
-        self.owner.iter().try_for_each(|owner| write!(f, "-{owner}"))
-    }
-}
-
-impl TaskName {
-    pub(crate) fn names(&self, row: &TaskRow) -> bool {
-        row.began == self.began && self.owner.as_ref().is_none_or(|owner| row.owner.as_str() == owner)
+        let is_unbounded = matches!(self, Self::Stream(stream) if stream.is_unbounded());
+        !self.writes() && !is_unbounded && !matches!(self, Self::Export(_) | Self::Watch(_))
     }
 }

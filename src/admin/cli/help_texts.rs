@@ -97,7 +97,17 @@ Examples:
   alter orders --n 5 --r 3 --w 3
   alter orders --r 1 --w 3
   alter orders --default-r --default-w
-  alter orders --mode leader";
+  alter orders --mode leader
+  alter orders --stream new-and-old-images";
+
+/// What follows the help of `stream`.
+pub(crate) const STREAM_HELP: &str = "\
+Each record is one line, also with --json. Its `place` there is the value of --from that goes on after it.
+
+Examples:
+  stream orders
+  stream orders --follow
+  stream orders --from oldest --json";
 
 /// What follows the help of `leaders`.
 pub(crate) const LEADERS_HELP: &str = "\

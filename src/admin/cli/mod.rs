@@ -6,5 +6,7 @@ pub(super) mod help_texts;
 pub mod json_text;
 pub mod parse;
 pub mod statement_text;
+pub mod stream_command;
+mod task_name;
 pub mod usage;
 pub mod words;

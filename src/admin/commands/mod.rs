@@ -14,6 +14,7 @@ pub(super) mod scan;
 pub(super) mod security;
 pub(crate) mod sql;
 pub(crate) mod status;
+pub(crate) mod streams;
 pub(super) mod tables;
 pub(crate) mod tasks;
 pub(super) mod top;

@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use super::{
-    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, sql, status, tables,
-    tasks, top,
+    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, sql, status, streams,
+    tables, tasks, top,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -55,6 +55,8 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Tables => tables::list(session, format).await,
         Command::Describe { table } => tables::describe(session, table, format).await,
         Command::Leaders { table } => leaders::run(session, table.as_deref(), format).await,
+        Command::Streams { table } => streams::list(session, table.as_deref(), format).await,
+        Command::Stream(arguments) => streams::show(session, arguments, format).await,
         Command::Create(arguments) => tables::create(session, arguments, format).await,
         Command::Alter(arguments) => tables::alter(session, arguments, format).await,
         Command::Drop(arguments) => tables::drop_table(session, arguments, format).await,

@@ -3,12 +3,13 @@
 
 use std::time::{Duration, Instant};
 
+use super::streams;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{
     AlterArguments, ConflictArgument, CreateArguments, DropArguments, ExpiredItems, KeyAttributeArgument, OwnQuorum,
 };
 use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
+use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
 use crate::admin::mode::Mode;
 use crate::admin::view::metadata::MetadataView;
@@ -47,6 +48,8 @@ pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> 
     if schema.has_leader() {
         let asked = DescribeLeaders { table: Some(table.to_owned()), partition: None };
         view = view.with_leaders(&session.link.ask(&asked).await?);
+        let open = streams::of_table(session, &schema).await?.pop().filter(|stream| stream.is_open);
+        view.stream = open.map(|stream| stream.settings.view.to_string());
     }
     if view.indexes.is_empty() {
         return Ok(Answer::of(&view, format));
@@ -123,6 +126,10 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
     }
     if let Some(expired) = arguments.expired {
         show_expired(session, &arguments.table, expired).await?;
+    }
+    if arguments.no_stream || arguments.stream.is_some() {
+        let settings = arguments.stream.map(|choice| choice.settings(arguments.shards, now_ms()));
+        streams::switch(session, &arguments.table, settings).await?;
     }
     let mut answer = describe(session, &arguments.table, format).await?;
     if converts {

@@ -93,6 +93,7 @@ fn interrupted(command: &Command) -> Result<Answer, Failure> {
     match command {
         // Ctrl-C is how a watch is meant to end.
         Command::Watch(_) => Ok(Answer::silent(Exit::Ok)),
+        Command::Stream(stream) if stream.follow => Ok(Answer::silent(Exit::Ok)),
         _ if command.writes() => Err(Failure::Cancelled),
         _ => Err(Failure::CancelledRead),
     }

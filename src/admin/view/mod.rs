@@ -19,6 +19,7 @@ pub mod repair;
 pub mod restore;
 pub(crate) mod security;
 pub mod status;
+pub(crate) mod stream;
 pub mod table;
 pub mod tasks;
 pub mod tombstones;

@@ -43,6 +43,9 @@ pub struct TableView {
     pub ttl_attribute: Option<String>,
     /// Whether reads hide expired items that are not deleted yet.
     pub hides_expired: bool,
+    /// The view type of the table's open stream. Only `describe` fills this in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stream: Option<String>,
     /// The indexes, by name. Omitted if there are none.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub indexes: BTreeMap<String, DefinitionView>,
@@ -92,6 +95,7 @@ impl TableView {
             ttl_attribute: table.settings.ttl_attribute.clone(),
             hides_expired: table.settings.later.hides_expired,
             indexes: indexes.map(|index| (index.name.clone(), DefinitionView::new(table, index))).collect(),
+            stream: None,
             index_lag_s: BTreeMap::new(),
             restore: RestoreView::of(table),
         }
@@ -174,7 +178,8 @@ impl View for TableView {
             ("quorum", format!("{} ({own})", self.quorum_text())),
         ];
         let indexes = self.indexes.iter().map(|(name, index)| ("index", self.index_text(name, index)));
-        let lines = lines.into_iter().chain(self.mode_lines()).chain(expiry).chain(indexes);
+        let stream = self.stream.as_ref().map(|view| ("stream", format!("{view}; see `streams {}`", self.name)));
+        let lines = lines.into_iter().chain(self.mode_lines()).chain(expiry).chain(stream).chain(indexes);
         let lines = lines.chain(self.restore.iter().flat_map(RestoreView::lines));
         vec![Block::fields(15, lines)]
     }

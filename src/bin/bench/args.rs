@@ -227,6 +227,8 @@ pub struct Peer {
 pub enum WriteKind {
     /// PutItem.
     Put,
+    /// PutItem whose item differs each time, so that it makes a record in a stream.
+    ChangingPut,
     /// PutItem with a condition that holds.
     ConditionalPut,
     /// UpdateItem that adds 1 to a number.

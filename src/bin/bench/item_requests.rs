@@ -17,6 +17,9 @@ const KEY: &str = "id";
 /// The number of digits in a key's name.
 const DIGITS: usize = 12;
 
+/// What precedes the digits that count the requests of a changing put.
+const SERIAL: &str = r#""serial":{"S":""#;
+
 /// The step between consecutive keys. It is prime, so that all keys are visited.
 const STRIDE: usize = 7919;
 
@@ -29,6 +32,8 @@ pub struct Requests {
     request: Vec<u8>,
     /// The offset of each key's digits in the request.
     digits_at: Vec<usize>,
+    /// The offset of the serial number's digits, and its next value.
+    serial: Option<(usize, usize)>,
     /// How many operations a request counts as.
     weight: u64,
     pub keys: usize,
@@ -71,11 +76,13 @@ impl Requests {
     fn of(options: &DynamoDb, kind: Kind, operation: &str, body: &str) -> Self {
         let request = format!("{}{body}", head(&options.peer, operation, body.len()));
         let digits_at = request.match_indices(&name(0)).map(|(at, name)| at + name.len() - DIGITS).collect();
+        let serial = request.find(SERIAL).map(|at| (at + SERIAL.len(), 0));
         let (request, keys) = (request.into_bytes(), options.peer.keys);
         Self {
             kind,
             request,
             digits_at,
+            serial,
             weight: 1,
             keys,
             among: None,
@@ -99,6 +106,10 @@ fn write(options: &DynamoDb) -> (&'static str, String) {
     let put = format!(r#"{table},"Item":{}"#, item(options));
     match options.write {
         WriteKind::Put => ("PutItem", format!("{{{put}}}")),
+        WriteKind::ChangingPut => {
+            let serial = format!(r#""Item":{{{SERIAL}{:0DIGITS$}"}},"#, 0);
+            ("PutItem", format!("{{{}}}", put.replacen(r#""Item":{"#, &serial, 1)))
+        }
         WriteKind::ConditionalPut => ("PutItem", format!("{{{put},{CONDITION}}}")),
         WriteKind::Update => ("UpdateItem", format!(r#"{{{table},"Key":{},{INCREMENT}}}"#, key())),
         WriteKind::Transaction => {
@@ -162,17 +173,25 @@ fn item(options: &DynamoDb) -> String {
     item
 }
 
+/// Overwrites the first [`DIGITS`] bytes with a number.
+fn write_digits(bytes: &mut [u8], mut number: usize) {
+    for digit in bytes[..DIGITS].iter_mut().rev() {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
+    }
+}
+
 impl Dialect for Requests {
     fn ask(&mut self, out: &mut Vec<u8>) {
         for at in &self.digits_at {
             // The stride visits every key, out of order.
             let stride = if self.keys.is_multiple_of(STRIDE) { 1 } else { STRIDE };
             self.next = (self.next + stride) % self.keys;
-            let mut rest = self.among.as_ref().map_or(self.next, |these| these[self.next]);
-            for digit in self.request[*at..at + DIGITS].iter_mut().rev() {
-                *digit = b'0' + (rest % 10) as u8;
-                rest /= 10;
-            }
+            write_digits(&mut self.request[*at..], self.among.as_ref().map_or(self.next, |these| these[self.next]));
+        }
+        if let Some((at, serial)) = &mut self.serial {
+            *serial += 1;
+            write_digits(&mut self.request[*at..], *serial);
         }
         out.extend_from_slice(&self.request);
     }

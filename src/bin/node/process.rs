@@ -497,7 +497,7 @@ async fn start_actors(
 
 /// Builds the store of a worker's HTTP APIs.
 fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
-    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, views, .. } = doors;
+    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, streams, views, .. } = doors;
     Store {
         put: Gathering::new(clients.put),
         get: Gathering::new(clients.get),
@@ -507,6 +507,7 @@ fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
         query_index: clients.query_index,
         indexes,
         backups,
+        streams,
         scan: clients.scan,
         modify: clients.modify,
         surely,

@@ -14,4 +14,5 @@ pub(super) mod repair;
 pub(super) mod ring;
 pub(super) mod sign_in;
 mod statement;
+pub(super) mod stream;
 pub(super) mod tables;

@@ -1,7 +1,8 @@
-//! The list of tables, and one table with its indexes and its expiry.
+//! The list of tables, and one table with its indexes, its expiry and its stream.
 
 use maud::{Markup, html};
 
+use super::stream;
 use crate::admin::blocks::Cell;
 use crate::admin::mode::Mode;
 use crate::config::Role;
@@ -76,13 +77,14 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     };
     let index_rows = Rows { link: None, actions: is_admin.then_some(&index_actions) };
     let indexes = Panel::of("Indexes", CommandLine::new("index list", &[name], &[]));
-    let (definition, indexes) = tokio::join!(
+    let (definition, indexes, stream) = tokio::join!(
         Panel::of("Definition", CommandLine::new("describe", &[name], &[])).tools(true, tools).run(visit),
         indexes.tools(is_admin, opener("Create an index", "index", name)).run_with(visit, index_rows),
+        stream::panel(visit, &table, is_admin),
     );
     let content = html! {
         p.back { a href="tables" { "← All tables" } }
-        (definition) (indexes) (expiry(&table, is_admin))
+        (definition) (indexes) (expiry(&table, is_admin)) (stream)
         @if is_admin { (table_dialogs(&table)) (index_dialogs(&table)) }
     };
     Ok(Page::live("Tables", content).titled(format!("Table {name}")))

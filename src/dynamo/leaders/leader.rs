@@ -10,8 +10,6 @@ use super::candidate::Candidate;
 use super::log::{Append, Ballot, Entry, PartitionLog, Position};
 use super::voters::Voters;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
 
 /// An entry is *overdue* after this many ticks. It is then trimmed without waiting for slow
 /// followers. If it is still uncommitted, writes are no longer acknowledged asynchronously.
@@ -70,7 +68,7 @@ impl Leader {
     /// Ends a successful takeover, and appends the empty entry that will commit the adopted ones.
     pub(crate) fn elected(candidate: Candidate, log: &mut PartitionLog) -> Self {
         let (ballot, (voters, local)) = (candidate.ballot(), candidate.into_voters());
-        let awaited = log.push(Entry { ballot, write: None }).index;
+        let awaited = log.push(Entry::empty(ballot)).index;
         let replicas = vec![Progress::default(); voters.nodes().len()];
         Self { ballot, voters, local, replicas, marks: VecDeque::new(), awaited }
     }
@@ -88,8 +86,8 @@ impl Leader {
         self.replicas.len() == 1
     }
 
-    pub(crate) fn propose(&self, log: &mut PartitionLog, write: Option<(RecordKey, Siblings)>) -> Position {
-        log.push(Entry { ballot: self.ballot, write })
+    pub(crate) fn propose(&self, log: &mut PartitionLog, entry: Entry) -> Position {
+        log.push(Entry { ballot: self.ballot, ..entry })
     }
 
     /// Has the entries up to `index` applied everywhere as soon as they are committed.

@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 use std::fmt;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{TableId, TableSchema};
+use crate::item::{ItemChange, TableId, TableSchema};
 
 /// An upper bound on the size of an entry without its key and its item, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -55,15 +56,58 @@ pub struct Entry {
     pub ballot: Ballot,
     /// The key and its new version. `None` in an entry that only confirms the leader.
     pub write: Option<(RecordKey, Siblings)>,
+    /// What the write adds to its table's stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub captured: Option<Box<Captured>>,
+}
+
+/// The changes that one write makes for a stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Captured {
+    /// The id of the table that stores the stream.
+    pub stream: TableId,
+    /// There is at least one.
+    pub changes: Vec<ItemChange>,
+    /// Whether the last new image is left out, because it is the entry's own value.
+    pub ends_in_value: bool,
+}
+
+impl Captured {
+    /// Returns `None` if there are no changes. `value` is what the entry writes.
+    pub(crate) fn new(stream: TableId, mut changes: Vec<ItemChange>, value: Option<&Bytes>) -> Option<Box<Self>> {
+        let ends_in_value = changes.last_mut()?.new.take_if(|new| Some(&*new) == value).is_some();
+        Some(Box::new(Self { stream, changes, ends_in_value }))
+    }
 }
 
 impl Entry {
+    /// Returns an entry that only confirms the leader.
+    pub(crate) fn empty(ballot: Ballot) -> Self {
+        Self { ballot, write: None, captured: None }
+    }
+
+    /// Returns the stream for which the entry has changes.
+    pub(crate) fn stream(&self) -> Option<TableId> {
+        self.write.as_ref().and(self.captured.as_ref()).map(|captured| captured.stream)
+    }
+
+    /// Returns those changes, with all their images.
+    pub(crate) fn changes(&self) -> Vec<ItemChange> {
+        let (Some((_, written)), Some(captured)) = (&self.write, &self.captured) else { return Vec::new() };
+        let mut changes = captured.changes.clone();
+        if let Some(last) = changes.last_mut().filter(|_| captured.ends_in_value) {
+            last.new = written.versions().first().and_then(|version| version.value.clone());
+        }
+        changes
+    }
+
     /// Returns about how many bytes the entry takes in a message.
     pub(crate) fn bytes(&self) -> usize {
         let write = |(key, siblings): &(RecordKey, Siblings)| {
             key.as_bytes().len() + siblings.payload_bytes() + size_of_val(siblings.context().spans())
         };
-        ENTRY_OVERHEAD_BYTES + self.write.as_ref().map_or(0, write)
+        let changes = self.captured.iter().flat_map(|captured| &captured.changes).map(ItemChange::bytes);
+        ENTRY_OVERHEAD_BYTES + self.write.as_ref().map_or(0, write) + changes.sum::<usize>()
     }
 }
 

@@ -24,7 +24,8 @@
 //!    and with it all earlier ones. Copies of entries of older ballots are never counted.
 //! 4. **Trim.** An entry is deleted once a majority has applied it. A follower that still lacks it
 //!    gets a hint, and skips ahead to the base. Its records are then *incomplete*, so as a leader
-//!    it reads items from a majority until it has fetched what it missed.
+//!    it reads items from a majority until it has fetched what it missed. An entry with
+//!    changes for a stream also waits until the stream has them.
 //! 5. **Read.** A consistent read asks a majority. Each replica first waits until the entries for
 //!    that key that it holds are applied or discarded. A change that writes nothing, such as a
 //!    failed condition, is confirmed by committing an empty entry.
@@ -49,6 +50,7 @@
 //! and the highest promise, of all the others.
 
 pub mod candidate;
+pub mod feed;
 pub mod leader;
 pub mod log;
 #[cfg(test)]

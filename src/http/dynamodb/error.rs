@@ -88,6 +88,10 @@ pub enum ApiError {
     ResourceInUse { message: Message },
     /// Too many tables, indexes or changes at once.
     LimitExceeded { message: Message },
+    /// The shard iterator is older than 15 minutes.
+    ExpiredIterator { message: Message },
+    /// The records of a stream are no longer kept.
+    TrimmedDataAccess { message: Message },
     /// The condition of a write is not met.
     ConditionalCheckFailed {
         /// The current item, if the request asked for it with
@@ -311,6 +315,8 @@ impl ApiError {
             Self::BackupInUse { .. } => (MODEL, "BackupInUseException"),
             Self::ResourceInUse { .. } => (MODEL, "ResourceInUseException"),
             Self::LimitExceeded { .. } => (MODEL, "LimitExceededException"),
+            Self::ExpiredIterator { .. } => (MODEL, "ExpiredIteratorException"),
+            Self::TrimmedDataAccess { .. } => (MODEL, "TrimmedDataAccessException"),
             Self::ConditionalCheckFailed { .. } => (MODEL, "ConditionalCheckFailedException"),
             Self::TransactionCanceled { .. } => (MODEL, "TransactionCanceledException"),
             Self::TransactionConflict => (MODEL, "TransactionConflictException"),
@@ -349,6 +355,8 @@ impl ApiError {
             | Self::BackupInUse { message }
             | Self::ResourceInUse { message }
             | Self::LimitExceeded { message }
+            | Self::ExpiredIterator { message }
+            | Self::TrimmedDataAccess { message }
             | Self::Throttling { message }
             | Self::InternalServerError { message }
             | Self::ServiceUnavailable { message } => return Some(message.clone()),

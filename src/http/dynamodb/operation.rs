@@ -56,16 +56,20 @@ operations! {
     DescribeExport: shapes::transfers::DESCRIBE_EXPORT, "Describes an export.";
     DescribeImport: shapes::transfers::DESCRIBE_IMPORT, "Describes an import.";
     DescribeLimits: shapes::tables::DESCRIBE_LIMITS, "Says how much may be provisioned.";
+    DescribeStream: shapes::streams::DESCRIBE_STREAM, "Describes a stream and its shards.";
     DescribeTable: shapes::tables::DESCRIBE_TABLE, "Describes a table.";
     DescribeTimeToLive: shapes::tables::DESCRIBE_TIME_TO_LIVE, "Says which attribute makes items expire.";
     ExecuteStatement: shapes::statements::EXECUTE_STATEMENT, "Runs a PartiQL statement.";
     ExecuteTransaction: shapes::statements::EXECUTE_TRANSACTION, "Runs PartiQL statements as one transaction.";
     ExportTableToPointInTime: shapes::transfers::EXPORT_TABLE_TO_POINT_IN_TIME, "Writes a table into a bucket as it was at a time.";
     GetItem: shapes::items::GET_ITEM, "Reads an item by its key.";
+    GetRecords: shapes::streams::GET_RECORDS, "Reads records of a stream.";
+    GetShardIterator: shapes::streams::GET_SHARD_ITERATOR, "Returns an iterator for a place in a stream.";
     ImportTable: shapes::transfers::IMPORT_TABLE, "Makes a new table of files in a bucket.";
     ListBackups: shapes::backups::LIST_BACKUPS, "Lists the backups.";
     ListExports: shapes::transfers::LIST_EXPORTS, "Lists the exports.";
     ListImports: shapes::transfers::LIST_IMPORTS, "Lists the imports.";
+    ListStreams: shapes::streams::LIST_STREAMS, "Lists the streams.";
     ListTables: shapes::tables::LIST_TABLES, "Lists the tables by name.";
     ListTagsOfResource: shapes::tables::LIST_TAGS_OF_RESOURCE, "Lists the tags of a table.";
     PutItem: shapes::items::PUT_ITEM, "Writes a whole item.";
@@ -110,26 +114,36 @@ const UNSUPPORTED: &[&str] = &[
     "UpdateTableReplicaAutoScaling",
 ];
 
-/// The supported API version, which is the prefix of `X-Amz-Target`.
+/// The supported versions of the two services, which are the prefixes of `X-Amz-Target`.
 const VERSION: &str = "DynamoDB_20120810";
+const STREAMS_VERSION: &str = "DynamoDBStreams_20120810";
 
 impl Operation {
+    /// Returns the part of `X-Amz-Target` before the dot.
+    #[must_use]
+    pub fn service(self) -> &'static str {
+        match self {
+            Self::DescribeStream | Self::GetRecords | Self::GetShardIterator | Self::ListStreams => STREAMS_VERSION,
+            _ => VERSION,
+        }
+    }
+
     /// Reads the header `X-Amz-Target`, such as `DynamoDB_20120810.GetItem`.
     ///
     /// # Errors
     ///
-    /// [`ApiError::UnknownOperation`] if the header is missing, belongs to another service (such as
-    /// DynamoDB Streams), or names an unknown or unsupported operation.
+    /// [`ApiError::UnknownOperation`] if the header is missing, belongs to another service, or
+    /// names an unknown or unsupported operation.
     pub fn from_target(target: Option<&[u8]>) -> Result<Self, ApiError> {
-        let name = target
+        let (service, name) = target
             .and_then(|target| std::str::from_utf8(target).ok())
-            .and_then(|target| target.trim().strip_prefix(VERSION))
-            .and_then(|rest| rest.strip_prefix('.'))
+            .and_then(|target| target.trim().split_once('.'))
             .ok_or(ApiError::UnknownOperation { message: None })?;
-        if let Some(operation) = Self::from_name(name) {
+        if let Some(operation) = Self::from_name(name).filter(|operation| operation.service() == service) {
             return Ok(operation);
         }
-        let message = UNSUPPORTED.contains(&name).then(|| format!("{name} is not supported by this server.").into());
+        let is_known = service == VERSION && UNSUPPORTED.contains(&name);
+        let message = is_known.then(|| format!("{name} is not supported by this server.").into());
         Err(ApiError::UnknownOperation { message })
     }
 }
@@ -161,7 +175,7 @@ mod tests {
     #[test]
     fn every_operation_is_found_by_its_target() {
         for operation in Operation::ALL {
-            let target = format!("DynamoDB_20120810.{}", operation.name());
+            let target = format!("{}.{}", operation.service(), operation.name());
             assert_eq!(Operation::from_target(Some(target.as_bytes())), Ok(*operation));
         }
     }
@@ -176,7 +190,7 @@ mod tests {
             Some(b"DynamoDB_20120810."),
             Some(b"DynamoDB_20120810.ListTable"),
             Some(b"DynamoDB_20120810.getItem"),
-            Some(b"DynamoDBStreams_20120810.ListStreams"),
+            Some(b"DynamoDBStreams_20120810.ListTables"),
             Some(b"DynamoDB_20120810.\xFF"),
         ];
         for target in none {

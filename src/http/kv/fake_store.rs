@@ -36,6 +36,9 @@ use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
+use crate::messages::streams::{
+    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+};
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
 use crate::messages::transfer::{AskTransfers, Transfer};
@@ -73,7 +76,7 @@ struct Replica {
 pub(super) fn open() -> (Shared, Door) {
     let (state, view, door) = (Shared::default(), view(), Door::default());
     let replica = Replica { state: Arc::clone(&state), view: Arc::clone(&view) }.start();
-    let backups = NoBackups.start();
+    let unused = Unused.start();
     door.open(Store {
         put: Gathering::new(replica.clone().recipient()),
         get: Gathering::new(replica.clone().recipient()),
@@ -84,13 +87,14 @@ pub(super) fn open() -> (Shared, Door) {
         indexes: replica.clone().recipient(),
         backups: BackupRecipients {
             is_ready: true,
-            start: backups.clone().recipient(),
-            describe: backups.clone().recipient(),
-            list: backups.clone().recipient(),
-            archives: backups.clone().recipient(),
-            transfers: backups.clone().recipient(),
-            show: backups.recipient(),
+            start: unused.clone().recipient(),
+            describe: unused.clone().recipient(),
+            list: unused.clone().recipient(),
+            archives: unused.clone().recipient(),
+            transfers: unused.clone().recipient(),
+            show: unused.clone().recipient(),
         },
+        streams: StreamRecipients { read: unused.clone().recipient(), describe: unused.recipient(), default_shards: 1 },
         scan: replica.clone().recipient(),
         modify: replica.clone().recipient(),
         surely: replica.clone().recipient(),
@@ -105,26 +109,33 @@ pub(super) fn open() -> (Shared, Door) {
     (state, door)
 }
 
-/// Refuses all backup messages, which the KV API never sends.
-struct NoBackups;
+/// Refuses all messages about backups and streams, which the KV API never sends.
+struct Unused;
 
-impl Actor for NoBackups {
+impl Actor for Unused {
     type Context = Context<Self>;
 }
 
 macro_rules! refuse {
-    ($($message:ty => $answer:ty),+) => {
-        $(impl Handler<$message> for NoBackups {
-            type Result = Result<$answer, AdminError>;
+    ($error:ty = $refusal:expr; $($message:ty => $answer:ty),+) => {
+        $(impl Handler<$message> for Unused {
+            type Result = Result<$answer, $error>;
 
             fn handle(&mut self, _: $message, _: &mut Context<Self>) -> Self::Result {
-                Err(AdminError::Stopping)
+                Err($refusal)
             }
         })+
     };
 }
 
 refuse! {
+    StreamError = StreamError::NotFound;
+    ReadStream => StreamPage,
+    DescribeStreams => Vec<StreamDescription>
+}
+
+refuse! {
+    AdminError = AdminError::Stopping;
     StartBackupTask => (),
     DescribeBackupTask => Option<BackupProgress>,
     ListBackups => Vec<BackupSummary>,

@@ -4,3 +4,4 @@ pub(super) mod disk_checker;
 pub(super) mod indexes;
 pub(super) mod leader_tables;
 pub(super) mod linearizability;
+pub(super) mod replay;

@@ -13,5 +13,6 @@ pub(super) mod membership_changes;
 pub(super) mod point_in_time;
 pub(super) mod session;
 pub(super) mod stage;
+pub(super) mod streams;
 pub(super) mod table_changes;
 pub(super) mod table_model;

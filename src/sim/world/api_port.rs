@@ -19,6 +19,7 @@ use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Reques
 use crate::http::gathering::Gathering;
 use crate::http::item_counts::Census;
 use crate::http::store::{Store, Traces};
+use crate::item::TableId;
 use crate::messages::TraceId;
 use crate::messages::client::Put;
 use crate::messages::cluster::View;
@@ -80,6 +81,11 @@ impl ApiPort {
         self.views.borrow().table(table).is_some()
     }
 
+    /// Like [`knows`](Self::knows), for a stream.
+    pub(crate) fn knows_stream(&self, id: TableId) -> bool {
+        self.views.borrow().stream(id).is_some()
+    }
+
     /// Sends a request with this JSON body. Returns `None` if the process ends before it answers.
     pub(crate) async fn call(&self, operation: Operation, body: String) -> Option<Result<Reply, ApiError>> {
         let (answer, answered) = oneshot::channel();
@@ -90,7 +96,7 @@ impl ApiPort {
 
 /// Connects the API to the actors of a worker, as `slipring-node` does.
 pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64) -> Store {
-    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, views, .. } = doors;
+    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, streams, views, .. } = doors;
     Store {
         put: Gathering::new(clients.put),
         get: Gathering::new(clients.get),
@@ -100,6 +106,7 @@ pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64)
         query_index: clients.query_index,
         indexes,
         backups,
+        streams,
         scan: clients.scan,
         modify: clients.modify,
         surely,

@@ -62,10 +62,13 @@ pub enum Defect {
     FollowerAcknowledgesBeforeItsDisk,
     /// A deposed leader counts the replicas that refuse its old ballot as copies of its entries.
     OldBallotCounted,
+    /// A new leader feeds its predecessor's entries under its own ballot, so the stream takes them
+    /// again.
+    FeedRepeatsAfterFailover,
 }
 
 impl Defect {
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -88,6 +91,7 @@ impl Defect {
         Self::PromiseNotDurable,
         Self::FollowerAcknowledgesBeforeItsDisk,
         Self::OldBallotCounted,
+        Self::FeedRepeatsAfterFailover,
     ];
 
     /// Returns the defect's name on the command line.
@@ -116,6 +120,7 @@ impl Defect {
             Self::PromiseNotDurable => "promise-not-durable",
             Self::FollowerAcknowledgesBeforeItsDisk => "follower-acknowledges-before-its-disk",
             Self::OldBallotCounted => "old-ballot-counted",
+            Self::FeedRepeatsAfterFailover => "feed-repeats-after-failover",
         }
     }
 
@@ -138,6 +143,7 @@ impl Defect {
                 | Self::PromiseNotDurable
                 | Self::FollowerAcknowledgesBeforeItsDisk
                 | Self::OldBallotCounted
+                | Self::FeedRepeatsAfterFailover
         )
     }
 
@@ -160,6 +166,7 @@ impl Defect {
             Self::FutureIsRefused => Some(Forger::Future(Instant::now())),
             Self::ReadWithoutConfirmation => Some(Forger::Impatience),
             Self::OldBallotCounted => Some(Forger::Refusal),
+            Self::FeedRepeatsAfterFailover => Some(Forger::Feed),
             _ => None,
         }
     }

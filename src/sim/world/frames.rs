@@ -20,12 +20,14 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::clock::true_ms;
-use crate::dynamo::leaders::log::Rejection;
+use crate::dynamo::leaders::log::{Ballot, Rejection};
+use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
 use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
+use crate::messages::streams::FeedShard;
 use crate::sim::workloads::api_request;
 use crate::wire::frame::{Frame, FrameKind, encode};
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -68,6 +70,8 @@ pub(crate) enum Forger {
     Impatience,
     /// A replica's refusal of an old ballot becomes an acknowledgement of its entries.
     Refusal,
+    /// The entries of a feed get the ballot of the leader that sends them.
+    Feed,
 }
 
 enum Fate {
@@ -103,6 +107,8 @@ pub(crate) struct Framer {
     appends: BTreeMap<u64, u64>,
     /// The appends of the opposite direction, whose replies will pass here.
     unanswered: BTreeMap<u64, u64>,
+    /// For [`Forger::Feed`]: the ballot of the last append that had changes for a stream.
+    feeding: BTreeMap<PartitionId, Ballot>,
 }
 
 impl Framer {
@@ -144,6 +150,7 @@ impl Framer {
                     self.note_append(&part);
                     self.forged_acknowledgement(&part).unwrap_or(part)
                 }
+                Some(Forger::Feed) => self.forged_feed(&part).unwrap_or(part),
                 None => part,
             };
             match faults.draw(rng) {
@@ -182,6 +189,22 @@ impl Framer {
         let stored: Result<LogReply, LogError> = Ok(LogReply::Stored { matched, applied: 0 });
         let mut changed = BytesMut::new();
         encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &stored, FRAME_MAX_BYTES).ok()?;
+        Some(changed)
+    }
+
+    /// Injects a defect: if the frame is a feed, returns it under its sender's ballot.
+    fn forged_feed(&mut self, frame: &BytesMut) -> Option<BytesMut> {
+        if let Some((_, StepPartitionLog { log, step: LogStep::Append { append, .. } })) =
+            request::<StepPartitionLog>(frame, Operation::StepPartitionLog)
+            && append.entries.iter().any(|entry| entry.stream().is_some())
+        {
+            self.feeding.insert(log.partition, append.ballot);
+        }
+        let (parsed, mut feed) = request::<FeedShard>(frame, Operation::FeedShard)?;
+        let ballot = *self.feeding.get(&feed.source)?;
+        feed.entries.iter_mut().for_each(|entry| entry.position.ballot = entry.position.ballot.max(ballot));
+        let mut changed = BytesMut::new();
+        encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &feed, FRAME_MAX_BYTES).ok()?;
         Some(changed)
     }
 

@@ -112,8 +112,20 @@ pub struct Plan {
     pub table_mode: TableMode,
     /// The N that the table of the DynamoDB API's clients gets for a while, once it has leaders.
     pub other_n: Option<u8>,
+    /// The stream of a table of its own. `None` leaves that table out.
+    pub streams: Option<StreamPlan>,
     /// The injected defect that the run should find.
     pub defect: Option<Defect>,
+}
+
+/// The streams of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamPlan {
+    pub shards: u16,
+    /// How long records are kept.
+    pub retention_s: u64,
+    /// Whether the run leaves the other clients out.
+    pub is_alone: bool,
 }
 
 /// Whether a table has leaders.
@@ -173,6 +185,7 @@ impl Plan {
             tombstones_min_age_s: TOMBSTONES_KEPT_S,
             table_mode: TableMode::Leaderless,
             other_n: None,
+            streams: None,
             defect: None,
         };
         // Tombstones are collected only after a period without faults, so some runs need long gaps.
@@ -195,7 +208,22 @@ impl Plan {
             plan.faults.push(Fault::LostDiskWhileBehind);
         }
         plan.draw_table_mode(&mut StdRng::seed_from_u64(seed ^ 1 << 61));
+        plan.draw_streams(&mut StdRng::seed_from_u64(seed ^ 1 << 59));
         plan
+    }
+
+    /// The plan of a seed with a stream, and without the other clients. Such a run is much cheaper.
+    #[must_use]
+    pub fn of_streams(seed: u64) -> Self {
+        let mut plan = Self { table_mode: TableMode::Leader, ..Self::drawn_from(seed) };
+        plan.faults.retain(|fault| !fault.makes_forget() || fault.empties_a_disk());
+        plan.draw_streams(&mut StdRng::seed_from_u64(seed ^ 1 << 59));
+        Self { streams: plan.streams.map(|streams| StreamPlan { is_alone: true, ..streams }), ..plan }
+    }
+
+    /// Whether the run has only the clients of a stream.
+    pub(crate) fn has_only_streams(&self) -> bool {
+        self.streams.is_some_and(|streams| streams.is_alone)
     }
 
     /// Gives most runs leader tables. N changes only if no node is lost and none loses writes,
@@ -212,10 +240,22 @@ impl Plan {
         }
     }
 
+    /// Gives every run with leader tables a stream. In some, its records expire during the run.
+    fn draw_streams(&mut self, rng: &mut StdRng) {
+        let retention_s = if rng.random_bool(0.3) { rng.random_range(20..100) } else { TOMBSTONES_KEPT_S };
+        let streams = StreamPlan { shards: rng.random_range(1..=3), retention_s, is_alone: false };
+        self.streams = (self.table_mode != TableMode::Leaderless).then_some(streams);
+    }
+
+    /// Whether the run follows a stream and checks it. That needs what linearizability needs.
+    pub(crate) fn checks_streams(&self) -> bool {
+        !self.forgets_unawares() && self.defect.is_none_or(|defect| defect == Defect::FeedRepeatsAfterFailover)
+    }
+
     /// Returns this plan without leader tables.
     #[must_use]
     pub fn without_leaders(self) -> Self {
-        Self { table_mode: TableMode::Leaderless, other_n: None, ..self }
+        Self { table_mode: TableMode::Leaderless, other_n: None, streams: None, ..self }
     }
 
     /// Returns an `lww` table as this plan creates it.
@@ -402,6 +442,8 @@ impl Defect {
                 (plan.nodes, plan.disk, plan.fault_max_ms) = (5, SLUGGISH_DISK, LOG_STRIKE_INTERVAL_MAX_MS);
                 plan.faults = vec![Fault::Isolation, Fault::OneWay, Fault::SlowLink, Fault::SlowNode];
             }
+            // A leader must fail between feeding an entry and trimming it.
+            Self::FeedRepeatsAfterFailover => (plan.nodes, plan.faults) = (3, vec![Fault::Crash, Fault::Isolation]),
             _ => {}
         }
         if self.is_masked_by_anti_entropy() {
@@ -415,6 +457,8 @@ impl Defect {
             plan.tombstones_min_age_s = TOMBSTONES_KEPT_S;
         }
         (plan.table_mode, plan.other_n) = (TableMode::Leaderless, None);
+        let streams = StreamPlan { shards: 1, retention_s: TOMBSTONES_KEPT_S, is_alone: true };
+        plan.streams = (self == Self::FeedRepeatsAfterFailover).then_some(streams);
         if self.concerns_leaders() {
             (plan.n, plan.r, plan.w, plan.table_mode) = (3, 2, 2, TableMode::Leader);
             plan.strike_interval_max_ms = plan.strike_interval_max_ms.min(LOG_STRIKE_INTERVAL_MAX_MS);

@@ -22,8 +22,10 @@ const BALLOT: Ballot = Ballot { fence: 41, attempt: 2 };
 pub fn log_operations(records: &mut Records) {
     let log = LogId { partition: PartitionId(7), table: TableId(3) };
     let base = Position { ballot: Ballot { fence: 40, attempt: 1 }, index: 12 };
-    let entries =
-        vec![Entry { ballot: BALLOT, write: None }, Entry { ballot: BALLOT, write: Some((record_key(), siblings())) }];
+    let entries = vec![
+        Entry { ballot: BALLOT, write: None, captured: None },
+        Entry { ballot: BALLOT, write: Some((record_key(), siblings())), captured: None },
+    ];
     let tail = Tail { base, entries: entries.clone() };
     let errors = [
         LogError::Rejected(Rejection::Promised(BALLOT)),

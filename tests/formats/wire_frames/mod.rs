@@ -11,6 +11,7 @@ mod leaders;
 mod modify;
 mod samples;
 mod statements;
+mod streams;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -104,6 +105,10 @@ const NUMBERS: &[(&str, u16)] = &[
     ("CopyLogs", 111),
     ("DescribeLeaders", 112),
     ("DescribeTables", 113),
+    ("FeedShard", 120),
+    ("DrainFeed", 121),
+    ("ReadStream", 122),
+    ("DescribeStreams", 123),
     ("RunStatement", 130),
 ];
 
@@ -256,6 +261,9 @@ fn record_operations() -> Records {
     leaders::admin_operations(&mut records);
     leaders::metadata_changes(&mut records);
     statements::operations(&mut records);
+    streams::feeds(&mut records);
+    streams::reads(&mut records);
+    streams::metadata_changes(&mut records);
     records
 }
 

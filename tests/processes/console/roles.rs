@@ -55,7 +55,7 @@ fn every_address_needs_its_role_and_its_table() {
         let (needed, reach) = match path {
             "sign-in" | "sign-out" => continue,
             "tables" | "command" | "pulse" | "job" | "download" | "run" | "preview" => ("read", Reach::NoTable),
-            "items" | "item" | "table" | "check" | "convert" | "export" => ("read", Reach::OneTable),
+            "items" | "item" | "table" | "stream" | "check" | "convert" | "export" => ("read", Reach::OneTable),
             "save" | "delete" | "import" => ("write", Reach::OneTable),
             "" | "ring" | "nodes" | "load" | "repair" | "backups" => ("read", Reach::AllTables),
             "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
@@ -88,6 +88,7 @@ fn commands() -> Vec<String> {
 fn arguments(command: &str) -> &'static str {
     match command {
         "describe" | "scan" | "query" | "index list" | "archive on" | "archive off" | "archive verify" => "TABLE",
+        "streams" | "stream" => "TABLE",
         "explain" => "TABLE 'id = \"a\"'",
         "sql" => "'SELECT * FROM TABLE'",
         "get" | "where" | "delete" | "index drop" | "index verify" | "index repair" => "TABLE any",

@@ -74,7 +74,13 @@ pub fn request(operation: &str, body: &[u8]) -> Vec<u8> {
 
 /// The headers that ask for an operation.
 pub fn headers(operation: &str) -> String {
-    format!("Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n")
+    format!("Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: {}\r\n", target(operation))
+}
+
+/// The value of `X-Amz-Target`.
+pub fn target(operation: &str) -> String {
+    let is_of_streams = ["ListStreams", "DescribeStream", "GetShardIterator", "GetRecords"].contains(&operation);
+    format!("DynamoDB{}_20120810.{operation}", if is_of_streams { "Streams" } else { "" })
 }
 
 /// Creates a leader table with a text `id` as its key; all nodes know it.

@@ -63,8 +63,7 @@ fn content_length(body: &[u8]) -> String {
 }
 
 fn head(operation: &str, more: &str) -> String {
-    let kind = "Content-Type: application/x-amz-json-1.0\r\n";
-    format!("POST / HTTP/1.1\r\nHost: a\r\n{kind}X-Amz-Target: DynamoDB_20120810.{operation}\r\n{more}\r\n")
+    format!("POST / HTTP/1.1\r\nHost: a\r\n{}{more}\r\n", crate::dynamodb::headers(operation))
 }
 
 // --- wrong ways to send
@@ -444,7 +443,9 @@ fn of_tables(
     schema: Value,
     attributes: Value,
 ) -> (&'static str, Value) {
-    match rng.random_range(0..41) {
+    let stream = format!("{arn}/stream/2026-12-24T13:00:00.000");
+    let shard = "shardId-00000001798117200000-00000000";
+    match rng.random_range(0..45) {
         0 => (
             "CreateTable",
             json!({
@@ -508,6 +509,10 @@ fn of_tables(
             "ExecuteTransaction",
             json!({"TransactStatements": [{"Statement": "EXISTS(SELECT * FROM hostile WHERE id = 'a')"}]}),
         ),
+        39 => ("ListStreams", json!({"TableName": table, "Limit": 2, "ExclusiveStartStreamArn": stream})),
+        40 => ("DescribeStream", json!({"StreamArn": stream, "ExclusiveStartShardId": shard})),
+        41 => ("GetShardIterator", json!({"StreamArn": stream, "ShardId": shard, "ShardIteratorType": "LATEST"})),
+        42 => ("GetRecords", json!({"ShardIterator": format!("{stream}|0|1|99999999999999"), "Limit": 5})),
         _ => ("GetResourcePolicy", json!({"ResourceArn": arn})),
     }
 }

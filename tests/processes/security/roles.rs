@@ -42,7 +42,7 @@ fn signed(node: &Node, key: &str, (method, path): (&str, &str), operation: &str,
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() * 1000;
     let date = slipring::calendar::utc(now_ms).replace(['-', ':'], "").replace(".000", "");
     let (scope, names) = (format!("{}/here/dynamodb/aws4_request", &date[..8]), "host;x-amz-date;x-amz-target");
-    let headers = format!("host:localhost\nx-amz-date:{date}\nx-amz-target:DynamoDB_20120810.{operation}\n");
+    let headers = format!("host:localhost\nx-amz-date:{date}\nx-amz-target:{}\n", crate::dynamodb::target(operation));
     let hash = |text: &str| hex::encode(Sha256::digest(text));
     let canonical = format!("{method}\n{path}\n\n{headers}\n{names}\n{}", hash(body));
     let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));
@@ -104,6 +104,8 @@ fn parameters(operation: Operation, table: &str) -> Value {
             "TableArn": arn, "ResourceArn": arn, "Tags": [{"Key": "a", "Value": "b"}], "TagKeys": ["a"],
             "BackupName": "nightly", "BackupArn": format!("{arn}/backup/nightly"),
             "ExportArn": format!("{arn}/export/1"), "ImportArn": format!("{arn}/import/1"),
+            "StreamArn": format!("{arn}/stream/1"), "ShardIterator": format!("{arn}/stream/1|0|1|1"),
+            "ShardId": "shardId-00000000000000000001-00000000", "ShardIteratorType": "LATEST",
             "S3Bucket": "bucket", "S3BucketSource": {"S3Bucket": "bucket"},
             "InputFormat": "CSV", "TableCreationParameters": definition,
             "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"},
@@ -162,6 +164,16 @@ fn every_dynamodb_operation_needs_its_role_and_its_table() {
     let shown = &ask(&cluster.nodes[0], &["security"])[0]["security"];
     assert_eq!(shown["denied_requests"], denials);
     assert_eq!(shown["access_keys"], json!({"admin": 3, "read": 2, "write": 2}));
+}
+
+#[test]
+fn a_key_lists_only_the_streams_of_its_tables() {
+    let cluster = started();
+    for table in ["mine", "other"] {
+        ask(&cluster.nodes[0], &["alter", table, "--stream", "keys-only"]);
+    }
+    let listed = call(&cluster.nodes[0], "read-mine", "ListStreams", &json!({})).body;
+    assert!(listed.contains("table/mine/stream") && !listed.contains("other"), "{listed}");
 }
 
 #[test]

@@ -23,6 +23,11 @@ fn orders_are_all_or_nothing() {
     assert_passes("orders");
 }
 
+#[test]
+fn the_ledger_books_each_order_once() {
+    assert_passes("ledger");
+}
+
 fn assert_passes(check: &str) {
     let mut shop = Command::new(program());
     let cluster = Cluster::start(3);

@@ -158,7 +158,7 @@ mod tests {
     fn append(log: &mut PartitionLog, fence: u64, after: u64, count: usize) {
         let (ballot, previous) = (Ballot { fence, attempt: 1 }, log.position(after).unwrap());
         let write = Some((RecordKey::new(ID.partition, "table", b"key"), Siblings::default()));
-        let entries = vec![Entry { ballot, write }; count];
+        let entries = vec![Entry { ballot, write, captured: None }; count];
         log.accept(Append { ballot, previous, entries, committed: 0, trimmed: 0 }).unwrap();
     }
 

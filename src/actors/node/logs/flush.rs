@@ -77,7 +77,7 @@ impl Node {
     /// Applies and trims a log, and adds its changes to the current batch.
     fn gather_log(&mut self, id: LogId) -> Option<Flushed> {
         let crowded_bytes = self.log_max_bytes() / 2;
-        let Log { state, role, replies, is_damaged, .. } = self.logs.all.get_mut(&id)?;
+        let Log { state, role, replies, is_damaged, feed, .. } = self.logs.all.get_mut(&id)?;
         if *is_damaged {
             disk::delete(self.storage.as_ref(), id, state, &mut self.gathered);
         }
@@ -88,7 +88,7 @@ impl Node {
                 // This batch alone decides the entries, so only their records need to be in it.
                 leader.stored(state, state.last(), state.last().index);
             }
-            let trimmable = leader.trimmable(state.bytes() > crowded_bytes);
+            let trimmable = leader.trimmable(state.bytes() > crowded_bytes).min(feed.trimmable(state));
             state.release(trimmable);
             let behind = leader.followers().filter(|(_, stored)| *stored < trimmable);
             followers.extend(behind.map(|(node, stored)| (node.clone(), stored)));

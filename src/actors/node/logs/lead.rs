@@ -7,8 +7,8 @@ use std::time::Duration;
 use actix::{Handler, Message, MessageResult, ResponseFuture};
 use tokio::time::Instant;
 
-use super::Node;
 use super::replica::{Fetch, Log, Role, Until, Waiter};
+use super::{Node, TICK};
 use crate::actors::node::node_parts::StorageKey;
 use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::leader::{Leader, Link, Receipt};
@@ -30,6 +30,10 @@ use crate::messages::together::{Answers, Together};
 
 /// The pause before a leader tries again to complete its records.
 const FETCH_PAUSE: Duration = Duration::from_secs(5);
+
+/// The longest that the acknowledgement of a write waits for its stream. A healthy stream thus
+/// shows a write at once, after the client's earlier ones. A stream that is down only delays it.
+const FEED_WAIT: Duration = Duration::from_millis(250);
 
 /// A follower's reply to a step.
 #[derive(Message)]
@@ -158,9 +162,9 @@ impl Node {
         let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get(&id) else {
             return Err(LeadError::Retry);
         };
-        let ballot = leader.ballot();
+        let (ballot, stream) = (leader.ballot(), self.logs.tables.get(&id.table).and_then(|table| table.stream));
         if let Some((_, written)) = state.last_write(0, |written| written == key) {
-            return Ok(LeaderRead { ballot, latest: Some(written.clone()) });
+            return Ok(LeaderRead { ballot, latest: Some(written.clone()), stream });
         }
         let is_converting = self.logs.tables.get(&id.table).is_none_or(|table| table.is_converting);
         let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
@@ -174,7 +178,7 @@ impl Node {
         };
         self.metrics.leaders.majority_reads.inc_by(u64::from(latest.is_none()));
         let latest = latest.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default());
-        Ok(LeaderRead { ballot, latest })
+        Ok(LeaderRead { ballot, latest, stream })
     }
 
     /// Fetches the records of the entries that this leader has skipped, in the background.
@@ -196,13 +200,13 @@ impl Node {
 
     /// Appends a write, and returns what its acknowledgement has to wait for.
     fn propose(&mut self, propose: ProposeWrite) -> Result<Until, LeadError> {
-        let ProposeWrite { log: id, key, ballot, seen, change, may_be_asynchronous, .. } = propose;
+        let ProposeWrite { log: id, key, ballot, seen, change, changes, may_be_asynchronous, .. } = propose;
         if change.is_some() {
             self.logs.check_room().map_err(LeadError::Refused)?;
         }
         let tenure = self.ring.up_to_date().ok_or(LeadError::Retry)?.tenure(id.partition);
-        let entry =
-            Entry { ballot, write: change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change }))) };
+        let write = change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change })));
+        let entry = Entry { ballot, write, captured: changes };
         let (max_bytes, table) = (self.log_max_bytes(), *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?);
         let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get_mut(&id) else {
             return Err(LeadError::Retry);
@@ -219,7 +223,7 @@ impl Node {
             return Err(LeadError::Retry);
         }
         let awaits_records = table.awaits_records && entry.write.is_some();
-        let position = leader.propose(state, entry.write);
+        let position = leader.propose(state, entry);
         let is_asynchronous = table.is_asynchronous && may_be_asynchronous;
         let until = if leader.is_alone() || (awaits_records && !is_asynchronous) {
             leader.hurry(position.index);
@@ -243,6 +247,13 @@ impl Node {
         siblings.write(seen, mint, change);
         siblings.keep_latest();
         siblings
+    }
+
+    /// Calls `then` once a committed entry is in its stream, and in any case before `deadline`.
+    fn await_feed(&mut self, id: LogId, index: u64, deadline: Instant, then: impl FnOnce() + 'static) {
+        let now = Instant::now();
+        let wait = (deadline.saturating_duration_since(now) / 2).saturating_sub(TICK).min(FEED_WAIT);
+        self.wait(id, Waiter::new(Until::Fed(index), now + wait, |_, _| then()));
     }
 
     fn wait(&mut self, id: LogId, waiter: Waiter) {
@@ -338,9 +349,16 @@ impl Handler<ProposeWrite> for Node {
     type Result = ResponseFuture<Result<(), LeadError>>;
 
     fn handle(&mut self, propose: ProposeWrite, _: &mut Self::Context) -> Self::Result {
-        let (id, deadline) = (propose.log, Instant::now() + propose.timeout);
+        let (id, deadline, feeds) = (propose.log, Instant::now() + propose.timeout, propose.changes.is_some());
         let (answers, answer) = Answers::to_one();
         match self.propose(propose) {
+            Ok(until @ (Until::Committed(position) | Until::Applied { position, .. })) if feeds => {
+                let committed = move |node: &mut Self, outcome| match outcome {
+                    Ok(()) => node.await_feed(id, position.index, deadline, move || answers.give(0, Ok(()))),
+                    failed => answers.give(0, failed),
+                };
+                self.wait(id, Waiter::new(until, deadline, committed));
+            }
             Ok(until) => self.wait(id, Waiter::new(until, deadline, move |_, outcome| answers.give(0, outcome))),
             Err(refused) => answers.give(0, Err(refused)),
         }
@@ -353,7 +371,7 @@ impl Handler<SurveyLogs> for Node {
 
     fn handle(&mut self, SurveyLogs { with_idle }: SurveyLogs, _: &mut Self::Context) -> Self::Result {
         let led = |id: &LogId| {
-            let Log { role: Role::Leader(leader), state, .. } = self.logs.all.get(id)? else { return None };
+            let Log { role: Role::Leader(leader), state, feed, .. } = self.logs.all.get(id)? else { return None };
             let (base, last) = (state.base().index, state.last().index);
             let lags = leader.followers().map(|(node, stored)| (node.clone(), last.saturating_sub(stored.max(base))));
             Some(LedLog {
@@ -361,6 +379,8 @@ impl Handler<SurveyLogs> for Node {
                 ballot: leader.ballot(),
                 uncommitted: last - state.committed(),
                 lags: lags.collect(),
+                unfed: feed.backlog(state) as u64,
+                unfed_for: TICK * feed.waited_ticks(),
             })
         };
         MessageResult(match with_idle {

@@ -4,6 +4,7 @@
 //! ```text
 //!   a message or a tick changes a log ──▶ Advance ──▶ one batch for the disk, for all logs
 //!                                                 ├─▶ one message for each peer
+//!                                                 ├─▶ the changes for the streams
 //!                                                 └─▶ the requests that waited go on
 //! ```
 //!
@@ -11,6 +12,7 @@
 //! arrived meanwhile, so their changes share a sync. The ticks stop when all logs are empty.
 
 mod disk;
+mod feed;
 mod flush;
 mod follow;
 mod lead;
@@ -37,10 +39,12 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
-use crate::item::{TableId, TableSchema};
+use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
 use crate::messages::leaders::{FetchRecords, LeadError, StepPartitionLog};
 use crate::messages::metadata::HeardOfRing;
+use crate::messages::modify::Modify;
 use crate::messages::replica::StorageRefusal;
+use crate::messages::streams::FeedShard;
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
 use crate::storage::{ReadError, Storage};
@@ -56,6 +60,8 @@ const QUIET_TICKS: u32 = 10;
 pub(super) struct Logs {
     all: BTreeMap<LogId, Log>,
     tables: BTreeMap<TableId, LeaderTable>,
+    /// The open and the closed streams.
+    streams: BTreeMap<TableId, StreamSettings>,
     /// The logs that the next `Advance` looks at.
     touched: BTreeSet<LogId>,
     /// The logs that the next tick looks at.
@@ -83,6 +89,8 @@ struct LeaderTable {
     /// are written with the records, and their readers do not wait for the log.
     awaits_records: bool,
     is_converting: bool,
+    /// The open stream.
+    stream: Option<(TableId, StreamView)>,
 }
 
 impl LeaderTable {
@@ -95,6 +103,7 @@ impl LeaderTable {
             // A consistent read of a local index asks any majority, and does not wait for the log.
             is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),
             awaits_records: has_indexes || table.archive_id().is_some(),
+            stream: None,
         })
     }
 }
@@ -107,6 +116,10 @@ pub(crate) struct AttachLogs {
     pub(crate) rings: Recipient<HeardOfRing>,
     /// Completes the records of a leader that has skipped entries.
     pub(crate) fetch: Recipient<FetchRecords>,
+    /// Takes changes to their streams.
+    pub(crate) streams: Recipient<Together<FeedShard>>,
+    /// Deletes the expired items of tables with a stream.
+    pub(crate) modify: Recipient<Modify>,
 }
 
 /// Carries out what the touched logs have to do.
@@ -133,6 +146,17 @@ impl Logs {
 
     pub(super) fn start(&mut self, address: WeakAddr<Node>) {
         self.address = Some(address);
+    }
+
+    fn follow_tables(&mut self, metadata: &Metadata) {
+        let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
+        (self.tables, self.streams) = (tables.collect(), BTreeMap::new());
+        for (stored, stream) in TableSchema::streams_among(metadata.tables()) {
+            self.streams.insert(stored.id, stream.settings);
+            if let Some(table) = self.tables.get_mut(&TableId(stream.table)).filter(|_| stream.is_open) {
+                table.stream = Some((stored.id, stream.settings.view));
+            }
+        }
     }
 
     /// Returns the partitions that have a damaged log.
@@ -205,8 +229,7 @@ fn holds_up_move(topology: &Topology, id: LogId, log: &Log) -> bool {
 impl Node {
     /// Gives up the ballots of older fences, and deletes the logs that this node no longer keeps.
     pub(super) fn follow_logs(&mut self, metadata: &Metadata) {
-        let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
-        self.logs.tables = tables.collect();
+        self.logs.follow_tables(metadata);
         let Some(topology) = self.ring.up_to_date().map(Arc::clone) else { return };
         let (mut obsolete, mut concerned) = (Vec::new(), Vec::new());
         for (id, log) in &mut self.logs.all {
@@ -265,6 +288,7 @@ impl Node {
         let Some(log) = self.logs.all.get_mut(&id) else { return };
         let is_needed = log.is_busy() || topology.is_some_and(|topology| holds_up_move(topology, id, log));
         (log.quiet_ticks, log.has_prodded) = (log.quiet_ticks + 1, false);
+        log.feed.tick();
         match &mut log.role {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&log.state);
@@ -307,6 +331,7 @@ impl Handler<Advance> for Node {
         touched.iter().for_each(|id| self.wake(*id));
         self.flush_logs();
         self.send_steps(&touched);
+        self.send_feeds(&touched);
         self.send_off();
         self.logs.keep_ticking();
     }

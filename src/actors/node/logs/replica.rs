@@ -4,6 +4,7 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::dynamo::leaders::candidate::Candidate;
+use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::leader::Leader;
 use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position};
 use crate::messages::leaders::LeadError;
@@ -26,6 +27,7 @@ pub(super) struct Log {
     /// Whether the disk holds an unreadable copy, which the next write replaces.
     pub(super) is_damaged: bool,
     pub(super) fetch: Fetch,
+    pub(super) feed: Feed,
 }
 
 #[derive(Default)]
@@ -82,6 +84,8 @@ pub(super) enum Until {
     Committed(Position),
     /// A proposed entry is in the records of this node and of a majority.
     Applied { position: Position, is_committed: bool },
+    /// The changes of the committed entry with this index are in their stream, or will be late.
+    Fed(u64),
 }
 
 impl Waiter {
@@ -104,7 +108,7 @@ impl Waiter {
 
     fn failure(&self) -> LeadError {
         match self.until {
-            Until::Leading | Until::Readable(_) => LeadError::Retry,
+            Until::Leading | Until::Readable(_) | Until::Fed(_) => LeadError::Retry,
             Until::Stored(_) | Until::Committed(_) | Until::Applied { .. } => LeadError::Unknown,
         }
     }
@@ -161,6 +165,7 @@ impl Log {
                 is_stored.then_some(Ok(())).or_else(|| self.decision(*position))
             }
             Until::Committed(position) => self.decision(*position),
+            Until::Fed(index) => (!self.feed.is_worth_waiting_for(*index) || leader.is_none()).then_some(Ok(())),
             Until::Applied { position, is_committed } => {
                 if !*is_committed && let Err(failed) = self.decision(*position)? {
                     return Some(Err(failed));

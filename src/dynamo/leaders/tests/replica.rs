@@ -222,7 +222,8 @@ impl Replica {
         if new_version.is_none() && logged.is_none() && world.makes(Mistake::UnconfirmedRead) {
             return seen.map_or(Ok(()), |seen| world.history.show(key, seen, floor));
         }
-        let position = leader.propose(&mut self.log, new_version.map(|version| (wanted, siblings(version))));
+        let write = new_version.map(|version| (wanted, siblings(version)));
+        let position = leader.propose(&mut self.log, Entry { write, ..Entry::empty(leader.ballot()) });
         self.proposals.push(Proposal { position, key, seen, version: new_version, floor });
         self.save();
         Ok(())

@@ -4,6 +4,7 @@
 //! allowed table here and another one there.
 
 use super::describe::table_of_arn;
+use super::stream_names::ShardIterator;
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::config::Scope;
 use crate::http::dynamodb::error::ApiError;
@@ -52,6 +53,13 @@ fn rule(request: &Request) -> (Role, Scope<'_>) {
         Request::DescribeExport(it) => (Read, one(table_of(&it.arn))),
         Request::DescribeImport(it) => (Read, one(table_of(&it.arn))),
         Request::ListTagsOfResource(it) => (Read, one_or_all(table_of_arn(&it.resource_arn))),
+        Request::DescribeStream(it) => (Read, one(table_of(&it.stream_arn))),
+        Request::GetShardIterator(it) => (Read, one(table_of(&it.stream_arn))),
+        Request::GetRecords(it) => {
+            (Read, one_or_all(ShardIterator::parse(&it.shard_iterator).map(|it| table_of(it.arn))))
+        }
+        // Without a table, it leaves out the streams of other keys.
+        Request::ListStreams(it) => (Read, each(it.table_name.as_deref())),
         Request::ListBackups(it) => (Read, one_or_all(it.table_name.as_deref().map(table_of))),
         Request::ListExports(it) => (Read, one_or_all(it.table.as_deref().map(table_of))),
         Request::ListImports(it) => (Read, one_or_all(it.table.as_deref().map(table_of))),

@@ -6,11 +6,11 @@ use super::throughput;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     AttributeDefinition, GlobalSecondaryIndex, KeySchemaElement, KeyType, LocalSecondaryIndex, OnDemandThroughput,
-    Projection, ProjectionType, ScalarType, SseSpecification, StreamSpecification,
+    Projection, ProjectionType, ScalarType, SseSpecification, StreamSpecification, StreamViewType,
 };
 use crate::item::{
     Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind, MAX_KEY_ATTRIBUTES, MAX_TAGS,
-    Projected, SettingError, TableSettings,
+    Projected, SettingError, StreamView, TableSettings,
 };
 
 /// The maximum number of local indexes of a table, from DynamoDB's quotas.
@@ -140,16 +140,21 @@ pub(super) fn echoed(
     Ok(next)
 }
 
-/// Refuses to enable a stream, because streams are not supported.
-pub(super) fn check_stream(asked: Option<&StreamSpecification>) -> Result<(), ApiError> {
-    let Some(asked) = asked else { return Ok(()) };
-    if asked.stream_enabled {
-        return Err(ApiError::validation("Streams are not supported by this server: leave StreamSpecification out"));
-    }
-    match asked.stream_view_type {
-        None => Ok(()),
-        Some(_) => Err(ApiError::invalid_parameter("StreamViewType cannot be specified when StreamEnabled is false")),
-    }
+/// Returns the view of the stream that is to be turned on, if any.
+pub(super) fn stream_view(asked: Option<&StreamSpecification>) -> Result<Option<StreamView>, ApiError> {
+    Ok(match asked.map_or((false, None), |asked| (asked.stream_enabled, asked.stream_view_type)) {
+        (true, Some(StreamViewType::KeysOnly)) => Some(StreamView::KeysOnly),
+        (true, Some(StreamViewType::NewImage)) => Some(StreamView::NewImage),
+        (true, Some(StreamViewType::OldImage)) => Some(StreamView::OldImage),
+        (true, Some(StreamViewType::NewAndOldImages)) => Some(StreamView::NewAndOldImages),
+        (true, None) => {
+            return Err(ApiError::invalid_parameter("StreamViewType is required when StreamEnabled is true"));
+        }
+        (false, None) => None,
+        (false, Some(_)) => {
+            return Err(ApiError::invalid_parameter("StreamViewType cannot be specified when StreamEnabled is false"));
+        }
+    })
 }
 
 pub(super) fn key_attribute(definition: &AttributeDefinition) -> KeyAttribute {

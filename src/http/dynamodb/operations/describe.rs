@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use super::stream_names;
 use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::item_counts::{Count, Counts};
-use crate::item::{Billing, IndexSchema, Projected, RestoreSource, TableSchema, TableSettings};
+use crate::item::{Billing, IndexSchema, Projected, RestoreSource, Stream, TableSchema, TableSettings};
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
@@ -17,10 +18,13 @@ const REGION: &str = "us-east-1";
 /// DynamoDB's default warm throughput for a new on-demand table, in reads and writes per second.
 const WARM_ON_DEMAND: (u64, u64) = (12_000, 4_000);
 
+pub(super) fn region<'a>(caller: &'a Caller<'_>) -> &'a str {
+    caller.region.as_deref().unwrap_or(REGION)
+}
+
 /// Returns the ARN of a table.
 pub(super) fn arn(table: &str, caller: &Caller<'_>) -> String {
-    let region = caller.region.as_deref().unwrap_or(REGION);
-    format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{table}")
+    format!("arn:aws:dynamodb:{}:{ACCOUNT}:table/{table}", region(caller))
 }
 
 pub(super) fn backup_arn(table: &str, backup: &str, caller: &Caller<'_>) -> String {
@@ -41,18 +45,20 @@ pub(super) struct TableState {
     pub(super) counts: Counts,
     /// The indexes that are still being built.
     pub(super) building: BTreeSet<String>,
+    /// The newest stream.
+    pub(super) stream: Option<Stream>,
 }
 
 impl TableState {
     /// Returns a state with no counts and no unfinished indexes, for a table that was just created
     /// or changed.
     pub(super) fn just(status: &'static str) -> Self {
-        Self { status, counts: Counts::default(), building: BTreeSet::new() }
+        Self { status, counts: Counts::default(), building: BTreeSet::new(), stream: None }
     }
 }
 
 fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
-    let (name, settings) = (table.name.as_str(), &table.settings);
+    let settings = &table.settings;
     let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
     out.name("AttributeDefinitions").array(|out| {
         // If a table was not created through this API, its settings lack its own key attributes.
@@ -64,7 +70,11 @@ fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
             });
         }
     });
-    out.name("TableName").text(name);
+    write_name_and_key_schema(out, table);
+}
+
+pub(super) fn write_name_and_key_schema(out: &mut JsonWriter, table: &TableSchema) {
+    out.name("TableName").text(table.name.as_str());
     out.name("KeySchema");
     let sort = table.sort_key.as_ref().map(|sort| sort.name.as_str());
     write_keys(out, &[vec![&table.partition_key.name], sort.into_iter().collect()]);
@@ -106,6 +116,7 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, state: &TableStat
         out.name("CreationDateTime").float(settings.created_ms as f64 / 1000.0);
         write_summary(out, table, state, caller);
         write_restore_summary(out, settings, caller);
+        state.stream.iter().for_each(|stream| write_stream(out, stream, &arn));
         if !settings.local_indexes.is_empty() {
             out.name("LocalSecondaryIndexes").array(|out| {
                 settings.local_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, state))
@@ -117,6 +128,17 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, state: &TableStat
             });
         }
     });
+}
+
+fn write_stream(out: &mut JsonWriter, Stream { settings, is_open, .. }: &Stream, table_arn: &str) {
+    if *is_open {
+        out.name("StreamSpecification").object(|out| {
+            out.name("StreamEnabled").boolean(true);
+            out.name("StreamViewType").text(&settings.view.to_string());
+        });
+    }
+    out.name("LatestStreamLabel").text(&stream_names::label(settings));
+    out.name("LatestStreamArn").text(&stream_names::stream_arn(table_arn, settings));
 }
 
 fn write_restore_summary(out: &mut JsonWriter, settings: &TableSettings, caller: &Caller<'_>) {
@@ -171,7 +193,7 @@ fn write_summary(out: &mut JsonWriter, table: &TableSchema, state: &TableState, 
 
 fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, caller: &Caller<'_>) {
     if let Some(key) = &settings.echoed.encrypted_with {
-        let region = caller.region.as_deref().unwrap_or(REGION);
+        let region = region(caller);
         let arn = match key.as_str() {
             arn if arn.starts_with("arn:") => arn.to_owned(),
             "" => format!("arn:aws:kms:{region}:{ACCOUNT}:alias/aws/dynamodb"),

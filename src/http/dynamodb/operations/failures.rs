@@ -9,6 +9,7 @@ use crate::messages::client::{GetError, PutError};
 use crate::messages::index::QueryIndexError;
 use crate::messages::metadata::ChangeError;
 use crate::messages::modify::ModifyError;
+use crate::messages::streams::StreamError;
 use crate::messages::transaction::TransactGetError;
 use crate::metadata::CommandError;
 
@@ -49,6 +50,16 @@ pub(super) fn of_index_query(error: QueryIndexError) -> ApiError {
         QueryIndexError::Building { index } => {
             ApiError::validation(format!("Cannot read from backfilling global secondary index: {index}"))
         }
+    }
+}
+
+pub(super) fn of_stream(error: StreamError) -> ApiError {
+    match error {
+        StreamError::NotFound => ApiError::ResourceNotFound { message: error.to_string().into() },
+        StreamError::Trimmed { .. } => {
+            ApiError::TrimmedDataAccess { message: "The records at this place are no longer kept".into() }
+        }
+        StreamError::Read(error) => of_get(error),
     }
 }
 

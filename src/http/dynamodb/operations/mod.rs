@@ -20,6 +20,7 @@
 //! | `backups`, `overrides` | table backups; the settings that a restore overrides |
 //! | `archives` | point-in-time recovery |
 //! | `transfers`, `transfer_view` | exports and imports |
+//! | `streams`, `stream_names` | DynamoDB Streams; its ARNs, ids and iterators |
 //! | `capacity`, `collections` | consumed capacity; item collection metrics |
 //! | `failures` | converts the actors' errors to API errors |
 //!
@@ -46,6 +47,8 @@ mod queries;
 mod selects;
 mod settings;
 mod statements;
+mod stream_names;
+mod streams;
 mod table;
 mod table_update;
 mod tables;
@@ -107,6 +110,10 @@ impl Store {
             Request::DescribeImport(describe) => self.describe_import(*describe, caller).await,
             Request::ListExports(list) => self.list_exports(*list).await,
             Request::ListImports(list) => self.list_imports(*list).await,
+            Request::ListStreams(list) => self.list_streams(*list, caller).await,
+            Request::DescribeStream(describe) => self.describe_stream(*describe, caller).await,
+            Request::GetShardIterator(get) => self.get_shard_iterator(*get, caller).await,
+            Request::GetRecords(get) => self.get_records(*get, caller).await,
             Request::TagResource(tag) => self.tag(*tag).await,
             Request::UntagResource(untag) => self.untag(*untag).await,
             Request::ListTagsOfResource(list) => self.list_tags(*list).await,

@@ -39,7 +39,7 @@ impl Table {
     /// Finds a table by name. Refuses tables that keep siblings, which this API cannot show.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
         let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
-        let at = at.map_err(|_| ApiError::table_not_found())?;
+        let at = at.ok().filter(|at| view.tables[*at].stream().is_none()).ok_or_else(ApiError::table_not_found)?;
         refuse_siblings(&view.tables[at])?;
         Ok(Self { view, at })
     }
@@ -50,6 +50,11 @@ impl Table {
         let quorum = self.view.quorum_for(Some(self));
         let consistent = consistent.unwrap_or(false);
         consistent.then(|| quorum.r().max(quorum.n() - quorum.w() + 1)).and_then(|r| u8::try_from(r).ok())
+    }
+
+    /// Returns the table's newest stream, which may be closed.
+    pub(super) fn latest_stream(&self) -> Option<crate::item::Stream> {
+        self.view.streams_of(self.id).pop().map(|(_, stream)| stream)
     }
 
     /// The number of partitions of the ring.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::definitions::{
-    check_defined_once, check_stream, echoed, first_of_parts, index_schema, key_attribute, undefined,
+    check_defined_once, echoed, first_of_parts, index_schema, key_attribute, stream_view, undefined,
 };
 use super::throughput;
 use crate::http::dynamodb::error::ApiError;
@@ -14,13 +14,18 @@ use crate::http::dynamodb::requests::{
     BillingMode, CreateGlobalSecondaryIndex, GlobalSecondaryIndexUpdate, TableClass, UpdateGlobalSecondaryIndex,
     UpdateTable,
 };
-use crate::item::{Billing, Echoed, IndexLimits, IndexSchema, KeyAttribute, SettingChange, TableSchema, TableSettings};
+use crate::item::{
+    Billing, Echoed, IndexLimits, IndexSchema, KeyAttribute, SettingChange, Stream, StreamSettings, TableSchema,
+    TableSettings,
+};
+use crate::metadata::TableChange;
 
 /// The changes that a request asks for. There are none if the table is already as it asks.
 pub(super) fn changes(table: &TableSchema, update: &UpdateTable, now_ms: u64) -> Result<Vec<SettingChange>, ApiError> {
     let settings = &table.settings;
-    check_stream(update.stream_specification.as_ref())?;
-    check_asks_for_something(update)?;
+    if update.stream_specification.is_none() {
+        check_asks_for_something(update)?;
+    }
     let billing = billing(settings.billing, update)?;
     let echoed = echoed_after(settings, billing, update, now_ms)?;
     let mut changes = Vec::new();
@@ -45,6 +50,29 @@ pub(super) fn changes(table: &TableSchema, update: &UpdateTable, now_ms: u64) ->
         changes.extend(action.delete.as_ref().map(|delete| SettingChange::DropIndex(delete.index_name.clone())));
     }
     Ok(changes)
+}
+
+/// Returns the change of the table's stream. A request that makes other changes may turn off a
+/// stream that is off already.
+pub(super) fn stream_change(
+    table: &TableSchema,
+    latest: Option<Stream>,
+    update: &UpdateTable,
+    (shards, created_ms): (u16, u64),
+) -> Result<Option<TableChange>, ApiError> {
+    let Some(asked) = &update.stream_specification else { return Ok(None) };
+    let table = table.name.clone();
+    match (stream_view(Some(asked))?, latest.is_some_and(|stream| stream.is_open)) {
+        (Some(view), false) => {
+            Ok(Some(TableChange::OpenStream { table, settings: StreamSettings { view, shards, created_ms } }))
+        }
+        (Some(_), true) => {
+            Err(ApiError::validation(format!("Table already has an enabled stream: TableName: {table}")))
+        }
+        (None, true) => Ok(Some(TableChange::CloseStream { table })),
+        (None, false) if check_asks_for_something(update).is_ok() => Ok(None),
+        (None, false) => Err(ApiError::validation(format!("Table has no stream to disable: TableName: {table}"))),
+    }
 }
 
 fn check_asks_for_something(update: &UpdateTable) -> Result<(), ApiError> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::definitions::{
-    check_definitions, check_stream, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, undefined,
+    check_definitions, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, stream_view, undefined,
 };
 use super::describe::TableState;
 use super::{Store, describe, failures, table_update, throughput};
@@ -12,7 +12,10 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     CreateTable, DeleteTable, DescribeTable, GlobalSecondaryIndex, ListTables, TableClass, Tag, UpdateTable,
 };
-use crate::item::{Billing, Conflict, Echoed, SettingChange, TableId, TableName, TableSchema, TableSettings};
+use crate::item::{
+    Billing, Conflict, Echoed, SettingChange, Stream, StreamSettings, TableBinding, TableId, TableName, TableSchema,
+    TableSettings,
+};
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
@@ -27,10 +30,18 @@ impl Store {
     pub(super) async fn create_table(&self, create: CreateTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         // The answer describes this schema, because another client may delete the table at once.
         let table = self.schema(&create)?;
-        self.change(&create.table_name, TableChange::Create(table.clone())).await?;
+        let (shards, created_ms) = (self.streams.default_shards, table.settings.created_ms);
+        let settings = stream_view(create.stream_specification.as_ref())?;
+        let settings = settings.map(|view| StreamSettings { view, shards, created_ms });
+        let change = match settings {
+            Some(settings) => TableChange::CreateWithStream(table.clone(), settings),
+            None => TableChange::Create(table.clone()),
+        };
+        self.change(&create.table_name, change).await?;
+        let stream = settings.map(|settings| Stream { table: table.id.0, settings, is_open: true });
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &TableState::just("ACTIVE"), caller);
+            describe::write(out, &table, &TableState { stream, ..TableState::just("ACTIVE") }, caller);
         }))
     }
 
@@ -40,7 +51,7 @@ impl Store {
         let counts = self.census.look(&table, partitions, &self.scan, self.traces.next());
         let building = self.unfinished_indexes(&table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
-        let state = TableState { status, counts, building };
+        let state = TableState { status, counts, building, stream: table.latest_stream() };
         Ok(Reply::object(|out| {
             out.name("Table");
             describe::write(out, &table, &state, caller);
@@ -66,9 +77,14 @@ impl Store {
         });
         // A new index cannot have been built by the time of this reply.
         let building: BTreeSet<String> = added.collect();
-        let table = if changes.is_empty() { table } else { self.configured(table, changes).await? };
+        let new_stream = (self.streams.default_shards, (self.wall)());
+        let table = match table_update::stream_change(&table, table.latest_stream(), &update, new_stream)? {
+            Some(of_stream) => self.with_stream_changed(table, changes, of_stream).await?,
+            None if changes.is_empty() => table,
+            None => self.configured(table, changes).await?,
+        };
         let status = if building.is_empty() { "ACTIVE" } else { "UPDATING" };
-        let state = TableState { building, ..TableState::just(status) };
+        let state = TableState { building, stream: table.latest_stream(), ..TableState::just(status) };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table, &state, caller);
@@ -97,11 +113,25 @@ impl Store {
         self.known_table(name).await
     }
 
+    /// Like [`configured`](Self::configured), together with a change of the table's stream.
+    async fn with_stream_changed(
+        &self,
+        table: super::Table,
+        changes: Vec<SettingChange>,
+        of_stream: TableChange,
+    ) -> Result<super::Table, ApiError> {
+        let (name, before) = (table.name.as_str(), table.latest_stream());
+        let changes = vec![TableChange::Configure { table: table.name.clone(), changes }, of_stream];
+        self.change(name, TableChange::Guarded { bindings: vec![TableBinding::of(&table)], changes }).await?;
+        self.wait_until(|view| view.streams_of(table.id).pop().map(|(_, stream)| stream) != before).await;
+        self.known_table(name).await
+    }
+
     pub(super) fn list_tables(&self, list: &ListTables, caller: &Caller<'_>) -> Reply {
         let view = self.view();
         let start = list.exclusive_start_table_name.as_deref().unwrap_or_default();
         let limit = list.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(NAMES_MAX).min(NAMES_MAX);
-        let shown = view.tables.iter().filter(|table| table.conflict == Conflict::Lww);
+        let shown = view.listed_tables().filter(|table| table.conflict == Conflict::Lww);
         // Other interfaces can create shorter names, but no operation of this API accepts them.
         let shown = shown.map(|table| table.name.as_str()).filter(|name| name.len() >= NAME_CHARS_MIN);
         let mut names = shown.filter(|name| *name > start && caller.key.is_none_or(|key| key.rights().covers(name)));
@@ -155,7 +185,6 @@ impl Store {
             tags: create.tags.iter().flatten().map(|Tag { key, value }| (key.clone(), value.clone())).collect(),
             ..TableSettings::default()
         };
-        check_stream(create.stream_specification.as_ref())?;
         set_local_indexes(&mut settings, indexes("LocalSecondaryIndexes", create.local_secondary_indexes.as_deref())?)?;
         let global = indexes("GlobalSecondaryIndexes", create.global_secondary_indexes.as_deref())?;
         set_global_indexes(&mut settings, global, |index| new_index_billing(billing, index))?;

@@ -47,6 +47,9 @@ impl Store {
 
     pub(super) async fn import_table(&self, import: ImportTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let (form, source) = (import_form(&import)?, &import.source);
+        if super::definitions::stream_view(import.table.stream_specification.as_ref())?.is_some() {
+            return Err(ApiError::validation("An import takes no StreamSpecification: turn the stream on afterwards"));
+        }
         let table = self.schema(&import.table)?;
         let asked = self.asked(&import, import.client_token.as_deref(), &source.bucket, source.prefix.as_deref())?;
         if let Some(known) = self.transfers(AskTransfers::Show(asked.id)).await?.pop() {

@@ -12,7 +12,7 @@
 //! | `values` | attribute values, with DynamoDB's messages for invalid ones |
 //! | `items`, `queries`, `batches`, `transactions` | the parameters of item operations |
 //! | `statements` | the parameters of PartiQL's operations |
-//! | `tables`, `backups`, `transfers` | the parameters of the other operations |
+//! | `tables`, `backups`, `transfers`, `streams` | the parameters of the other operations |
 //!
 //! Fields are named after the members in DynamoDB's API reference. Members that this server does
 //! not use are checked and dropped, unless they promise a missing feature (`unsupported`). The
@@ -26,6 +26,7 @@ mod items;
 mod mixture;
 mod queries;
 mod statements;
+mod streams;
 mod tables;
 mod transactions;
 mod transfers;
@@ -50,6 +51,7 @@ pub use items::{
 };
 pub use queries::{Condition, Query, Scan, Select, StartKey};
 pub use statements::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement};
+pub use streams::{DescribeStream, GetRecords, GetShardIterator, ListStreams, ShardFilter, ShardIteratorType};
 pub use tables::{
     AttributeDefinition, BillingMode, CreateGlobalSecondaryIndex, CreateTable, DeleteGlobalSecondaryIndex, DeleteTable,
     DescribeEndpoints, DescribeLimits, DescribeTable, DescribeTimeToLive, GlobalSecondaryIndex,
@@ -110,16 +112,20 @@ requests!(
     DescribeExport,
     DescribeImport,
     DescribeLimits,
+    DescribeStream,
     DescribeTable,
     DescribeTimeToLive,
     ExecuteStatement,
     ExecuteTransaction,
     ExportTableToPointInTime,
     GetItem,
+    GetRecords,
+    GetShardIterator,
     ImportTable,
     ListBackups,
     ListExports,
     ListImports,
+    ListStreams,
     ListTables,
     ListTagsOfResource,
     PutItem,

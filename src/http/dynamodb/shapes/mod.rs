@@ -23,6 +23,7 @@ pub(super) mod items;
 mod place;
 pub(super) mod queries;
 pub(super) mod statements;
+pub(super) mod streams;
 pub(super) mod tables;
 pub(super) mod transactions;
 pub(super) mod transfers;

@@ -92,7 +92,7 @@ pub fn bed(name: &str) -> (String, Bed) {
 
 /// The examples of an operation, of all files.
 pub fn examples_of(operation: &str) -> Vec<Example> {
-    let files = ["archives", "backups", "items", "queries", "statements", "tables", "transactions"];
+    let files = ["archives", "backups", "items", "queries", "statements", "streams", "tables", "transactions"];
     let all = files.iter().flat_map(|file| {
         let mut examples: BTreeMap<String, Vec<ExampleOnFile>> = parsed(&format!("examples/{file}.json"));
         examples.remove(operation).unwrap_or_default()

@@ -12,7 +12,19 @@ use crate::cluster::{Cluster, Node};
 use crate::{dynamodb, http_client};
 
 /// Fields of answers that are different each time.
-const VOLATILE: [&str; 13] = [
+const VOLATILE: [&str; 25] = [
+    "eventID",
+    "ApproximateCreationDateTime",
+    "LatestStreamArn",
+    "LatestStreamLabel",
+    "StreamArn",
+    "StreamLabel",
+    "LastEvaluatedStreamArn",
+    "CreationRequestDateTime",
+    "ShardId",
+    "LastEvaluatedShardId",
+    "ShardIterator",
+    "NextShardIterator",
     "RestoreDateTime",
     "RestoreInProgress",
     "StartTime",
@@ -27,6 +39,10 @@ const VOLATILE: [&str; 13] = [
     "TableCreationDateTime",
     "TableSizeBytes",
 ];
+
+/// Placeholders, each for a field of the latest answer that had it.
+const REMEMBERED: [(&str, &str); 4] =
+    [("$NEXT", "NextToken"), ("$STREAM", "LatestStreamArn"), ("$SHARD", "ShardId"), ("$ITERATOR", "ShardIterator")];
 
 /// Three nodes, which take turns, and keep their backups together.
 pub struct Server {
@@ -65,15 +81,16 @@ struct Names {
     table: String,
     key: String,
     backup: String,
-    /// The `NextToken` of the latest answer that had one.
-    next: String,
+    /// The values of [`REMEMBERED`], by their placeholders.
+    remembered: BTreeMap<&'static str, String>,
 }
 
 impl Server {
     pub fn start() -> Self {
         let runs = AtomicUsize::new(0);
         let backups = tempfile::tempdir().expect("a folder");
-        let cluster = Cluster::start_with(3, &[("backup.directory", &format!("{:?}", backups.path()))]);
+        let folder = format!("{:?}", backups.path());
+        let cluster = Cluster::start_with(3, &[("backup.directory", &folder), ("streams.shards", "2")]);
         Self { cluster, _backups: backups, runs, tables: Mutex::default() }
     }
 
@@ -90,7 +107,7 @@ impl Server {
             table: format!("table-{run:05}"),
             key: format!("key-{run:05}"),
             backup: String::new(),
-            next: String::new(),
+            remembered: BTreeMap::new(),
         };
         if !bed.once.is_empty() {
             let mut tables = self.tables.lock().expect("no run panics");
@@ -118,15 +135,22 @@ impl Server {
         }
     }
 
-    fn ask_one(&self, Names { run, table, key, backup, next }: &mut Names, (operation, parameters): &Call) -> Answer {
+    fn ask_one(
+        &self,
+        Names { run, table, key, backup, remembered }: &mut Names,
+        (operation, parameters): &Call,
+    ) -> Answer {
         let arn = format!("arn:aws:dynamodb:us-east-1:000000000000:table/{table}");
         let body = parameters.to_string().replace("$ARN", &arn).replace("$T", table).replace("$K", key);
         let now = (UNIX_EPOCH.elapsed().expect("a date").as_millis() as f64 / 1000.0).to_string();
-        let body = body.replace("$BACKUP", backup).replace("$NEXT", next).replace("\"$NOW\"", &now);
+        let body = body.replace("$BACKUP", backup).replace("\"$NOW\"", &now);
+        let body = remembered.iter().fold(body, |body, (placeholder, value)| body.replace(placeholder, value));
         let node = &self.cluster.nodes[*run % self.cluster.nodes.len()];
         let (status, text) = post(&node.http, operation, &body);
-        if let Some((_, token)) = text.split_once("\"NextToken\":\"") {
-            *next = token.split('"').next().unwrap_or_default().to_owned();
+        for (placeholder, field) in REMEMBERED {
+            if let Some((_, rest)) = text.split_once(&format!("\"{field}\":\"")) {
+                remembered.insert(placeholder, rest.split('"').next().unwrap_or_default().to_owned());
+            }
         }
         if operation == "CreateBackup"
             && let Some(arn) = created_backup(&text)
@@ -135,6 +159,12 @@ impl Server {
             let described = json!({"BackupArn": arn}).to_string();
             let is_available = || post(&node.http, "DescribeBackup", &described).1.contains("AVAILABLE");
             node.wait_until("finishes the backup", is_available);
+        }
+        if operation == "BatchWriteItem" && remembered.contains_key("$ITERATOR") {
+            let get = json!({"ShardIterator": remembered["$ITERATOR"]}).to_string();
+            node.wait_until("shows the records", || {
+                post(&node.http, "GetRecords", &get).1.matches("eventID").count() > 1
+            });
         }
         if ["ExportTableToPointInTime", "ImportTable"].contains(&operation.as_str())
             && let Some((_, id)) = text.split_once("port/")

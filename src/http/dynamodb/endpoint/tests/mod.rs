@@ -343,7 +343,7 @@ fn odd() -> impl Strategy<Value = ArbitraryRequest> {
     ];
     let headers = vec((prop::sample::select(&NAMES[..]), value), 0..4);
     let target = prop_oneof![
-        4 => properties::operation().prop_map(|operation| format!("DynamoDB_20120810.{}", operation.name()).into_bytes()),
+        4 => properties::operation().prop_map(|operation| format!("{}.{}", operation.service(), operation.name()).into_bytes()),
         1 => "DynamoDB[A-Za-z_]{0,12}[.][A-Za-z]{0,12}".prop_map(String::into_bytes),
         1 => vec(prop_oneof![32_u8..127, 128_u8..=255], 0..20),
     ];

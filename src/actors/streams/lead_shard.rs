@@ -1,0 +1,228 @@
+//! The work of a shard's leader: it appends the feeds as blocks, trims old blocks, and ends the
+//! shard of a closed stream.
+//!
+//! It makes one write at a time, under the ballot with which it loaded the shard. After any
+//! failure it loads the shard again.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use actix::Recipient;
+use futures_util::future::try_join_all;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+use super::stored_shard::{Found, StoredShard};
+use crate::actors::node::WallClock;
+use crate::actors::sequencer::leader_log::AttachLeader;
+use crate::dynamo::leaders::log::Ballot;
+use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Stored};
+use crate::dynamo::streams::shard::{Retention, Shard};
+use crate::dynamo::versions::siblings::Change;
+use crate::dynamo::versions::version::VersionVector;
+use crate::messages::client::Query;
+use crate::messages::leaders::{LeadError, ProposeWrite, ReadAsLeader};
+use crate::messages::metadata::ChangeTables;
+use crate::messages::streams::{FeedError, FeedShard};
+use crate::messages::together::Answers;
+use crate::metadata::TableChange;
+use crate::metrics::Metrics;
+
+/// How many blocks are trimmed at once. Feeds go on in between.
+const TRIMMED_BLOCKS: u32 = 64;
+
+/// The pause before a write is repeated that found its log full, or paused for a backup.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
+
+/// What the leaders of one worker's shards share.
+pub(crate) struct ShardContext {
+    /// This worker's logs.
+    pub(crate) logs: AttachLeader,
+    pub(crate) query: Recipient<Query>,
+    pub(crate) change_tables: Recipient<ChangeTables>,
+    /// How much a whole stream keeps.
+    pub(crate) retention: Retention,
+    pub(crate) request_timeout: Duration,
+    pub(crate) wall: WallClock,
+    pub(crate) metrics: Metrics,
+}
+
+/// What a shard's leader is asked to do.
+pub(super) enum Job {
+    Feed(FeedShard, Answers<Result<(), FeedError>>, usize),
+    /// Time has passed, so blocks may have expired.
+    Tick,
+    /// The stream is closed, and all partitions have fed their last change.
+    End,
+}
+
+/// A write or a read has failed, so the stored state is unknown.
+struct Lost;
+
+/// Leads a shard until the sender of `jobs` is dropped. `on_end` is called once it has ended.
+pub(super) async fn lead_shard(
+    cx: Rc<ShardContext>,
+    stored: StoredShard,
+    shards: u16,
+    mut jobs: UnboundedReceiver<Job>,
+    on_end: impl Fn(),
+) {
+    let retention = Retention { max_bytes: cx.retention.max_bytes / u64::from(shards), ..cx.retention };
+    let (mut leading, mut batch, mut is_trimming) = (None, Vec::new(), false);
+    while is_trimming || jobs.recv_many(&mut batch, usize::MAX).await > 0 {
+        batch.extend(std::iter::from_fn(|| jobs.try_recv().ok()));
+        leading = match append(leading, &batch).await {
+            // The ballot may merely have changed since the last write.
+            None => append(Leading::begin(&cx, &stored, retention).await.ok(), &batch).await,
+            appended => appended,
+        };
+        let ticks = is_trimming || batch.iter().any(|job| matches!(job, Job::Tick));
+        let ends = batch.iter().any(|job| matches!(job, Job::End));
+        for job in batch.drain(..) {
+            if let Job::Feed(_, answers, at) = job {
+                answers.give(at, leading.as_ref().map(drop).ok_or(FeedError::NotReady));
+            }
+        }
+        if let Some(present) = &mut leading {
+            match present.tend(ticks, ends).await {
+                Ok(()) if present.shard.head().ended_ms.is_some() => on_end(),
+                Ok(()) => {}
+                Err(Lost) => leading = None,
+            }
+        }
+        is_trimming = ticks && leading.as_ref().is_some_and(Leading::needs_trim);
+    }
+}
+
+/// Returns the shard if it has stored all the feeds among these jobs.
+async fn append<'a>(leading: Option<Leading<'a>>, jobs: &[Job]) -> Option<Leading<'a>> {
+    let mut leading = leading?;
+    leading.append(jobs).await.ok().map(|()| leading)
+}
+
+/// A shard under one ballot.
+struct Leading<'a> {
+    cx: &'a ShardContext,
+    stored: &'a StoredShard,
+    ballot: Ballot,
+    shard: Shard,
+    /// The version of the head that was loaded. This node's later versions outrank each other.
+    head_seen: VersionVector,
+    retention: Retention,
+    /// This shard's part of the gauge of bytes.
+    shown_bytes: i64,
+}
+
+impl<'a> Leading<'a> {
+    /// Commits an empty entry first, so that no earlier write can take effect after the load.
+    async fn begin(cx: &'a ShardContext, stored: &'a StoredShard, retention: Retention) -> Result<Self, Lost> {
+        let ballot = present_ballot(cx, stored).await?;
+        propose(cx, stored, ballot, HEAD_NUMBER, VersionVector::new(), None).await?;
+        let loaded = stored.load(&cx.query).await.inspect_err(|error| debug!(%error, "a shard could not be loaded"));
+        let Found { value: shard, seen: head_seen } = loaded.map_err(|_| Lost)?;
+        Ok(Self { cx, stored, ballot, shard, head_seen, retention, shown_bytes: 0 })
+    }
+
+    async fn write(&self, number: u64, seen: VersionVector, value: Option<&Stored>) -> Result<(), Lost> {
+        let change = Change { value: value.map(Stored::to_bytes), expires_at_ms: None, tenure: 0 };
+        propose(self.cx, self.stored, self.ballot, number, seen, Some(change)).await
+    }
+
+    async fn append(&mut self, jobs: &[Job]) -> Result<(), Lost> {
+        let feeds = jobs.iter().filter_map(|job| if let Job::Feed(feed, ..) = job { Some(feed) } else { None });
+        let entries = feeds.flat_map(|feed| feed.entries.iter().map(|entry| (feed.source, entry)));
+        while let Some(block) = self.shard.next_block(entries.clone(), (self.cx.wall)()) {
+            let (records, block) = (block.records.len() as u64, Stored::Block(block));
+            self.write(block.number(), VersionVector::new(), Some(&block)).await?;
+            self.cx.metrics.streams.written.inc_by(records);
+        }
+        Ok(())
+    }
+
+    async fn checkpoint(&mut self) -> Result<(), Lost> {
+        let head = Stored::Head(self.shard.checkpoint());
+        self.write(HEAD_NUMBER, self.head_seen.clone(), Some(&head)).await
+    }
+
+    fn needs_trim(&self) -> bool {
+        self.shard.needs_trim(self.retention, (self.cx.wall)())
+    }
+
+    async fn tend(&mut self, ticks: bool, ends: bool) -> Result<(), Lost> {
+        if ends {
+            self.shard.end((self.cx.wall)());
+        }
+        if ends || self.shard.needs_checkpoint() {
+            self.checkpoint().await?;
+        }
+        while self.shard.is_too_large(self.retention) {
+            self.cx.metrics.streams.evicted.inc();
+            self.trim().await?;
+        }
+        if ticks && self.needs_trim() {
+            self.trim().await?;
+        }
+        self.show(self.shard.head().bytes().cast_signed());
+        let has_expired = |ended_ms| self.retention.has_expired(ended_ms, (self.cx.wall)());
+        if ticks && self.stored.number == 0 && self.shard.head().ended_ms.is_some_and(has_expired) {
+            let change = TableChange::DropClosedStream { stream: self.stored.stream() };
+            // The next tick repeats a change that fails.
+            let _ = self.cx.change_tables.send(ChangeTables { change }).await;
+        }
+        Ok(())
+    }
+
+    /// Stores the head before it deletes, so that a reader can tell trimmed blocks from lost ones.
+    async fn trim(&mut self) -> Result<(), Lost> {
+        let (first, swept) = (self.shard.head().first, self.shard.head().swept);
+        let oldest = self.stored.read(&self.cx.query, swept, TRIMMED_BLOCKS).await.map_err(|_| Lost)?.blocks;
+        let (blocks, seen): (Vec<Block>, Vec<_>) = oldest.into_iter().map(|block| (block.value, block.seen)).unzip();
+        let due = &blocks[..self.shard.trim(&blocks, self.retention, (self.cx.wall)())];
+        if self.shard.head().first > first {
+            self.checkpoint().await?;
+            self.cx.metrics.streams.trimmed.inc_by(self.shard.head().first - first);
+        }
+        try_join_all(due.iter().zip(seen).map(|(block, seen)| self.write(block.number(), seen, None))).await?;
+        self.shard.swept(due);
+        Ok(())
+    }
+
+    fn show(&mut self, bytes: i64) {
+        self.cx.metrics.streams.bytes.inc_by(bytes - std::mem::replace(&mut self.shown_bytes, bytes));
+    }
+}
+
+impl Drop for Leading<'_> {
+    fn drop(&mut self) {
+        self.show(0);
+    }
+}
+
+/// Returns this node's ballot for the shard's log, after taking the log over if necessary.
+async fn present_ballot(cx: &ShardContext, stored: &StoredShard) -> Result<Ballot, Lost> {
+    let read = ReadAsLeader { log: stored.log, key: stored.record_key(HEAD_NUMBER), timeout: cx.request_timeout };
+    Ok(cx.logs.read.send(read).await.map_err(|_| Lost)?.map_err(|_| Lost)?.ballot)
+}
+
+async fn propose(
+    cx: &ShardContext,
+    stored: &StoredShard,
+    ballot: Ballot,
+    number: u64,
+    seen: VersionVector,
+    change: Option<Change>,
+) -> Result<(), Lost> {
+    let (log, key, timeout) = (stored.log, stored.record_key(number), cx.request_timeout);
+    let write = ProposeWrite { log, key, ballot, seen, change, changes: None, may_be_asynchronous: false, timeout };
+    let deadline = Instant::now() + timeout;
+    loop {
+        match cx.logs.propose.send(write.clone()).await.map_err(|_| Lost)? {
+            Ok(()) => return Ok(()),
+            Err(LeadError::Retry) if Instant::now() < deadline && present_ballot(cx, stored).await? == ballot => {
+                sleep(RETRY_PAUSE).await;
+            }
+            Err(_) => return Err(Lost),
+        }
+    }
+}

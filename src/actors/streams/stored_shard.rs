@@ -1,0 +1,109 @@
+//! Reads the blocks and the head of one shard from a majority of its replicas.
+
+use std::ops::Bound;
+
+use actix::Recipient;
+
+use crate::dynamo::key_range::KeyRange;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Head, Stored};
+use crate::dynamo::streams::shard::Shard;
+use crate::dynamo::versions::siblings::Version;
+use crate::dynamo::versions::version::{Dot, Span, VersionVector};
+use crate::item::{TableId, TableSchema, shard_key};
+use crate::messages::TraceId;
+use crate::messages::client::{GetError, Query};
+use crate::messages::cluster::View;
+
+/// How many blocks are read at once while a shard is loaded.
+const LOADED_BLOCKS: u32 = 128;
+
+/// Where a shard is stored.
+#[derive(Clone)]
+pub(super) struct StoredShard {
+    pub(super) log: LogId,
+    pub(super) number: u16,
+    /// The storage name of the stream's table, which is also its binding.
+    table: String,
+}
+
+/// A stored value, with the context of a write that replaces it.
+pub(super) struct Found<T> {
+    pub(super) value: T,
+    pub(super) seen: VersionVector,
+}
+
+/// The blocks from some number on.
+#[derive(Default)]
+pub(super) struct Slice {
+    pub(super) blocks: Vec<Found<Block>>,
+    /// The head, if the slice reaches that far and one is stored.
+    pub(super) head: Option<Found<Head>>,
+    /// Whether the slice reaches the end of the shard.
+    pub(super) is_last: bool,
+}
+
+impl StoredShard {
+    pub(super) fn of(view: &View, stream: &TableSchema, number: u16) -> Self {
+        let partition = view.ring().partition_of(&shard_key(stream.id.0, number, 0).partition_bytes());
+        Self { log: LogId { partition, table: stream.id }, number, table: stream.storage_name().into_owned() }
+    }
+
+    pub(super) fn stream(&self) -> TableId {
+        self.log.table
+    }
+
+    pub(super) fn leader<'a>(&self, view: &'a View) -> Option<&'a NodeId> {
+        let (table, _) = view.stream(self.stream())?;
+        view.topology.sequencer(self.log.partition, view.quorum_for(Some(table)).n())
+    }
+
+    pub(super) fn record_key(&self, number: u64) -> RecordKey {
+        RecordKey::new(self.log.partition, &self.table, &shard_key(self.stream().0, self.number, number).to_bytes())
+    }
+
+    /// Reads about `limit` blocks, beginning with the one that holds the record `from`.
+    pub(super) async fn read(&self, query: &Recipient<Query>, from: u64, limit: u32) -> Result<Slice, GetError> {
+        let first = shard_key(self.stream().0, self.number, from);
+        let range = KeyRange { from: Bound::Included(first.to_bytes()), ..KeyRange::prefix(first.partition_bytes()) };
+        let (trace, table, partition_key) = (TraceId::default(), self.table.clone(), first.partition_bytes());
+        let reply = query.send(Query { trace, table, partition_key, range, limit, r: None, timeout_ms: None }).await;
+        let reply = reply.map_err(|_| GetError::Unavailable { reason: "the node is stopping".to_owned() })??;
+        let mut slice = Slice { is_last: reply.next.is_none(), ..Slice::default() };
+        for version in reply.items.into_iter().filter_map(|versions| versions.into_iter().max_by_key(Version::rank)) {
+            let seen = context_of(version.dot);
+            match version.value.as_deref().and_then(Stored::from_bytes).ok_or(GetError::Damaged)? {
+                Stored::Block(value) => slice.blocks.push(Found { value, seen }),
+                Stored::Head(value) => (slice.head, slice.is_last) = (Some(Found { value, seen }), true),
+            }
+        }
+        Ok(slice)
+    }
+
+    /// Reads the stored head, which may be some blocks behind.
+    pub(super) async fn head(&self, query: &Recipient<Query>) -> Result<Found<Head>, GetError> {
+        let head = self.read(query, HEAD_NUMBER, 1).await?.head;
+        Ok(head.unwrap_or_else(|| Found { value: Head::default(), seen: VersionVector::new() }))
+    }
+
+    /// Reads the state that includes every committed block.
+    pub(super) async fn load(&self, query: &Recipient<Query>) -> Result<Found<Shard>, GetError> {
+        let Found { value: head, seen } = self.head(query).await?;
+        let mut blocks: Vec<Block> = Vec::new();
+        loop {
+            let slice = self.read(query, blocks.last().map_or(head.next, Block::end), LOADED_BLOCKS).await?;
+            blocks.extend(slice.blocks.into_iter().map(|found| found.value));
+            if slice.is_last {
+                return Ok(Found { value: Shard::load(head, &blocks), seen });
+            }
+        }
+    }
+}
+
+fn context_of(dot: Dot) -> VersionVector {
+    let mut seen = VersionVector::new();
+    seen.insert(Span { replica: dot.replica, since: dot.time, until: dot.time });
+    seen
+}

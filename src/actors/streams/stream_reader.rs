@@ -1,0 +1,161 @@
+//! Serves the readers of streams. Any node can, because a shard's blocks are ordinary records that
+//! a majority returns.
+//!
+//! It keeps no state, so nothing is lost if it dies.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use futures_util::{StreamExt as _, stream};
+use tokio::sync::watch;
+
+use super::stored_shard::StoredShard;
+use crate::dynamo::streams::block::Head;
+use crate::dynamo::streams::page::{Absence, Filling};
+use crate::item::{Stream, TableId, TableSchema};
+use crate::messages::client::{GetError, Query};
+use crate::messages::cluster::View;
+use crate::messages::streams::{
+    DescribeStreams, ReadStream, ShardContents, ShardDescription, StreamDescription, StreamError, StreamPage,
+    StreamStart,
+};
+use crate::metrics::Metrics;
+
+/// A page begins with this many blocks. Each further read asks for as many times more, so that few
+/// large blocks are read in vain, and many small ones take few reads.
+const FIRST_BLOCKS: u32 = 6;
+
+/// How often a page is read. The oldest record may be trimmed meanwhile, or a block be committed
+/// between the replies of two replicas.
+const ATTEMPTS: usize = 3;
+
+/// How many streams, and how many shards of each, are described at once.
+const DESCRIBED_AT_ONCE: usize = 8;
+
+/// The dependencies of a [`StreamReader`].
+pub(crate) struct ReaderParts {
+    pub(crate) query: Recipient<Query>,
+    pub(crate) views: watch::Receiver<Arc<View>>,
+    pub(crate) metrics: Metrics,
+}
+
+/// One worker's reader of streams.
+pub(crate) struct StreamReader(Rc<ReaderParts>);
+
+impl StreamReader {
+    pub(crate) fn new(parts: ReaderParts) -> Self {
+        Self(Rc::new(parts))
+    }
+}
+
+impl ReaderParts {
+    fn view(&self) -> Arc<View> {
+        Arc::clone(&self.views.borrow())
+    }
+
+    async fn read(&self, read: ReadStream) -> Result<StreamPage, StreamError> {
+        let view = self.view();
+        let found = view.stream(read.stream).filter(|(_, stream)| read.shard < stream.settings.shards);
+        let shard = StoredShard::of(&view, found.ok_or(StreamError::NotFound)?.0, read.shard);
+        for _ in 0..ATTEMPTS {
+            let asked = match read.start {
+                StreamStart::At(number) => number.max(1),
+                StreamStart::Oldest => shard.head(&self.query).await?.value.first,
+                StreamStart::Latest => {
+                    let next = shard.load(&self.query).await?.value.head().next;
+                    return Ok(StreamPage { records: Vec::new(), next, has_ended: false });
+                }
+            };
+            match self.page(&shard, Filling::new(asked, read.limit)).await? {
+                Ok(page) => return Ok(page),
+                Err(Absence::Trimmed { first }) if read.start != StreamStart::Oldest => {
+                    return Err(StreamError::Trimmed { asked, first });
+                }
+                Err(Absence::Trimmed { .. } | Absence::Missing) => {}
+            }
+        }
+        Err(GetError::Unavailable { reason: "the replicas that answered lack the next record".to_owned() }.into())
+    }
+
+    async fn page(&self, shard: &StoredShard, mut page: Filling) -> Result<Result<StreamPage, Absence>, GetError> {
+        let mut blocks = FIRST_BLOCKS;
+        let last = loop {
+            let mut slice = shard.read(&self.query, page.next(), blocks).await?;
+            slice.blocks.drain(..).for_each(|block| page.add(block.value));
+            if slice.is_last || !page.wants_more() {
+                break slice;
+            }
+            blocks = blocks.saturating_mul(FIRST_BLOCKS);
+        };
+        Ok(match (page.into_records(), last.head) {
+            (Ok(page), _) => Ok(page),
+            (Err(empty), Some(head)) => empty.explain(&head.value),
+            (Err(empty), None) if last.is_last => empty.explain(&Head::default()),
+            (Err(empty), None) => empty.explain(&shard.head(&self.query).await?.value),
+        })
+    }
+
+    async fn describe(&self, asked: DescribeStreams) -> Result<Vec<StreamDescription>, StreamError> {
+        let view = self.view();
+        let table = |name: &str| view.table(name).ok_or_else(|| GetError::NoSuchTable { table: name.to_owned() });
+        let only = asked.table.as_deref().map(table).transpose()?.map(|table| table.id.0);
+        let is_asked = |(stored, stream): &(&TableSchema, &Stream)| {
+            only.is_none_or(|table| table == stream.table) && asked.stream.is_none_or(|id| id == stored.id)
+        };
+        let streams = TableSchema::streams_among(&view.tables).filter(is_asked);
+        let described = stream::iter(streams).map(|(stored, stream)| self.describe_one(&view, stored, stream));
+        let mut described: Vec<StreamDescription> = described.buffered(DESCRIBED_AT_ONCE).collect().await;
+        described.sort_by(|one, other| (&one.table, one.id).cmp(&(&other.table, other.id)));
+        Ok(described)
+    }
+
+    async fn describe_one(&self, view: &View, stored: &TableSchema, stream: &Stream) -> StreamDescription {
+        let describe = async |number| {
+            let shard = StoredShard::of(view, stored, number);
+            let contents = shard.load(&self.query).await.map(|shard| contents(shard.value.head()));
+            ShardDescription { leader: shard.leader(view).cloned(), contents: contents.map_err(|why| why.to_string()) }
+        };
+        let shards = stream::iter(0..stream.settings.shards).map(describe).buffered(DESCRIBED_AT_ONCE).collect().await;
+        let table = view.table_with_id(TableId(stream.table)).map(|table| table.name.to_string()).unwrap_or_default();
+        StreamDescription { id: stored.id, table, settings: stream.settings, is_open: stream.is_open, shards }
+    }
+}
+
+fn contents(head: &Head) -> ShardContents {
+    let Head { first, next, oldest_ms, .. } = *head;
+    ShardContents { first, next, bytes: head.bytes(), oldest_ms, has_ended: head.ended_ms.is_some() }
+}
+
+impl Actor for StreamReader {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+    }
+}
+
+impl Handler<ReadStream> for StreamReader {
+    type Result = ResponseFuture<Result<StreamPage, StreamError>>;
+
+    fn handle(&mut self, read: ReadStream, _: &mut Self::Context) -> Self::Result {
+        let parts = Rc::clone(&self.0);
+        Box::pin(async move {
+            let page = parts.read(read).await.map_err(|error| match error {
+                StreamError::Read(GetError::NoSuchTable { .. }) => StreamError::NotFound,
+                other => other,
+            })?;
+            parts.metrics.streams.read.inc_by(page.records.len() as u64);
+            Ok(page)
+        })
+    }
+}
+
+impl Handler<DescribeStreams> for StreamReader {
+    type Result = ResponseFuture<Result<Vec<StreamDescription>, StreamError>>;
+
+    fn handle(&mut self, asked: DescribeStreams, _: &mut Self::Context) -> Self::Result {
+        let parts = Rc::clone(&self.0);
+        Box::pin(async move { parts.describe(asked).await })
+    }
+}

@@ -1,0 +1,156 @@
+//! `streams` lists the streams, `stream` prints their records, and `alter` turns one on or off.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+
+use crate::admin::answer::{Answer, Format, print};
+use crate::admin::cli::stream_command::{StreamArguments, StreamFrom};
+use crate::admin::connection::retry::{persist, send};
+use crate::admin::connection::session::Session;
+use crate::admin::exit::Exit;
+use crate::admin::failure::Failure;
+use crate::admin::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
+use crate::client::{CallError, StreamPlace};
+use crate::item::{StreamSettings, TableBinding, TableSchema};
+use crate::messages::client::GetError;
+use crate::messages::metadata::ChangeTables;
+use crate::messages::streams::{
+    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
+};
+use crate::metadata::TableChange;
+
+/// The pause after all shards have had nothing new.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a read is repeated while the stream is unavailable.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(crate) async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
+    let described = match table {
+        Some(name) => of_table(session, &session.table(name).await?).await?,
+        // A node of an earlier version does not know the request, and has no leader tables.
+        None if !session.tables().await?.iter().any(TableSchema::has_leader) => Vec::new(),
+        None => session.link.ask(&DescribeStreams::default()).await?,
+    };
+    let visible = described.iter().filter(|stream| session.rights.covers(&stream.table));
+    Ok(Answer::of(&StreamsView(visible.map(StreamRow::from).collect()), format))
+}
+
+/// Describes the streams of a table, the oldest first.
+pub(crate) async fn of_table(session: &Session, table: &TableSchema) -> Result<Vec<StreamDescription>, Failure> {
+    if !table.has_leader() {
+        return Ok(Vec::new());
+    }
+    session.link.ask(&DescribeStreams { table: Some(table.name.to_string()), stream: None }).await
+}
+
+/// Turns a table's stream on, or off with `None`. A table that is already so stays as it is.
+pub(super) async fn switch(session: &Session, table: &str, asked: Option<StreamSettings>) -> Result<(), Failure> {
+    let schema = session.served_table(table).await?;
+    let open = of_table(session, &schema).await?.pop().filter(|stream| stream.is_open);
+    let form = |settings: &StreamSettings| (settings.view, settings.shards);
+    if open.as_ref().map(|open| form(&open.settings)) == asked.as_ref().map(form) {
+        return Ok(());
+    }
+    let table = schema.name.clone();
+    let change = match asked {
+        Some(settings) => TableChange::OpenStream { table, settings },
+        None => TableChange::CloseStream { table },
+    };
+    let change = TableChange::Guarded { bindings: vec![TableBinding::of(&schema)], changes: vec![change] };
+    session.link.change(&ChangeTables { change }).await.map(drop)
+}
+
+pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format: Format) -> Result<Answer, Failure> {
+    let table = session.table(&arguments.table).await?;
+    let streams = of_table(session, &table).await?;
+    let newest = streams.last().ok_or_else(|| Failure::NoStream { table: arguments.table.clone() })?;
+    let unavailable = |reason| CallError::Refused(StreamError::Read(GetError::Unavailable { reason }));
+    let place = match &arguments.from {
+        Some(StreamFrom::Oldest) => StreamPlace::oldest(newest),
+        Some(StreamFrom::Place(place)) if streams.iter().any(|stream| place.is_in(stream)) => place.clone(),
+        Some(StreamFrom::Place(_)) => return Err(CallError::Refused(StreamError::NotFound).into()),
+        None => StreamPlace::before_last(newest, arguments.last.into()).map_err(unavailable)?,
+    };
+    let mut reader = Reader { session, table: &table, place };
+    if arguments.from.is_none() {
+        let view = RecordsView(reader.last(arguments.last as usize).await?);
+        if !arguments.follow {
+            let lines = || view.0.iter().map(|record| record.line(true)).collect();
+            let answer = Answer::of(&view, format);
+            return Ok(if format.json { Answer { output: lines(), ..answer } } else { answer });
+        }
+        view.0.iter().try_for_each(|record| print(&record.line(format.json)))?;
+    }
+    reader.print_rest(arguments.follow, format).await
+}
+
+/// Reads the shards of one stream from a place on.
+struct Reader<'a> {
+    session: &'a Session,
+    table: &'a TableSchema,
+    place: StreamPlace,
+}
+
+impl Reader<'_> {
+    /// Returns the next `count` records of each shard, merged by time, and of those the last
+    /// `count`.
+    async fn last(&mut self, count: usize) -> Result<Vec<RecordView>, Failure> {
+        let reads = self.place.reads(u32::MAX).into_iter();
+        let shards = try_join_all(reads.map(|read| self.next_of_shard(read, count))).await?;
+        let mut records: Vec<(u64, u16, StreamRecord)> = Vec::new();
+        for (shard, of_shard) in (0..).zip(shards) {
+            // The order within a shard must survive a clock that was set back.
+            let mut latest_ms = 0;
+            for record in of_shard {
+                latest_ms = record.at_ms.max(latest_ms);
+                records.push((latest_ms, shard, record));
+            }
+        }
+        records.sort_by_key(|(at_ms, ..)| *at_ms);
+        let (skipped, shown) = records.split_at(records.len().saturating_sub(count));
+        skipped.iter().for_each(|(_, shard, record)| self.place.advance(*shard, record.number + 1));
+        shown.iter().map(|(_, shard, record)| self.view(*shard, record)).collect()
+    }
+
+    async fn next_of_shard(&self, mut read: ReadStream, count: usize) -> Result<Vec<StreamRecord>, Failure> {
+        let mut records = Vec::new();
+        while records.len() < count {
+            read.limit = u32::try_from(count - records.len()).unwrap_or(u32::MAX);
+            let page = self.session.link.ask(&read).await?;
+            if page.records.is_empty() {
+                break;
+            }
+            read.start = StreamStart::At(page.next);
+            records.extend(page.records);
+        }
+        Ok(records)
+    }
+
+    fn view(&mut self, shard: u16, record: &StreamRecord) -> Result<RecordView, Failure> {
+        self.place.advance(shard, record.number + 1);
+        Ok(RecordView::new(self.table, shard, record, self.place.to_string())?)
+    }
+
+    async fn print_rest(&mut self, follows: bool, format: Format) -> Result<Answer, Failure> {
+        loop {
+            let (mut is_idle, mut have_all_ended) = (true, true);
+            for read in self.place.reads(u32::MAX) {
+                let page = persist(PATIENCE, || send(&self.session.link, &read)).await?;
+                let views = page.records.iter().map(|record| Ok(self.view(read.shard, record)?.line(format.json)));
+                print(&views.collect::<Result<String, Failure>>()?)?;
+                self.place.advance(read.shard, page.next);
+                (is_idle, have_all_ended) = (is_idle && page.records.is_empty(), have_all_ended && page.has_ended);
+            }
+            match (is_idle, have_all_ended) {
+                (_, true) => {
+                    return Ok(Answer::silent(Exit::Ok).note("the stream is turned off, and has no more records"));
+                }
+                (true, _) if !follows => return Ok(Answer::silent(Exit::Ok)),
+                (true, _) => tokio::time::sleep(POLL_INTERVAL).await,
+                (false, _) => {}
+            }
+        }
+    }
+}

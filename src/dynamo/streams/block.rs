@@ -1,0 +1,121 @@
+//! What a shard of a stream stores: blocks of records, and its head.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::dynamo::leaders::log::Position;
+use crate::dynamo::ring::PartitionId;
+use crate::item::ItemChange;
+
+/// The number under which the head is stored, after all blocks.
+pub(crate) const HEAD_NUMBER: u64 = u64::MAX;
+
+/// An upper bound on what a block takes on disk besides its records, in bytes.
+const BLOCK_OVERHEAD_BYTES: usize = 256;
+
+/// The last entry that a shard has taken from each partition's log.
+pub(super) type Taken = BTreeMap<PartitionId, Position>;
+
+/// Records with consecutive numbers, which are written and trimmed together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Block {
+    /// The number of the first record.
+    pub(crate) first: u64,
+    /// The size of all earlier blocks, in bytes.
+    pub(super) offset: u64,
+    /// When the block was written, in ms since the Unix epoch.
+    pub(super) at_ms: u64,
+    /// The partitions that these records came from.
+    pub(super) taken: Taken,
+    /// Each item's encoded key and its change. There is at least one.
+    pub(crate) records: Vec<(Bytes, ItemChange)>,
+}
+
+impl Block {
+    /// Returns the number after the last record.
+    pub(crate) fn end(&self) -> u64 {
+        self.first + self.records.len() as u64
+    }
+
+    /// Returns the number under which the block is stored. It is that of its last record, so that a
+    /// scan from any number begins with the block that holds it.
+    pub(crate) fn number(&self) -> u64 {
+        self.end() - 1
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        BLOCK_OVERHEAD_BYTES + self.records.iter().map(|(key, change)| key.len() + change.bytes()).sum::<usize>()
+    }
+
+    pub(super) fn end_offset(&self) -> u64 {
+        self.offset + self.bytes() as u64
+    }
+}
+
+/// The state of a shard. The stored copy is a checkpoint, which the blocks from `next` on update.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Head {
+    /// The number of the oldest record that is kept.
+    pub(crate) first: u64,
+    /// The number of the next record.
+    pub(crate) next: u64,
+    /// All blocks before this number are deleted.
+    pub(crate) swept: u64,
+    pub(super) first_offset: u64,
+    pub(super) next_offset: u64,
+    /// No kept block was written before this time, in ms since the Unix epoch.
+    pub(crate) oldest_ms: Option<u64>,
+    /// When the shard of a closed stream had taken its last change.
+    pub(crate) ended_ms: Option<u64>,
+    pub(super) taken: Taken,
+}
+
+impl Default for Head {
+    fn default() -> Self {
+        let (oldest_ms, ended_ms, taken) = (None, None, Taken::new());
+        Self { first: 1, next: 1, swept: 1, first_offset: 0, next_offset: 0, oldest_ms, ended_ms, taken }
+    }
+}
+
+impl Head {
+    /// Accounts for a block that was written after this state.
+    pub(crate) fn follow(&mut self, block: &Block) {
+        (self.next, self.next_offset) = (block.end(), block.end_offset());
+        self.oldest_ms.get_or_insert(block.at_ms);
+        self.taken.extend(&block.taken);
+    }
+
+    /// Returns the size of the kept blocks.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.next_offset.saturating_sub(self.first_offset)
+    }
+}
+
+/// The value of one record of a stream's table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stored {
+    Block(Block),
+    Head(Head),
+}
+
+impl Stored {
+    pub(crate) fn number(&self) -> u64 {
+        match self {
+            Self::Block(block) => block.number(),
+            Self::Head(_) => HEAD_NUMBER,
+        }
+    }
+
+    /// The first byte begins a map, so the value is never mistaken for an item or an intent.
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        let mut bytes = Vec::with_capacity(if let Self::Block(block) = self { block.bytes() } else { 0 });
+        rmp_serde::encode::write(&mut bytes, self).expect("a shard is plain data");
+        bytes.into()
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        rmp_serde::from_slice(bytes).ok()
+    }
+}

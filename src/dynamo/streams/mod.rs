@@ -1,0 +1,28 @@
+//! Streams: every change of a leader table, once, in the order of its item.
+//!
+//! ```text
+//!   a turn ── changes ──▶ an entry of the partition's log ── committed ──▶ feed
+//!                                                                            │
+//!   readers ◀── blocks of numbered records ◀── the log of the shard ◀────────┘
+//! ```
+//!
+//! Each partition feeds one shard. A shard is one partition key of the stream's hidden table, so it
+//! has a leader and a log like any other.
+//!
+//! # Why each change shows exactly once
+//!
+//! 1. The changes of a write are part of its entry, so they are committed if and only if it is.
+//!    Repair, hints and moves copy records and bypass the log, so they make none.
+//! 2. A log is trimmed only behind what its shard has stored (`leaders::feed`). So every later
+//!    leader still has the entries that may be missing, and sends them again, in order.
+//! 3. A shard knows the position of the last entry that it has taken from each partition, and skips
+//!    all up to there. A block holds its records together with these positions, and is one entry of
+//!    the shard's log. So both are stored, or neither.
+//! 4. The shard's leader reads this state after it has committed an entry of its own, and writes
+//!    only under that ballot, one block at a time. So no number is skipped or used twice.
+
+pub(crate) mod block;
+pub(crate) mod page;
+pub(crate) mod shard;
+#[cfg(test)]
+mod tests;

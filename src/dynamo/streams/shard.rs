@@ -1,0 +1,139 @@
+//! What the leader of a shard decides: which entries go into the next block, and which blocks are
+//! trimmed.
+
+use super::block::{Block, Head, Taken};
+use crate::dynamo::leaders::feed::FedEntry;
+use crate::dynamo::ring::PartitionId;
+
+/// A block takes entries up to this size, or one larger entry.
+const BLOCK_BYTES: usize = 256 << 10;
+
+/// The head is stored after this many blocks or bytes, which bounds the work of loading a shard.
+const CHECKPOINT_BLOCKS: usize = 64;
+const CHECKPOINT_BYTES: usize = 2 << 20;
+
+/// A shard that is too large is trimmed by this fraction more than necessary, so that not every
+/// block causes a trim.
+const SLACK_DIVISOR: u64 = 16;
+
+/// How much a shard keeps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    pub(crate) max_age_ms: u64,
+    pub(crate) max_bytes: u64,
+}
+
+impl Retention {
+    pub(crate) fn has_expired(&self, since_ms: u64, now_ms: u64) -> bool {
+        now_ms.saturating_sub(since_ms) >= self.max_age_ms
+    }
+}
+
+/// A shard as its leader knows it. If a write fails, it must be loaded again.
+#[derive(Clone, Debug)]
+pub(crate) struct Shard {
+    head: Head,
+    /// The number and the size of the blocks since the stored head.
+    unsaved: (usize, usize),
+}
+
+impl Shard {
+    /// Rebuilds a shard from its stored head and the blocks after it.
+    pub(crate) fn load<'a>(head: Head, blocks: impl IntoIterator<Item = &'a Block>) -> Self {
+        let mut shard = Self { head, unsaved: (0, 0) };
+        blocks.into_iter().for_each(|block| shard.follow(block));
+        shard
+    }
+
+    pub(crate) fn head(&self) -> &Head {
+        &self.head
+    }
+
+    fn follow(&mut self, block: &Block) {
+        self.head.follow(block);
+        self.unsaved = (self.unsaved.0 + 1, self.unsaved.1 + block.bytes());
+    }
+
+    /// Numbers the changes of those entries that are new, as far as they fit into one block.
+    /// Returns `None` if the shard has taken all of them.
+    pub(crate) fn next_block<'a>(
+        &mut self,
+        entries: impl IntoIterator<Item = (PartitionId, &'a FedEntry)>,
+        now_ms: u64,
+    ) -> Option<Block> {
+        let (mut taken, mut records, mut bytes) = (Taken::new(), Vec::new(), 0);
+        for (partition, entry) in entries {
+            if taken.get(&partition).or(self.head.taken.get(&partition)) >= Some(&entry.position) {
+                continue;
+            }
+            bytes += entry.bytes();
+            if bytes > BLOCK_BYTES && !records.is_empty() {
+                break;
+            }
+            taken.insert(partition, entry.position);
+            records.extend(entry.changes.iter().map(|change| (entry.key.clone(), change.clone())));
+        }
+        let (first, offset) = (self.head.next, self.head.next_offset);
+        let block = (!records.is_empty()).then_some(Block { first, offset, at_ms: now_ms, taken, records })?;
+        self.follow(&block);
+        Some(block)
+    }
+
+    pub(crate) fn needs_checkpoint(&self) -> bool {
+        self.unsaved.0 >= CHECKPOINT_BLOCKS || self.unsaved.1 >= CHECKPOINT_BYTES
+    }
+
+    /// Returns the head to store.
+    pub(crate) fn checkpoint(&mut self) -> Head {
+        self.unsaved = (0, 0);
+        self.head.clone()
+    }
+
+    /// Whether the shard has outgrown its bound.
+    pub(crate) fn is_too_large(&self, retention: Retention) -> bool {
+        self.head.bytes() > retention.max_bytes
+    }
+
+    /// Whether there may be blocks to trim or to delete.
+    pub(crate) fn needs_trim(&self, retention: Retention, now_ms: u64) -> bool {
+        let has_expired = self.head.oldest_ms.is_some_and(|oldest_ms| retention.has_expired(oldest_ms, now_ms));
+        has_expired || self.is_too_large(retention) || self.head.swept < self.head.first
+    }
+
+    /// Trims the oldest blocks, which are those from `swept` on. Returns how many of them are to be
+    /// deleted once the head is stored. [`swept`](Self::swept) must follow.
+    pub(crate) fn trim(&mut self, oldest: &[Block], retention: Retention, now_ms: u64) -> usize {
+        let slack = if self.is_too_large(retention) { retention.max_bytes / SLACK_DIVISOR } else { 0 };
+        let head = &mut self.head;
+        let is_due = |block: &&Block| {
+            let is_over = head.next_offset.saturating_sub(block.offset) > retention.max_bytes - slack;
+            block.end() <= head.first || is_over || retention.has_expired(block.at_ms, now_ms)
+        };
+        let due = oldest.iter().take_while(is_due).count();
+        // This also steps over blocks that were lost with their disks.
+        let kept_from = match (oldest.get(due), oldest.last()) {
+            (Some(kept), _) => (kept.first, kept.offset),
+            (None, Some(last)) => (last.end(), last.end_offset()),
+            (None, None) => (head.next, head.next_offset),
+        };
+        (head.first, head.first_offset) = kept_from.max((head.first, head.first_offset));
+        let first_kept = oldest.get(due).or(oldest.last());
+        head.oldest_ms = first_kept.map(|block| block.at_ms).filter(|_| head.first < head.next);
+        due
+    }
+
+    /// Records that the blocks which [`trim`](Self::trim) has counted are deleted.
+    pub(crate) fn swept(&mut self, deleted: &[Block]) {
+        self.head.swept = deleted.last().map_or(self.head.first, Block::end);
+    }
+
+    /// Records that all partitions have fed their last change.
+    pub(crate) fn end(&mut self, now_ms: u64) {
+        self.head.ended_ms.get_or_insert(now_ms);
+    }
+}
+
+/// Returns the shard that a partition feeds.
+pub(crate) fn shard_fed_by(partition: PartitionId, shards: u16) -> u16 {
+    u16::try_from(partition.0 % u32::from(shards.max(1))).unwrap_or_default()
+}

@@ -1,0 +1,237 @@
+//! Logs feed a shard while both sides fail, and readers page through what is stored.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::block::{Block, Head, Stored};
+use super::page::{Absence, Filling, StreamPage};
+use super::shard::{Retention, Shard};
+use crate::dynamo::leaders::feed::Feed;
+use crate::dynamo::leaders::log::{Ballot, Captured, Entry, PartitionLog};
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::versions::siblings::Siblings;
+use crate::item::{ChangeKind, Intent, ItemChange, TableId};
+
+const STREAM: TableId = TableId(2);
+const PARTITIONS: usize = 3;
+
+/// What a shard has on its replicas.
+#[derive(Default)]
+struct Disk {
+    head: Head,
+    blocks: BTreeMap<u64, Block>,
+}
+
+impl Disk {
+    fn load(&self) -> Shard {
+        Shard::load(self.head.clone(), self.blocks.range(self.head.next..).map(|(_, block)| block))
+    }
+
+    fn page(&self, from: u64, limit: u32) -> Result<StreamPage, Absence> {
+        let mut page = Filling::new(from, limit);
+        self.blocks.range(from..).for_each(|(_, block)| page.add(block.clone()));
+        page.into_records().or_else(|empty| empty.explain(&self.head))
+    }
+
+    fn trim(&mut self, shard: &mut Shard, retention: Retention, now_ms: u64) {
+        while shard.needs_trim(retention, now_ms) {
+            let oldest: Vec<Block> =
+                self.blocks.range(shard.head().swept..).map(|(_, it)| it.clone()).take(2).collect();
+            let due = &oldest[..shard.trim(&oldest, retention, now_ms)];
+            self.head = shard.checkpoint();
+            due.iter().for_each(|block| drop(self.blocks.remove(&block.number())));
+            shard.swept(due);
+        }
+    }
+}
+
+/// The leader of one partition, whose changes are numbered by their old images.
+#[derive(Default)]
+struct Source {
+    log: PartitionLog,
+    feed: Feed,
+    ballot: Ballot,
+    changes: u32,
+}
+
+impl Source {
+    fn write(&mut self, partition: usize, changes: u32, bytes: usize) {
+        let change = |number: u32| ItemChange {
+            kind: ChangeKind::Modify,
+            old: Some(Bytes::copy_from_slice(&number.to_be_bytes())),
+            new: Some(vec![0; bytes].into()),
+        };
+        let captured = Captured::new(STREAM, (self.changes..self.changes + changes).map(change).collect(), None);
+        let write = Some((RecordKey::new(PartitionId(0), "t#1", &[partition as u8]), Siblings::default()));
+        let position = self.log.push(Entry { ballot: self.ballot, write, captured });
+        self.log.commit(position.index);
+        self.changes += changes;
+    }
+
+    fn trim(&mut self) {
+        let trimmable = self.feed.trimmable(&self.log);
+        self.log.release(trimmable);
+        self.log.apply();
+        self.log.trim();
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Event {
+    Write {
+        changes: u32,
+        bytes: usize,
+    },
+    Trim,
+    NewLeader,
+    /// The shard's leader fails after storing this many blocks, or else its reply may be lost.
+    Feed {
+        fails_after: usize,
+        is_answered: bool,
+    },
+    Checkpoint,
+}
+
+fn event() -> impl Strategy<Value = (usize, Event)> {
+    let bytes = prop_oneof![9 => 0..10_usize, 1 => Just(150_000)];
+    let event = prop_oneof![
+        4 => (0..3_u32, bytes).prop_map(|(changes, bytes)| Event::Write { changes, bytes }),
+        2 => Just(Event::Trim),
+        1 => Just(Event::NewLeader),
+        3 => (0..4_usize, any::<bool>()).prop_map(|(fails_after, is_answered)| Event::Feed { fails_after, is_answered }),
+        1 => Just(Event::Checkpoint),
+    ];
+    (0..PARTITIONS, event)
+}
+
+struct World {
+    sources: [Source; PARTITIONS],
+    shard: Shard,
+    disk: Disk,
+    now_ms: u64,
+}
+
+impl World {
+    fn after(events: Vec<(usize, Event)>) -> Self {
+        let disk = Disk::default();
+        let mut world = Self { sources: Default::default(), shard: disk.load(), disk, now_ms: 0 };
+        events.into_iter().for_each(|(at, event)| world.apply(at, event));
+        while let Some(at) = world.sources.iter().position(|source| !source.feed.is_drained(&source.log, STREAM)) {
+            world.apply(at, Event::Feed { fails_after: usize::MAX, is_answered: true });
+        }
+        world
+    }
+
+    fn apply(&mut self, at: usize, event: Event) {
+        let source = &mut self.sources[at];
+        self.now_ms += 1;
+        match event {
+            Event::Write { changes, bytes } => source.write(at, changes, bytes),
+            Event::Trim => source.trim(),
+            Event::NewLeader => (source.feed, source.ballot.attempt) = (Feed::default(), source.ballot.attempt + 1),
+            Event::Checkpoint => self.disk.head = self.shard.checkpoint(),
+            Event::Feed { fails_after, is_answered } => {
+                let Some((_, entries)) = source.feed.due(&source.log, source.log.committed()) else { return };
+                let fed = entries.iter().map(|entry| (PartitionId(at as u32), entry));
+                let blocks = std::iter::from_fn(|| self.shard.next_block(fed.clone(), self.now_ms));
+                let blocks: Vec<Block> = blocks.collect();
+                let is_stored = blocks.len() <= fails_after;
+                self.disk.blocks.extend(blocks.into_iter().take(fails_after).map(|block| (block.number(), block)));
+                if !is_stored {
+                    self.shard = self.disk.load();
+                }
+                match entries.last().filter(|_| is_stored && is_answered) {
+                    Some(last) => source.feed.acknowledged(&source.log, last.position),
+                    None => source.feed.failed(),
+                }
+                (0..source.feed.failures()).for_each(|_| source.feed.tick());
+            }
+        }
+    }
+}
+
+proptest! {
+    #[test]
+    fn each_change_is_read_once_and_in_order(events in prop::collection::vec(event(), 0..80), limit in 1..9_u32) {
+        let mut world = World::after(events);
+        let (mut next, mut seen) = (1, [0_u32; PARTITIONS]);
+        while let Some(page) = Some(world.disk.page(next, limit).unwrap()).filter(|page| !page.records.is_empty()) {
+            prop_assert!(page.records.len() <= limit as usize);
+            prop_assert!(page.records.iter().map(|record| record.change.bytes()).sum::<usize>() <= 1_000_000);
+            for record in page.records {
+                let count = &mut seen[usize::from(record.key[0])];
+                prop_assert_eq!((record.number, record.change.old.unwrap().to_vec()), (next, count.to_be_bytes().to_vec()));
+                (next, *count) = (next + 1, *count + 1);
+            }
+            prop_assert_eq!(page.next, next);
+        }
+        prop_assert_eq!(seen, world.sources.each_ref().map(|source| source.changes));
+        for source in &mut world.sources {
+            source.trim();
+            prop_assert!(source.log.is_empty());
+        }
+    }
+
+    #[test]
+    fn trimming_keeps_the_newest_records_within_both_bounds(
+        events in prop::collection::vec(event(), 0..80),
+        max_age_ms in 1..100_u64,
+        max_bytes in 500..500_000_u64,
+    ) {
+        let World { mut shard, mut disk, now_ms, .. } = World::after(events);
+        let (before, next) = (disk.blocks.clone(), shard.head().next);
+        disk.trim(&mut shard, Retention { max_age_ms, max_bytes }, now_ms);
+        let bytes = |from: u64| before.range(from..).map(|(_, block)| block.bytes() as u64).sum::<u64>();
+        let head = disk.load().head().clone();
+        prop_assert_eq!((head.next, head.bytes()), (next, bytes(head.first)));
+        prop_assert!(head.bytes() <= max_bytes && disk.blocks.iter().eq(before.range(head.first..)));
+        prop_assert!(disk.blocks.values().all(|block| now_ms - block.at_ms < max_age_ms));
+        if let Some((_, last)) = before.range(..head.first).next_back() {
+            prop_assert!(now_ms - last.at_ms >= max_age_ms || bytes(last.first) > max_bytes - max_bytes / 16);
+            prop_assert_eq!(disk.page(last.number(), 1), Err(Absence::Trimmed { first: head.first }));
+        }
+        prop_assert!(disk.page(head.first, 1).is_ok());
+    }
+}
+
+fn three_blocks() -> World {
+    let once = [Event::Write { changes: 2, bytes: 1 }, Event::Feed { fails_after: 1, is_answered: true }];
+    World::after(once.iter().cycle().take(6).map(|event| (0, event.clone())).collect())
+}
+
+#[test]
+fn a_page_never_jumps_over_a_missing_block() {
+    let mut disk = three_blocks().disk;
+    disk.blocks.remove(&4);
+    assert_eq!(disk.page(1, 10).map(|page| page.next), Ok(3));
+    assert_eq!(disk.page(3, 10), Err(Absence::Missing));
+}
+
+#[test]
+fn trimming_steps_over_a_lost_block() {
+    let World { mut shard, mut disk, .. } = three_blocks();
+    disk.blocks.remove(&2);
+    let max_bytes = shard.head().bytes() - 1;
+    disk.trim(&mut shard, Retention { max_age_ms: u64::MAX, max_bytes }, 0);
+    assert_eq!((disk.head.first, disk.blocks.len()), (3, 2));
+}
+
+#[test]
+fn only_an_empty_page_ends_a_shard() {
+    let World { mut shard, mut disk, .. } = three_blocks();
+    shard.end(7);
+    disk.head = shard.checkpoint();
+    assert_eq!([6, 7].map(|from| disk.page(from, 10).unwrap().has_ended), [false, true]);
+}
+
+#[test]
+fn what_is_stored_is_read_back_and_is_no_intent() {
+    let World { mut shard, disk, .. } = three_blocks();
+    for stored in [Stored::Head(shard.checkpoint()), Stored::Block(disk.blocks[&2].clone())] {
+        assert!(!Intent::is_one(&stored.to_bytes()));
+        assert_eq!(Stored::from_bytes(&stored.to_bytes()), Some(stored));
+    }
+}

@@ -1,0 +1,160 @@
+//! The streams of leader tables.
+//!
+//! ```text
+//!   Node of a partition's leader ── FeedShard ──▶ StreamWriter of the shard's leader
+//!                                ◀── DrainFeed ──   once the stream is closed
+//!
+//!   client ── ReadStream, DescribeStreams ──▶ StreamReader of any node
+//! ```
+
+use actix::{Message, Recipient};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::client::GetError;
+use super::{LinkError, TraceId};
+use crate::dynamo::leaders::feed::FedEntry;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
+pub use crate::dynamo::streams::page::{StreamPage, StreamRecord};
+use crate::item::{StreamSettings, TableId};
+
+/// Appends the changes of a partition to its shard, except those that the shard has already. The
+/// reply comes once all of them are committed there.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(), FeedError>")]
+pub struct FeedShard {
+    /// The id of the table that stores the stream.
+    pub stream: TableId,
+    /// The partition whose log holds the entries.
+    pub source: PartitionId,
+    /// The partition that stores the shard.
+    pub target: PartitionId,
+    pub entries: Vec<FedEntry>,
+    /// How many attempts have failed before this one.
+    pub failures: u32,
+    /// How many links the message has crossed.
+    pub hops: u8,
+}
+
+/// Asks the leader of a log whether a closed stream has all of the log's changes. The leader takes
+/// the log over if necessary, so a later attempt succeeds.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(), FeedError>")]
+pub struct DrainFeed {
+    pub log: LogId,
+    pub stream: TableId,
+}
+
+/// Why a [`FeedShard`] or a [`DrainFeed`] must be repeated.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+pub enum FeedError {
+    /// The receiver does not lead the log, or could not finish.
+    #[error("the leader is not ready")]
+    NotReady,
+    /// The receiver was not reached.
+    #[error(transparent)]
+    Link(#[from] LinkError),
+}
+
+/// Where a reader begins in a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StreamStart {
+    /// At the oldest record that is kept.
+    Oldest,
+    /// After the newest record. The page is empty, and says where the next one begins.
+    Latest,
+    /// At the record with this number.
+    At(u64),
+}
+
+/// Reads a page of one shard of a stream.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<StreamPage, StreamError>")]
+pub struct ReadStream {
+    /// Identifies the request in the logs.
+    pub trace: TraceId,
+    /// The id from the stream's [`StreamDescription`].
+    pub stream: TableId,
+    /// The shard, counted from 0.
+    pub shard: u16,
+    pub start: StreamStart,
+    /// The most records to return. A page never has more than 1,000, or more than 1 MB.
+    pub limit: u32,
+}
+
+/// Describes streams, the oldest of each table first.
+#[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<StreamDescription>, StreamError>")]
+pub struct DescribeStreams {
+    /// Only the streams of this table.
+    pub table: Option<String>,
+    /// Only the stream with this id.
+    pub stream: Option<TableId>,
+}
+
+/// A stream and the state of its shards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StreamDescription {
+    /// No other stream has had this id, and none will.
+    pub id: TableId,
+    /// The name of the table whose changes it shows.
+    pub table: String,
+    pub settings: StreamSettings,
+    /// Whether it takes new changes.
+    pub is_open: bool,
+    pub shards: Vec<ShardDescription>,
+}
+
+/// One shard of a stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardDescription {
+    /// `None` if all its replicas are sidelined.
+    pub leader: Option<NodeId>,
+    /// What it holds, or why that could not be read.
+    pub contents: Result<ShardContents, String>,
+}
+
+/// What a shard holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardContents {
+    /// The number of the oldest record that is kept.
+    pub first: u64,
+    /// The number of the next record.
+    pub next: u64,
+    /// The size of the records on each replica, before compression.
+    pub bytes: u64,
+    /// When the oldest record was written, in ms since the Unix epoch.
+    pub oldest_ms: Option<u64>,
+    /// Whether the stream is closed and the shard has its last record.
+    pub has_ended: bool,
+}
+
+/// Why a stream could not be read.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+pub enum StreamError {
+    /// The stream has expired or was dropped with its table, or it has no such shard.
+    #[error("there is no such stream or shard; a stream is deleted with its table, or once it is off and empty")]
+    NotFound,
+    /// The records have expired, or have made room for newer ones.
+    #[error("the records from {asked} on are no longer kept: the oldest is {first}")]
+    Trimmed {
+        /// The number at which the page was to begin.
+        asked: u64,
+        /// The number of the oldest record that is kept.
+        first: u64,
+    },
+    /// The shard could not be read now. Try again.
+    #[error(transparent)]
+    Read(#[from] GetError),
+}
+
+/// What the DynamoDB API needs for streams.
+#[derive(Clone)]
+pub struct StreamRecipients {
+    pub read: Recipient<ReadStream>,
+    pub describe: Recipient<DescribeStreams>,
+    /// The number of shards of a new stream.
+    pub default_shards: u16,
+}

@@ -1,0 +1,83 @@
+//! How commands open, close and drop the streams of a table.
+
+use std::sync::Arc;
+
+use super::command_error::CommandError;
+use super::state::Metadata;
+use crate::item::{Stream, StreamSettings, TableId, TableName, TableSchema};
+
+impl Metadata {
+    /// Returns the hidden tables that store the streams of a table.
+    pub(crate) fn streams_of(&self, table: TableId) -> impl Iterator<Item = (&TableSchema, &Stream)> {
+        TableSchema::streams_among(&self.tables).filter(move |(_, stream)| stream.table == table.0)
+    }
+
+    /// No write can precede this stream, so the leaders need no new ballots.
+    pub(super) fn create_with_stream(
+        &mut self,
+        schema: &TableSchema,
+        settings: StreamSettings,
+    ) -> Result<bool, CommandError> {
+        let mut next = self.clone();
+        next.create(schema)?;
+        next.add_stream(&schema.name, settings)?;
+        *self = next;
+        Ok(true)
+    }
+
+    pub(super) fn open_stream(&mut self, table: &TableName, settings: StreamSettings) -> Result<bool, CommandError> {
+        self.add_stream(table, settings)?;
+        self.renew_ballots();
+        Ok(true)
+    }
+
+    pub(super) fn close_stream(&mut self, table: &TableName) -> Result<bool, CommandError> {
+        let id = self.tables[self.existing(table)?].id;
+        let mut streams = self.tables.iter_mut().filter_map(|table| table.settings.later.stream.as_mut());
+        let Some(open) = streams.find(|stream| stream.table == id.0 && stream.is_open) else {
+            return Err(CommandError::Stream { table: table.clone(), reason: "it has no stream".to_owned() });
+        };
+        open.is_open = false;
+        self.renew_ballots();
+        Ok(true)
+    }
+
+    pub(super) fn drop_closed_stream(&mut self, id: TableId) -> bool {
+        let is_it = |table: &mut TableSchema| table.id == id && table.stream().is_some_and(|stream| !stream.is_open);
+        self.tables.extract_if(.., is_it).count() > 0
+    }
+
+    /// Keeps a leader that has not heard of the change from committing any more writes.
+    fn renew_ballots(&mut self) {
+        Arc::make_mut(&mut self.topology).leap(1);
+    }
+
+    fn add_stream(&mut self, name: &TableName, settings: StreamSettings) -> Result<(), CommandError> {
+        let table = &self.tables[self.existing(name)?];
+        if let Some(reason) = self.why_no_stream(table, settings) {
+            return Err(CommandError::Stream { table: name.clone(), reason });
+        }
+        // The time names the stream in its ARN.
+        let after_earlier = self.streams_of(table.id).map(|(_, earlier)| earlier.settings.created_ms + 1);
+        let settings = StreamSettings { created_ms: after_earlier.fold(settings.created_ms, u64::max), ..settings };
+        self.create(&table.for_its_stream(TableId(self.next_table), settings)).map(drop)
+    }
+
+    fn why_no_stream(&self, table: &TableSchema, settings: StreamSettings) -> Option<String> {
+        let shards_max = u32::from(StreamSettings::SHARDS_MAX).min(self.topology.ring().partitions());
+        Some(match table.leadership() {
+            None => format!("only a leader table can have a stream; run `alter {} --mode leader` first", table.name),
+            Some(leadership) if leadership.conversion.is_some() => {
+                "it is still being converted to a leader table; `tasks` shows the progress".to_owned()
+            }
+            _ if table.settings.later.is_restoring => "it is being restored".to_owned(),
+            _ if self.streams_of(table.id).any(|(_, stream)| stream.is_open) => {
+                "it has a stream already; turn that off first".to_owned()
+            }
+            _ if !(1..=shards_max).contains(&settings.shards.into()) => {
+                format!("a stream has 1 to {shards_max} shards, not {}", settings.shards)
+            }
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,52 @@
+//! Metrics of streams.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::registry::Registry;
+
+/// The streams that this node feeds, writes and reads.
+#[derive(Clone, Default)]
+pub(crate) struct StreamMetrics {
+    pub(crate) written: Counter,
+    pub(crate) read: Counter,
+    pub(crate) trimmed: Counter,
+    pub(crate) evicted: Counter,
+    pub(crate) bytes: Gauge,
+    pub(crate) backlog: Gauge,
+    pub(crate) stalled: Gauge,
+}
+
+impl StreamMetrics {
+    pub(super) fn new(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        let counters = [
+            ("stream_written_records", "Records that this node has appended to shards that it leads", &metrics.written),
+            ("stream_read_records", "Records that this node has returned to readers of streams", &metrics.read),
+            (
+                "stream_trimmed_records",
+                "Records that this node has removed from shards that it leads",
+                &metrics.trimmed,
+            ),
+            ("stream_early_trims", "Trims that streams.max_bytes has caused before their time", &metrics.evicted),
+        ];
+        counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        let gauges = [
+            ("stream_bytes", "The size of the records in the shards that this node leads", &metrics.bytes),
+            ("stream_backlog_entries", "Entries of this leader's logs that are not in their stream", &metrics.backlog),
+            ("stream_stalled_logs", "Logs of this leader whose stream has taken nothing for 10 s", &metrics.stalled),
+        ];
+        gauges.into_iter().for_each(|(name, help, gauge)| registry.register(name, help, gauge.clone()));
+        metrics
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let (stalled, backlog) = (self.stalled.get(), self.backlog.get());
+        (stalled > 0).then(|| {
+            format!(
+                "{backlog} write(s) in {stalled} partition(s) cannot reach their stream, and such a partition refuses \
+                 writes once its log is full: see `streams`"
+            )
+        })
+    }
+}

@@ -1,0 +1,357 @@
+//! Writes to a table with a stream, and follows that stream through any node, while faults strike.
+//! Now and then one command turns the stream off and a new one on, so no change falls between them.
+//!
+//! `checkers::replay` judges the records.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::{join_all, join3};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value as Json, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::api_request::table_schema;
+use super::stage::Stage;
+use crate::calendar::utc;
+use crate::http::dynamodb::{ApiError, Operation};
+use crate::item::{AttributeValue, Item, Stream, StreamSettings, StreamView, TableId, TableName, TableSchema};
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::{Alteration, QuorumChoice, TableChange};
+use crate::sim::checkers::replay::Replay;
+use crate::sim::world::api_port::ApiPorts;
+use crate::sim::world::cluster::fork_rng;
+use crate::sim::world::swarm::{Plan, StreamPlan};
+
+const TABLE: &str = "journal";
+const ITEMS: usize = 6;
+const WRITERS: usize = 2;
+
+/// The longest pause between two bursts of a writer, and between two rounds of the reader, in ms.
+const WRITE_PAUSE_MAX_MS: u64 = 2_500;
+const READ_PAUSE_MAX_MS: u64 = 4_000;
+
+/// The time between two changes of the stream or of the table's N, in ms.
+const CHANGE_PAUSE_MS: std::ops::Range<u64> = 20_000..160_000;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// A write whose outcome is unknown has taken effect by then, if it ever does.
+const LATE_WRITES: Duration = Duration::from_secs(15);
+
+/// After everything is healed, the reader catches up with the table within this time.
+const RECOVERY_MAX: Duration = Duration::from_secs(60);
+
+/// The writers, the operator and the reader of one table.
+pub(crate) struct StreamWorkload {
+    stage: Stage,
+    ports: ApiPorts,
+    plan: StreamPlan,
+    workers: usize,
+    other_n: Option<u8>,
+    /// Whether records may expire before they are read.
+    may_expire: bool,
+    rng: RefCell<StdRng>,
+    replay: RefCell<Replay>,
+}
+
+/// The reader's place.
+#[derive(Default)]
+struct Reader {
+    /// The streams that it has read to their end.
+    finished: BTreeSet<TableId>,
+    stream: Option<(TableId, Stream)>,
+    shards: Vec<ShardPlace>,
+}
+
+#[derive(Clone, Default)]
+struct ShardPlace {
+    /// The last sequence number.
+    last: Option<String>,
+    has_ended: bool,
+}
+
+impl StreamWorkload {
+    pub(crate) fn new(stage: Stage, ports: ApiPorts, plan: &Plan, seed: u64) -> Option<Self> {
+        let streams = plan.streams.filter(|_| plan.checks_streams())?;
+        let may_expire =
+            streams.retention_s * 1_000 < 4 * plan.faulty_ms || plan.promises().clock_error_max_ms.is_none();
+        let (rng, replay) = (RefCell::new(StdRng::seed_from_u64(seed)), RefCell::default());
+        Some(Self {
+            stage,
+            ports,
+            plan: streams,
+            workers: plan.workers,
+            other_n: plan.other_n,
+            may_expire,
+            rng,
+            replay,
+        })
+    }
+
+    fn rng(&self) -> StdRng {
+        fork_rng(&mut self.rng.borrow_mut())
+    }
+
+    fn settings(&self) -> StreamSettings {
+        StreamSettings { view: StreamView::NewAndOldImages, shards: self.plan.shards, created_ms: 1 }
+    }
+
+    /// Runs until the run ends, and returns the final check.
+    pub(crate) async fn work(self) -> impl Future<Output = ()> {
+        let mut reader = Reader::default();
+        if self.create().await {
+            let writers = join_all((0..WRITERS).map(|writer| self.write(writer, self.rng())));
+            join3(writers, self.operate(self.rng()), self.follow(&mut reader, self.rng())).await;
+        }
+        async move { self.conclude(reader).await }
+    }
+
+    async fn create(&self) -> bool {
+        let (Some(schema), Ok(name)) = (table_schema(), TableName::new(TABLE)) else { return false };
+        let schema = TableSchema { name, ..schema }.with_leader();
+        while self.stage.table(TABLE).is_none() && !self.stage.over.get() {
+            self.change(TableChange::CreateWithStream(schema.clone(), self.settings())).await;
+            sleep(RETRY_PAUSE).await;
+        }
+        self.stage.table(TABLE).is_some()
+    }
+
+    async fn change(&self, change: TableChange) {
+        let (mut rng, request) = (self.rng(), ChangeTables { change });
+        let node = rng.random_range(0..self.stage.addresses.len());
+        let outcome = self.stage.ask("stream-operator", node, rng.random(), &request).await;
+        self.stage.trace.tell(Some(TABLE), format!("{:?} through n{node}: {outcome:?}", request.change));
+    }
+
+    async fn operate(&self, mut rng: StdRng) {
+        loop {
+            let due = Instant::now() + Duration::from_millis(rng.random_range(CHANGE_PAUSE_MS));
+            while Instant::now() < due && !self.stage.at_rest.get() {
+                sleep(RETRY_PAUSE).await;
+            }
+            let Some(TableSchema { name: table, n, .. }) =
+                self.stage.table(TABLE).filter(|_| !self.stage.at_rest.get())
+            else {
+                return;
+            };
+            if let Some(other_n) = self.other_n.filter(|_| rng.random_bool(0.5)) {
+                let n = if n.is_some() { QuorumChoice::Default } else { QuorumChoice::Exactly(other_n) };
+                self.change(TableChange::Alter(Alteration { table, n, r: QuorumChoice::Keep, w: QuorumChoice::Keep }))
+                    .await;
+                continue;
+            }
+            let close = TableChange::CloseStream { table: table.clone() };
+            let changes = vec![close, TableChange::OpenStream { table, settings: self.settings() }];
+            self.change(TableChange::Guarded { bindings: Vec::new(), changes }).await;
+        }
+    }
+
+    /// Sends a request through a random worker that knows the table and the stream. Returns `None`
+    /// if there is no reply.
+    async fn call(&self, operation: Operation, body: Json, stream: Option<TableId>) -> Option<Result<Json, ApiError>> {
+        let mut rng = self.rng();
+        let port =
+            self.ports.connect(rng.random_range(0..self.stage.addresses.len()), rng.random_range(0..self.workers));
+        let port = port.filter(|port| port.knows(TABLE) && stream.is_none_or(|id| port.knows_stream(id)))?;
+        let reply = timeout(REQUEST_TIMEOUT, port.call(operation, body.to_string())).await.ok()??;
+        Some(reply.map(|reply| serde_json::from_slice(reply.as_bytes()).unwrap_or_default()))
+    }
+
+    async fn write(&self, writer: usize, mut rng: StdRng) {
+        for count in 0.. {
+            if self.stage.over.get() {
+                return;
+            }
+            if rng.random_bool(0.5) {
+                sleep(Duration::from_millis(rng.random_range(0..WRITE_PAUSE_MAX_MS))).await;
+            }
+            let (tag, item) = (format!("w{writer}-{count}"), rng.random_range(0..ITEMS));
+            let is_acknowledged = match draw_write(&mut rng, item, &tag) {
+                Some((operation, body)) => matches!(self.call(operation, body, None).await, Some(Ok(_))),
+                None => self.put_with_ttl(item, &tag, &mut rng).await,
+            };
+            self.stage.trace.tell(Some(TABLE), format!("{tag} to item{item}, acknowledged: {is_acknowledged}"));
+            if !is_acknowledged {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn put_with_ttl(&self, item: usize, tag: &str, rng: &mut StdRng) -> bool {
+        let item = Item::from_iter(
+            [("id", format!("item{item}")), ("tag", tag.to_owned())]
+                .map(|(name, text)| (name, AttributeValue::S(text))),
+        );
+        let mut put = crate::client::requests::put(TABLE, &item);
+        put.ttl_ms = Some(rng.random_range(1..3_000));
+        let node = rng.random_range(0..self.stage.addresses.len());
+        matches!(self.stage.ask("stream-writer", node, rng.random(), &put).await, Some(Ok(_)))
+    }
+
+    async fn follow(&self, reader: &mut Reader, mut rng: StdRng) {
+        while !self.stage.over.get() {
+            sleep(Duration::from_millis(rng.random_range(0..READ_PAUSE_MAX_MS))).await;
+            self.read_round(reader, rng.random_range(2..100)).await;
+        }
+    }
+
+    /// Reads a page of each shard of the oldest unfinished stream.
+    async fn read_round(&self, reader: &mut Reader, limit: u32) {
+        let (known, Some(table)) = (self.stage.roster.newest(), self.stage.table(TABLE)) else { return };
+        let streams = known.streams_of(table.id).map(|(stored, stream)| (stored.id, *stream));
+        let oldest = streams.filter(|(id, _)| !reader.finished.contains(id)).min_by_key(|(id, _)| *id);
+        let Some((id, stream)) = oldest else { return };
+        if reader.stream.is_none_or(|(present, _)| present != id) {
+            // Each stream's time is one more than that of its predecessor, unless that has expired.
+            let follows = |(before, of): (TableId, Stream)| {
+                reader.finished.contains(&before) && of.settings.created_ms + 1 == stream.settings.created_ms
+            };
+            if !reader.stream.map_or(id.0 == table.id.0 + 1, follows) {
+                self.lose_records("a stream was deleted before its end");
+            }
+            (reader.stream, reader.shards) = (Some((id, stream)), vec![ShardPlace::default(); self.plan.shards.into()]);
+        }
+        for (shard, place) in (0..).zip(&mut reader.shards).filter(|(_, place)| !place.has_ended) {
+            self.read_page((id, &stream), shard, place, limit).await;
+        }
+        if reader.shards.iter().all(|place| place.has_ended) {
+            reader.finished.insert(id);
+        }
+    }
+
+    /// Reads from the last record on again, so that another node has to agree on it.
+    async fn read_page(&self, (id, stream): (TableId, &Stream), shard: u16, place: &mut ShardPlace, limit: u32) {
+        let label = utc(stream.settings.created_ms);
+        let mut get = json!({
+            "StreamArn": format!("arn:aws:dynamodb:us-east-1:000000000000:table/{TABLE}/stream/{}", &label[..label.len() - 1]),
+            "ShardId": format!("shardId-{:020}-{shard:08x}", stream.settings.created_ms),
+            "ShardIteratorType": "TRIM_HORIZON",
+        });
+        let repeats = limit.is_multiple_of(2);
+        if let Some(last) = &place.last {
+            get["ShardIteratorType"] = json!(if repeats { "AT_SEQUENCE_NUMBER" } else { "AFTER_SEQUENCE_NUMBER" });
+            get["SequenceNumber"] = json!(last);
+        }
+        let reply = match self.call(Operation::GetShardIterator, get, Some(id)).await {
+            Some(Ok(found)) => {
+                let get = json!({ "ShardIterator": found["ShardIterator"], "Limit": limit });
+                self.call(Operation::GetRecords, get, Some(id)).await
+            }
+            failed => failed,
+        };
+        match reply {
+            Some(Ok(page)) => {
+                for record in page["Records"].as_array().into_iter().flatten() {
+                    let (is_first, mut replay) = (place.last.is_none(), self.replay.borrow_mut());
+                    if let Err(what) = replay.take((id, shard), record, is_first && self.may_expire) {
+                        self.report(what);
+                    }
+                    place.last = record["dynamodb"]["SequenceNumber"].as_str().map(str::to_owned);
+                }
+                place.has_ended = page["NextShardIterator"].is_null();
+                if place.has_ended && place.last.is_none() && self.may_expire {
+                    self.replay.borrow_mut().forget();
+                }
+            }
+            Some(Err(ApiError::TrimmedDataAccess { .. })) => {
+                self.lose_records("records were trimmed");
+                place.last = None;
+            }
+            Some(Err(error @ ApiError::Validation { .. })) => self.report(format!("a read was refused: {error}")),
+            Some(Err(_)) | None => {}
+        }
+    }
+
+    fn lose_records(&self, how: &str) {
+        self.stage.trace.tell(Some(TABLE), how.to_owned());
+        self.replay.borrow_mut().forget();
+        if !self.may_expire {
+            self.report(format!("{how}, although none has expired"));
+        }
+    }
+
+    /// Checks that the replay of all records gives the table.
+    async fn conclude(self, mut reader: Reader) {
+        if self.stage.table(TABLE).is_none() {
+            return;
+        }
+        sleep(LATE_WRITES).await;
+        let deadline = Instant::now() + RECOVERY_MAX;
+        let mut items = Vec::new();
+        while items.len() < ITEMS && Instant::now() < deadline {
+            match self.final_state(items.len()).await {
+                Some(state) => items.push((key(items.len()), state)),
+                None => sleep(RETRY_PAUSE).await,
+            }
+        }
+        if items.len() < ITEMS {
+            return self.report("an item cannot be read after the healing".to_owned());
+        }
+        loop {
+            self.read_round(&mut reader, 999).await;
+            let is_at_the_open_stream = reader.stream.is_some_and(|(id, _)| self.is_open(id));
+            let difference = self.replay.borrow().difference(&items);
+            match difference.or((!is_at_the_open_stream).then(|| "a closed stream has not ended".to_owned())) {
+                None => break,
+                Some(what) if Instant::now() >= deadline + RECOVERY_MAX => return self.report(what),
+                Some(_) => sleep(RETRY_PAUSE).await,
+            }
+        }
+        self.stage.trace.tell(Some(TABLE), format!("replayed records: {}", self.replay.borrow().records()));
+    }
+
+    fn is_open(&self, id: TableId) -> bool {
+        let known = self.stage.roster.newest();
+        TableSchema::streams_among(known.tables()).any(|(stored, stream)| stored.id == id && stream.is_open)
+    }
+
+    /// A failed condition returns the item, and first deletes it if it has expired.
+    async fn final_state(&self, item: usize) -> Option<Json> {
+        let delete = json!({
+            "TableName": TABLE,
+            "Key": key(item),
+            "ConditionExpression": "attribute_exists(nothing)",
+            "ReturnValuesOnConditionCheckFailure": "ALL_OLD",
+        });
+        let failed @ ApiError::ConditionalCheckFailed { .. } =
+            self.call(Operation::DeleteItem, delete, None).await?.err()?
+        else {
+            return None;
+        };
+        serde_json::from_slice::<Json>(&failed.to_json()).ok().map(|error| error["Item"].clone())
+    }
+
+    fn report(&self, what: String) {
+        self.stage.history.borrow_mut().report(Some(TABLE), None, format!("the stream: {what}"));
+    }
+}
+
+fn key(item: usize) -> Json {
+    json!({ "id": { "S": format!("item{item}") } })
+}
+
+/// Returns a request of the DynamoDB API, or `None` for a native put with a time to live.
+fn draw_write(rng: &mut StdRng, item: usize, tag: &str) -> Option<(Operation, Json)> {
+    let put =
+        |item: usize, tag: &str| json!({ "TableName": TABLE, "Item": { "id": key(item)["id"], "tag": { "S": tag } } });
+    let delete = json!({ "TableName": TABLE, "Key": key(item) });
+    let mut update = delete.clone();
+    update["UpdateExpression"] = json!("SET tag = :tag ADD updates :one");
+    update["ExpressionAttributeValues"] = json!({ ":tag": { "S": tag }, ":one": { "N": "1" } });
+    Some(match rng.random_range(0..10) {
+        0..3 => (Operation::PutItem, put(item, tag)),
+        // It often changes nothing.
+        3 => (Operation::PutItem, put(0, "the same")),
+        4 | 5 => (Operation::UpdateItem, update),
+        6 => (Operation::DeleteItem, delete),
+        7 | 8 => {
+            let actions = json!([{ "Update": update }, { "Put": put((item + 1) % ITEMS, tag) }]);
+            (Operation::TransactWriteItems, json!({ "TransactItems": actions }))
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,79 @@
+//! The messages about streams.
+
+use bytes::Bytes;
+use slipring::dynamo::leaders::feed::FedEntry;
+use slipring::dynamo::leaders::log::{Append, Ballot, Captured, Entry, LogId, Position};
+use slipring::dynamo::ring::PartitionId;
+use slipring::item::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView, TableId};
+use slipring::messages::client::GetError;
+use slipring::messages::leaders::{LogStep, StepPartitionLog};
+use slipring::messages::metadata::{ChangeError, ChangeTables};
+use slipring::messages::streams::{
+    DescribeStreams, DrainFeed, FeedError, FeedShard, ReadStream, ShardContents, ShardDescription, StreamDescription,
+    StreamError, StreamPage, StreamRecord, StreamStart,
+};
+use slipring::messages::{LinkError, TraceId};
+use slipring::metadata::{CommandError, TableChange};
+
+use super::Records;
+use super::samples::{node, record_key, schema, siblings};
+
+const STREAM: TableId = TableId(4);
+const LOG: LogId = LogId { partition: PartitionId(7), table: TableId(3) };
+const POSITION: Position = Position { ballot: Ballot { fence: 41, attempt: 2 }, index: 12 };
+const SETTINGS: StreamSettings =
+    StreamSettings { view: StreamView::NewAndOldImages, shards: 2, created_ms: 1_798_117_200_007 };
+
+fn changes() -> Vec<ItemChange> {
+    let change = |kind| ItemChange { kind, old: Some(Bytes::from_static(b"old")), new: None };
+    [ChangeKind::Insert, ChangeKind::Modify, ChangeKind::Remove, ChangeKind::Expire].map(change).to_vec()
+}
+
+pub fn feeds(records: &mut Records) {
+    let captured = Some(Box::new(Captured { stream: STREAM, changes: changes(), ends_in_value: true }));
+    let entries = vec![Entry { ballot: POSITION.ballot, write: Some((record_key(), siblings())), captured }];
+    let append = Append { ballot: POSITION.ballot, previous: POSITION, entries, committed: 11, trimmed: 9 };
+    records.another("captured", &StepPartitionLog { log: LOG, step: LogStep::Append { append, is_paused: false } });
+    let entries = vec![FedEntry { position: POSITION, key: Bytes::from_static(b"key"), changes: changes() }];
+    let feed =
+        FeedShard { stream: STREAM, source: LOG.partition, target: PartitionId(9), entries, failures: 3, hops: 1 };
+    records.operation(&feed, &(), &[FeedError::NotReady, FeedError::Link(LinkError::TimedOut)]);
+    records.operation(&DrainFeed { log: LOG, stream: STREAM }, &(), &[FeedError::NotReady]);
+}
+
+pub fn reads(records: &mut Records) {
+    let read = |start| ReadStream { trace: TraceId(1), stream: STREAM, shard: 1, start, limit: 100 };
+    let record = |(number, change)| StreamRecord { number, at_ms: 17, key: Bytes::from_static(b"key"), change };
+    let page = StreamPage { records: (5..).zip(changes()).map(record).collect(), next: 9, has_ended: false };
+    let errors = [StreamError::NotFound, StreamError::Trimmed { asked: 5, first: 8 }, GetError::Damaged.into()];
+    records.operation(&read(StreamStart::At(5)), &page, &errors);
+    records.another("oldest", &read(StreamStart::Oldest));
+    records.another("latest", &read(StreamStart::Latest));
+    let contents = ShardContents { first: 5, next: 9, bytes: 700, oldest_ms: Some(17), has_ended: true };
+    let shards = vec![
+        ShardDescription { leader: Some(node("n1")), contents: Ok(contents) },
+        ShardDescription { leader: None, contents: Err("no quorum".to_owned()) },
+    ];
+    let stream =
+        StreamDescription { id: STREAM, table: "orders".to_owned(), settings: SETTINGS, is_open: false, shards };
+    let describe = DescribeStreams { table: Some("orders".to_owned()), stream: Some(STREAM) };
+    records.operation(&describe, &vec![stream], &[StreamError::NotFound]);
+}
+
+pub fn metadata_changes(records: &mut Records) {
+    let (table, mut stored) = (schema().name, schema().with_leader());
+    stored.settings.later.stream = Some(Stream { table: 3, settings: SETTINGS, is_open: true });
+    let open = |view| TableChange::OpenStream { table: schema().name, settings: StreamSettings { view, ..SETTINGS } };
+    let changes = [
+        ("create-with-stream", TableChange::CreateWithStream(schema().with_leader(), SETTINGS)),
+        ("stream-table", TableChange::Create(stored)),
+        ("open-keys-only", open(StreamView::KeysOnly)),
+        ("open-new-image", open(StreamView::NewImage)),
+        ("open-old-image", open(StreamView::OldImage)),
+        ("close-stream", TableChange::CloseStream { table: table.clone() }),
+        ("drop-closed-stream", TableChange::DropClosedStream { stream: STREAM }),
+    ];
+    changes.into_iter().for_each(|(what, change)| records.another(what, &ChangeTables { change }));
+    let refusal = ChangeError::Refused(CommandError::Stream { table, reason: "no".to_owned() });
+    records.another_error(&ChangeTables { change: open(StreamView::KeysOnly) }, "stream", refusal);
+}
