@@ -156,14 +156,7 @@ filter = "warn"
 def redis(options, work):
     ports = [options.base_port + number for number in range(3)]
     with Processes(work) as processes:
-        for port in ports:
-            folder = work / str(port)
-            folder.mkdir()
-            command = ["redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", folder, "--save", ""]
-            command += ["--appendonly", "yes", "--appendfsync", "always"]
-            command += ["--replicaof", "127.0.0.1", ports[0]] if port != ports[0] else []
-            processes.start(f"redis-{port}", command)
-        processes.wait_for(lambda: redis_says(ports[0], "INFO replication").count("state=online") == 2)
+        start_redis(processes, ports)
         rows = []
         runs = [(["--gets", "--shape", "pipeline"], k, "get") for k in OUTSTANDING]
         runs += [(["--shape", "connections"], k, "put") for k in OUTSTANDING]
@@ -172,6 +165,18 @@ def redis(options, work):
             target = ["redis", "--connect", f"127.0.0.1:{ports[0]}", "--outstanding", outstanding]
             rows += lines("Redis", bench([*target, *shape, *times(options), *size(options)]), outstanding, name)
         return rows
+
+
+def start_redis(processes, ports):
+    """Starts a primary on the first port, and replicas on the other two."""
+    for port in ports:
+        folder = processes.work / str(port)
+        folder.mkdir()
+        command = ["redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", folder, "--save", ""]
+        command += ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", 0]
+        command += ["--replicaof", "127.0.0.1", ports[0]] if port != ports[0] else []
+        processes.start(f"redis-{port}", command)
+    processes.wait_for(lambda: redis_says(ports[0], "INFO replication").count("state=online") == 2)
 
 
 def redis_says(port, command):

@@ -53,6 +53,15 @@ pub enum Command {
     /// Writes or reads of the DynamoDB API, on a node or any other server of that API. The table
     /// must be there, with the text `id` as its partition key.
     Dynamodb(DynamoDb),
+    /// One of YCSB's workloads A to F, or one operation, on any server of the DynamoDB API.
+    ///
+    /// The table must be there, with the text `id` as its partition key, the number `slot` as its
+    /// sort key, and a global index `by-tag` on the text `tag` that projects all attributes. Fill
+    /// it with `--load` first. Operations that only read are reported as `get`, and the others as
+    /// `put`. A reply that lacks the expected items counts as a failure.
+    Workload(Workload),
+    /// Measure random reads of 4 KiB that bypass the page cache (Linux only).
+    DiskReads(DiskReads),
     /// Answer every POST with the same bytes; what the DynamoDB API is measured against.
     ConstantServer {
         /// Where to listen.
@@ -265,4 +274,85 @@ pub struct DynamoDb {
     /// repeated as client libraries do, at the next address.
     #[arg(long, conflicts_with = "deletes")]
     pub rate: Option<f64>,
+}
+
+/// The workloads. A to F are YCSB's, which prefer popular items. The others treat all items alike.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum WorkloadName {
+    /// 50% GetItem and 50% UpdateItem.
+    A,
+    /// 95% GetItem and 5% UpdateItem.
+    B,
+    /// Only GetItem.
+    C,
+    /// 95% consistent GetItem of recent items and 5% PutItem of new ones.
+    D,
+    /// 95% Query of 1 to 100 items and 5% PutItem of new ones.
+    E,
+    /// 50% GetItem and 50% GetItem followed by UpdateItem.
+    F,
+    /// GetItem.
+    Get,
+    /// PutItem that replaces an item.
+    Put,
+    /// UpdateItem that replaces one attribute.
+    Update,
+    /// Query of 20 items.
+    Query,
+    /// Query of 20 items in the global index.
+    IndexQuery,
+    /// Scan of 100 items, from a random item on.
+    Scan,
+    /// BatchWriteItem with 25 puts.
+    BatchWrite,
+    /// TransactWriteItems with two puts.
+    TransactWrite,
+}
+
+/// A workload on a server of the DynamoDB API.
+#[derive(Clone, Debug, Args)]
+#[command(mut_arg("gets", |gets| gets.hide(true)), mut_arg("shape", |shape| shape.hide(true)))]
+pub struct Workload {
+    /// The workload to run.
+    #[arg(value_enum, required_unless_present = "load")]
+    pub name: Option<WorkloadName>,
+    /// Write all items by BatchWriteItem, instead of running a workload.
+    #[arg(long, conflicts_with_all = ["name", "rate"])]
+    pub load: bool,
+    /// As for other stores.
+    #[command(flatten)]
+    pub peer: Peer,
+    /// The table.
+    #[arg(long, default_value = "workloads")]
+    pub table: String,
+    /// Attributes over which the bytes of a value are spread.
+    #[arg(long, default_value_t = 10)]
+    pub attributes: usize,
+    /// Read with ConsistentRead, except from the index.
+    #[arg(long)]
+    pub consistent: bool,
+    /// Operations per second, instead of as many as are answered. Each latency counts from the
+    /// instant at which the operation was due.
+    #[arg(long)]
+    pub rate: Option<f64>,
+    /// Accept replies without items, as `constant-server` sends them.
+    #[arg(long)]
+    pub any_body: bool,
+}
+
+/// Random reads from the disk.
+#[derive(Clone, Debug, Args)]
+pub struct DiskReads {
+    /// The files to read. They should have no holes, because reading a hole needs no disk.
+    #[arg(required = true)]
+    pub files: Vec<PathBuf>,
+    /// Reads outstanding, each on a thread of its own.
+    #[arg(long, default_value_t = 1)]
+    pub outstanding: usize,
+    /// Seconds to measure.
+    #[arg(long, default_value_t = 5.0)]
+    pub duration: f64,
+    /// Print JSON instead of a table.
+    #[arg(long)]
+    pub json: bool,
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::args::{DynamoDb, Limits, Load, Mode, Peer};
+use super::args::{DiskReads, DynamoDb, Limits, Load, Mode, Peer, Shape, Workload};
 use super::failure::Failure;
+use super::workload::BLOCK_ITEMS;
 
 /// More could deadlock, because neither side reads while both are writing.
 const OUTSTANDING_MAX: usize = 4096;
@@ -56,6 +57,27 @@ impl DynamoDb {
     pub fn check(&self) -> Result<(), Failure> {
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
         self.peer.check()
+    }
+}
+
+impl Workload {
+    /// Checks that the arguments are in range and fit the table.
+    pub fn check(&self) -> Result<(), Failure> {
+        let peer = &self.peer;
+        demand(!peer.gets && peer.shape == Shape::Connections, "--gets and --shape do not apply to a workload")?;
+        demand((peer.keys as u64).is_multiple_of(BLOCK_ITEMS), "--keys must be a multiple of 2000")?;
+        demand(peer.value_bytes <= 8192, "--value-bytes must be at most 8192, because a page must hold 100 items")?;
+        demand((1..=100).contains(&self.attributes), "--attributes must be 1 to 100")?;
+        demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
+        peer.check()
+    }
+}
+
+impl DiskReads {
+    /// Checks that the arguments are in range.
+    pub fn check(&self) -> Result<(), Failure> {
+        demand((1..=OUTSTANDING_MAX).contains(&self.outstanding), "--outstanding must be 1 to 4096")?;
+        check_times(self.duration, 0.0)
     }
 }
 

@@ -14,8 +14,8 @@ use super::steady;
 use super::tally::{Kind, Tally};
 
 /// How many times unprocessed items are resent, and the pause before each retry.
-const RETURNS_MAX: usize = 20;
-const RETURN_PAUSE: Duration = Duration::from_millis(500);
+pub const RETURNS_MAX: usize = 20;
+pub const RETURN_PAUSE: Duration = Duration::from_millis(500);
 
 /// Preloads the keys if they will be read, then measures and prints. Returns how many requests
 /// failed.

@@ -24,7 +24,7 @@ const SERIAL: &str = r#""serial":{"S":""#;
 const STRIDE: usize = 7919;
 
 /// The maximum number of items in a `BatchWriteItem`.
-const BATCH_MAX: usize = 25;
+pub const BATCH_MAX: usize = 25;
 
 /// Requests of one kind.
 pub struct Requests {
@@ -134,7 +134,7 @@ fn key() -> String {
 }
 
 /// Builds the request head that a client library sends, without the headers that no server reads.
-fn head(peer: &Peer, operation: &str, body_bytes: usize) -> String {
+pub fn head(peer: &Peer, operation: &str, body_bytes: usize) -> String {
     let host = peer.connect.first().map_or("localhost", String::as_str);
     let scope = "bench/20260101/us-east-1/dynamodb/aws4_request";
     let signature = "0".repeat(64);
@@ -173,6 +173,11 @@ fn item(options: &DynamoDb) -> String {
     item
 }
 
+/// Returns a step that visits each of `keys` keys before it repeats one.
+pub fn stride(keys: usize) -> usize {
+    if keys.is_multiple_of(STRIDE) { 1 } else { STRIDE }
+}
+
 /// Overwrites the first [`DIGITS`] bytes with a number.
 fn write_digits(bytes: &mut [u8], mut number: usize) {
     for digit in bytes[..DIGITS].iter_mut().rev() {
@@ -184,9 +189,7 @@ fn write_digits(bytes: &mut [u8], mut number: usize) {
 impl Dialect for Requests {
     fn ask(&mut self, out: &mut Vec<u8>) {
         for at in &self.digits_at {
-            // The stride visits every key, out of order.
-            let stride = if self.keys.is_multiple_of(STRIDE) { 1 } else { STRIDE };
-            self.next = (self.next + stride) % self.keys;
+            self.next = (self.next + stride(self.keys)) % self.keys;
             write_digits(&mut self.request[*at..], self.among.as_ref().map_or(self.next, |these| these[self.next]));
         }
         if let Some((at, serial)) = &mut self.serial {

@@ -21,10 +21,11 @@
 //! | `requests`, `frames`, `worker`, `tally` | sending requests, reading and counting replies |
 //! | `target`, `route`, `run`, `report` | connecting, routing keys, running, and reporting |
 //! | `plot` | the results as an SVG figure |
-//! | `echo`, `ceiling`, `limits` | the limits of the loopback and the disk |
+//! | `echo`, `ceiling`, `limits`, `disk_reads` | the limits of the loopback and the disk |
 //! | `redis`, `etcd`, `peers` | the same load on other stores, for comparison |
 //! | `dynamodb`, `http` | load on the DynamoDB API of a node or another server |
 //! | `steady` | DynamoDB load at a fixed rate, for long runs with node restarts |
+//! | `workload` | YCSB's workloads, queries, scans and batches over the DynamoDB API |
 //! | `constant` | the limit of HTTP |
 //! | `cpu` | the CPU time of the server and of this program |
 
@@ -37,6 +38,7 @@ mod ceiling;
 mod checks;
 mod constant;
 mod cpu;
+mod disk_reads;
 mod distribution;
 mod dynamodb;
 mod echo;
@@ -59,6 +61,7 @@ mod steady;
 mod tally;
 mod target;
 mod worker;
+mod workload;
 
 use args::{Arguments, Command};
 use failure::Failure;
@@ -86,6 +89,8 @@ fn run(arguments: Arguments) -> Result<u64, Failure> {
         Some(Command::Redis(target)) => redis::run(&target),
         Some(Command::Etcd(target)) => etcd::run(&target),
         Some(Command::Dynamodb(options)) => dynamodb::run(&options),
+        Some(Command::Workload(options)) => workload::run(&options),
+        Some(Command::DiskReads(options)) => disk_reads::run(&options).map(|()| 0),
         Some(Command::ConstantServer { listen, workers, body_bytes, append_to }) => {
             constant::serve(listen, workers, body_bytes, append_to.as_deref()).map(|()| 0)
         }

@@ -25,7 +25,7 @@ use super::tally::{Kind, Tally};
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The size of the read buffer.
-const BUFFER_BYTES: usize = 1 << 18;
+pub const BUFFER_BYTES: usize = 1 << 18;
 
 /// The wire protocol of a store.
 pub trait Dialect {
@@ -160,7 +160,7 @@ impl Session {
             readiness.wait()?;
             for (at, is_ending) in readiness.ready() {
                 let line = &mut lines[at];
-                let is_open = line.read(&mut buffer, is_ending)?;
+                let is_open = read_available(&line.stream, &mut line.came, &mut buffer, is_ending)?;
                 let was_last = self.take(line, &mut tally, dialect);
                 if !is_open || was_last {
                     line.forget(&readiness)?;
@@ -228,27 +228,6 @@ impl Connection {
         }
     }
 
-    /// Reads all available bytes, and up to the end of the stream if `is_ending`, because events
-    /// are edge-triggered. Returns whether the connection is still open.
-    fn read(&mut self, buffer: &mut [u8], is_ending: bool) -> io::Result<bool> {
-        loop {
-            match self.stream.read(buffer) {
-                Ok(0) => return Ok(false),
-                Ok(read) => {
-                    self.came.extend_from_slice(&buffer[..read]);
-                    let is_all = read < buffer.len() || rustix::io::ioctl_fionread(&self.stream)? == 0;
-                    if is_all && !is_ending {
-                        return Ok(true);
-                    }
-                }
-                Err(error) if matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
-                    return Ok(false);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
     /// Reconnects, because some servers close a connection after one or several replies.
     /// Outstanding requests are sent again, and their latency keeps counting.
     fn renew(&mut self, out: &mut Vec<u8>, dialect: &mut impl Dialect) -> io::Result<()> {
@@ -260,6 +239,32 @@ impl Connection {
         out.clear();
         self.asked_at.iter().for_each(|_| dialect.ask(out));
         self.stream.write_all(out)
+    }
+}
+
+/// Reads all available bytes, and up to the end of the stream if `is_ending`, because events
+/// are edge-triggered. Returns whether the connection is still open.
+pub fn read_available(
+    mut stream: &TcpStream,
+    came: &mut Vec<u8>,
+    buffer: &mut [u8],
+    is_ending: bool,
+) -> io::Result<bool> {
+    loop {
+        match stream.read(buffer) {
+            Ok(0) => return Ok(false),
+            Ok(read) => {
+                came.extend_from_slice(&buffer[..read]);
+                let is_all = read < buffer.len() || rustix::io::ioctl_fionread(stream)? == 0;
+                if is_all && !is_ending {
+                    return Ok(true);
+                }
+            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
     }
 }
 

@@ -109,6 +109,13 @@ impl Tally {
         self.row(kind).repeated += times;
     }
 
+    /// Turns the failures so far into retries, for requests that will be sent again.
+    pub fn count_errors_as_repeated(&mut self, kind: Kind) {
+        let row = self.row(kind);
+        row.repeated += row.failed();
+        row.errors.clear();
+    }
+
     /// Records `count` failed requests.
     pub fn record_error(&mut self, kind: Kind, error: String, count: u64) {
         *self.row(kind).errors.entry(error).or_default() += count;

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::net::TcpStream;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -256,9 +257,10 @@ pub fn prepare(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
     stream.set_write_timeout(Some(timeout))
 }
 
-fn is_readable(stream: &TcpStream, wait: Duration) -> io::Result<bool> {
-    let wait = Timespec { tv_sec: 0, tv_nsec: wait.subsec_nanos().into() };
-    let mut polled = [PollFd::new(stream, PollFlags::IN)];
+/// Waits until `source` is readable, for at most `wait`.
+pub fn is_readable(source: &impl AsFd, wait: Duration) -> io::Result<bool> {
+    let wait = Timespec::try_from(wait).map_err(io::Error::other)?;
+    let mut polled = [PollFd::new(source, PollFlags::IN)];
     match poll(&mut polled, Some(&wait)) {
         Ok(ready) => Ok(ready > 0),
         Err(rustix::io::Errno::INTR) => Ok(false),

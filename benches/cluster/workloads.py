@@ -1,0 +1,486 @@
+#!/usr/bin/env python3
+"""Measures YCSB's workloads A to F and single operations over the DynamoDB API, in memory and from disk.
+
+The parts are:
+  bare       an HTTP server that answers with a constant
+  memory     one node whose items fit in its caches
+  disk       one node with five times as much data as it may use memory, and the disk's own rate
+  dynoxide   Dynoxide with the items of `memory`
+  three      three nodes: the CPU time of queries, and PutItem
+  redis      Redis with two replicas, `appendfsync always` and `WAIT 1`
+
+Needs cargo and redis-server, and for `disk` the right to make a memory cgroup. Dynoxide is installed under
+target/rivals. Everything listens on 127.0.0.1 only, and is stopped at the end.
+"""
+
+import argparse
+import contextlib
+import datetime
+import json
+import math
+import os
+import shutil
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from cluster import Cluster
+from compare import BENCH, ROOT, Processes, machine, node_config, say, start_redis
+from compare_dynamodb import RIVALS, ask, install
+from leader_tables import NODES, cpu_s, create_table, spread
+from memory_limit import anonymous_mib, counter, evict, memory_limit
+
+BEGIN, END = "<!-- workloads:begin -->", "<!-- workloads:end -->"
+MIB = 2**20
+PORTS = 6
+VALUE_BYTES = 1024
+SMALL_VALUE_BYTES = 196  # With its keys and the names of its attributes, such an item has 250 bytes.
+BLOCK_ITEMS = 2000  # slipring-bench needs a multiple of this many items.
+DATA_PER_MEMORY = 5
+CACHED_RATE = 2000
+BATCH_CONNECTIONS = 16  # With more, a batch can take as long as a short measurement.
+DISK_DEPTHS, DISK_FILES_MAX = (1, 16), 500
+
+# Workloads that only read come first, because writes leave compactions behind.
+WORKLOADS = {
+    "get": "GetItem",
+    "query": "Query of 20 items",
+    "index-query": "index Query of 20 items",
+    "scan": "Scan of 100 items",
+    "c": "YCSB C: only reads",
+    "b": "YCSB B: 5% updates",
+    "d": "YCSB D: recent items, 5% inserts",
+    "e": "YCSB E: ranges, 5% inserts",
+    "a": "YCSB A: 50% updates",
+    "f": "YCSB F: 50% read-modify-writes",
+    "update": "UpdateItem",
+    "put": "PutItem",
+    "transact-write": "TransactWriteItems of 2 puts",
+    "batch-write": f"BatchWriteItem of 25 puts, {BATCH_CONNECTIONS} connections",
+}
+LINES = {
+    **WORKLOADS,
+    "cached": "GetItem of cached keys alone",
+    "cached-beside": "GetItem of cached keys beside disk reads",
+    **{f"direct-{depth}": f"direct reads of 4 KiB, {depth} at once" for depth in DISK_DEPTHS},
+    "constant": "constant reply",
+    "set": "SET and WAIT 1",
+}
+PARTS = {
+    "bare": "bare HTTP responder",
+    "memory": "one node, in memory",
+    "disk": "one node, from disk",
+    "dynoxide": "Dynoxide, in memory",
+    "three": "three nodes",
+    "redis": "Redis",
+}
+# The heading and the format of each figure in the tables.
+COLUMNS = {
+    "rate": ("per second", "{:,.0f}"),
+    "cpu_us": ("server CPU", "{:,.1f} µs"),
+    "read_kib": ("read from disk", "{:,.1f} KiB"),
+    "fixed_rate": ("fixed rate", "{:,.0f}"),
+    "get_p99_ms": ("its p99 of reads", "{:,.2f} ms"),
+    "put_p99_ms": ("its p99 of writes", "{:,.2f} ms"),
+}
+# Each ratio names a figure, and the two lines that it compares.
+RATIOS = {
+    "GetItem per second: from disk / from memory": ("rate", ("disk", "get"), ("memory", "get")),
+    "GetItem from disk / direct reads, 16 at once": ("rate", ("disk", "get"), ("disk", "direct-16")),
+    "p99 of cached keys: beside disk reads / alone": ("get_p99_ms", ("disk", "cached-beside"), ("disk", "cached")),
+    "GetItem from memory / bare HTTP responder": ("rate", ("memory", "get"), ("bare", "constant")),
+    "CPU time on three nodes: Query / GetItem": ("cpu_us", ("three", "query"), ("three", "get")),
+    "CPU time on three nodes: index Query / GetItem": ("cpu_us", ("three", "index-query"), ("three", "get")),
+    "PutItem on three nodes / Redis": ("rate", ("three", "put"), ("redis", "set")),
+    **{f"{title} / Dynoxide": ("rate", ("memory", name), ("dynoxide", name)) for name, title in WORKLOADS.items()},
+}
+TABLE = {
+    "TableName": "workloads",
+    "BillingMode": "PAY_PER_REQUEST",
+    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "slot", "KeyType": "RANGE"}],
+    "AttributeDefinitions": [
+        {"AttributeName": name, "AttributeType": kind} for name, kind in {"id": "S", "slot": "N", "tag": "S"}.items()
+    ],
+    "GlobalSecondaryIndexes": [
+        {
+            "IndexName": "by-tag",
+            "KeySchema": [{"AttributeName": "tag", "KeyType": "HASH"}],
+            "Projection": {"ProjectionType": "ALL"},
+        }
+    ],
+}
+
+Options = argparse.Namespace
+Figures = dict[str, float]
+Lines = Iterator[tuple[str, Figures]]
+Round = dict[tuple[str, str], Figures]  # The key is a part and one of its lines.
+
+
+def main() -> None:
+    options = arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
+    prepare(options)
+    host = machine(options.dir, os.getloadavg()[0])
+    with contextlib.ExitStack() as stack:
+        parts: dict[str, Callable[[Options], Lines]]
+        parts = {"bare": bare, "memory": memory, "dynoxide": dynoxide, "three": three, "redis": redis}
+        if "disk" in options.parts:
+            limited = stack.enter_context(memory_limit(options.memory_mib * MIB))
+            folder = load_large_table(options, options.keep or stack.enter_context(scratch(options)))
+            parts["disk"] = lambda options: disk(options, folder, limited)
+        rounds: list[Round] = [{} for _ in range(options.rounds)]
+        for number, results in enumerate(rounds, 1):
+            for part in options.parts:
+                for line, figures in parts[part](options):
+                    results[part, line] = figures
+                    say(f"round {number}, {part}, {line}: " + ", ".join(f"{k} {v:g}" for k, v in figures.items()))
+    text = "".join(f"{line}\n" for line in render(options, host, rounds))
+    print(text)
+    if options.document:
+        head, rest = options.document.read_text().split(BEGIN)
+        options.document.write_text(f"{head}{BEGIN}\n{text}{END}{rest.split(END)[1]}")
+    if any(figures.get("failed") for results in rounds for figures in results.values()):
+        sys.exit("some operations have failed")
+
+
+def arguments() -> Options:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS), help="measure only these")
+    parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="run only these")
+    parser.add_argument("--rounds", type=int, default=3, help="how often to measure")
+    parser.add_argument("--duration", type=float, default=5, help="seconds per measurement")
+    parser.add_argument("--rate", type=float, help="the fixed rate (default: half of each workload's highest rate)")
+    parser.add_argument("--workers", type=int, default=1, help="worker threads of each node and the bare responder")
+    parser.add_argument("--connections", type=int, default=64, help="each has one operation in flight")
+    parser.add_argument("--consistent", action="store_true", help="read with ConsistentRead")
+    parser.add_argument("--attributes", type=int, default=10, help="over how many attributes 1 KiB is spread")
+    parser.add_argument("--items", type=int, default=10_000, help="items in memory, a multiple of 2000")
+    parser.add_argument("--disk-items", type=int, help="items on disk (default: five times the memory)")
+    parser.add_argument("--memory-mib", type=int, default=384, help="the memory of the node that reads from disk")
+    parser.add_argument("--keep", type=Path, help="keep the items on disk in this folder, and use them again")
+    parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
+    parser.add_argument("--programs", type=Path, help="use the programs in this folder instead of building them")
+    parser.add_argument("--dynoxide", type=Path, help="use this program instead of installing Dynoxide")
+    parser.add_argument("--base-port", type=int, default=17700, help=f"the first of {PORTS} ports")
+    parser.add_argument("--document", type=Path, help="write the result there, between its markers")
+    options = parser.parse_args()
+    disk_items = options.disk_items or DATA_PER_MEMORY * options.memory_mib * MIB / VALUE_BYTES
+    options.disk_items = math.ceil(disk_items / BLOCK_ITEMS) * BLOCK_ITEMS
+    options.warmup = options.duration / 6
+    return options
+
+
+def prepare(options: Options) -> None:
+    """Checks what could otherwise fail late in the run, and builds the programs."""
+    if options.document and not all(marker in options.document.read_text() for marker in (BEGIN, END)):
+        sys.exit(f"{options.document} lacks the lines {BEGIN} and {END}")
+    if "redis" in options.parts and not shutil.which("redis-server"):
+        sys.exit("redis-server is not installed; install it or omit the part `redis`")
+    for port in range(options.base_port, options.base_port + PORTS):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError:
+            sys.exit(f"port {port} is not free; choose another --base-port")
+    options.dir.mkdir(parents=True, exist_ok=True)
+    if not options.programs:
+        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
+    options.programs = (options.programs or BENCH.parent).resolve()
+    if not options.dynoxide:
+        install(Options(servers=options.parts))
+        options.dynoxide = RIVALS / "bin" / "dynoxide"
+
+
+# --- putting load on a server ---
+
+
+def bench(options: Options, *arguments: object) -> Figures:
+    """Runs slipring-bench. The figures include latencies only if the rate was fixed."""
+    command = [str(word) for word in (options.programs / "slipring-bench", *arguments, "--json")]
+    ran = subprocess.run(command, capture_output=True, text=True, check=False)
+    if not ran.stdout:
+        sys.exit(f"{' '.join(command)}\n{ran.stderr}")
+    report = json.loads(ran.stdout)
+    lines = report["operations"]
+    errors = [error for line in lines for error in line["errors"].items()]
+    if errors:
+        say(f"operations have failed: {errors}")
+    rate = sum(line["requests"] for line in lines) / report["elapsed_s"]
+    figures = {"failed": sum(count for _, count in errors)}
+    if "--rate" in arguments:
+        latencies = {f"{line['operation']}_p99_ms": line["p99_us"] / 1000 for line in lines if line["requests"]}
+        return figures | {"fixed_rate": rate} | latencies
+    if rate and "server_cpu_us" in report:
+        figures["cpu_us"] = report["server_cpu_us"]
+    return figures | {"rate": rate}
+
+
+@dataclass(frozen=True)
+class Target:
+    """Running servers, and the items that they hold."""
+
+    options: Options
+    servers: Processes | Cluster
+    ports: Sequence[int]
+    items: int
+    value_bytes: int = VALUE_BYTES
+
+    @property
+    def pids(self) -> list[int]:
+        return [process.pid for process in self.servers.running.values()]
+
+    def run(self, *command: object, duration_s: float | None = None) -> Figures:
+        options = self.options
+        flags = {
+            "connect": ",".join(f"127.0.0.1:{port}" for port in self.ports),
+            "server-pid": ",".join(map(str, self.pids)),
+            "keys": self.items,
+            "value-bytes": self.value_bytes,
+            "outstanding": BATCH_CONNECTIONS if {"--load", "batch-write"} & set(command) else options.connections,
+            "duration": duration_s or options.duration,
+            "warmup": options.warmup,
+        }
+        return bench(options, *command, *(f"--{flag}={value}" for flag, value in flags.items()))
+
+    def workload(self, *arguments: object, duration_s: float | None = None) -> Figures:
+        attributes = self.options.attributes if self.value_bytes == VALUE_BYTES else 1
+        consistent = ["--consistent"] if self.options.consistent else []
+        return self.run("workload", *arguments, "--attributes", attributes, *consistent, duration_s=duration_s)
+
+    def with_latency(self, highest: Figures, *arguments: object) -> Figures:
+        """Adds a run at a fixed rate to the figures of a run at the highest rate."""
+        fixed = self.workload(*arguments, "--rate", self.options.rate or half_of(highest))
+        return highest | fixed | {"failed": highest["failed"] + fixed["failed"]}
+
+    def load(self) -> None:
+        ask(self.ports[0], "CreateTable", **TABLE)
+        self.wait_for_table()
+        if self.workload("--load")["failed"]:
+            sys.exit("the table could not be loaded")
+        self.settle()
+
+    def wait_for_table(self) -> None:
+        deadline = time.monotonic() + 60
+        while not all(ask(port, "Scan", TableName="workloads", IndexName="by-tag", Limit=1) for port in self.ports):
+            if time.monotonic() > deadline:
+                sys.exit("the table was not ready within a minute")
+            time.sleep(0.1)
+
+    def settle(self, patience_s: int = 5) -> None:
+        """Waits until the servers use less than a fifth of a core, so that their background work is not measured."""
+        for _ in range(patience_s * 4):
+            with contextlib.suppress(OSError):  # A thread can end while its time is read.
+                before_s = cpu_s(self.pids)
+                time.sleep(0.25)
+                if cpu_s(self.pids) - before_s < 0.05:
+                    return
+        say(f"the servers are still busy after {patience_s} s")
+
+
+def half_of(highest: Figures) -> float:
+    return max(1, highest["rate"] / 2)
+
+
+@contextlib.contextmanager
+def scratch(options: Options) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="workloads-", dir=options.dir) as work:
+        yield Path(work)
+
+
+@contextlib.contextmanager
+def server(options: Options, work: Path, command: Sequence[object], items: int) -> Iterator[Target]:
+    """Runs a command that serves HTTP on the base port."""
+    with Processes(work) as processes:
+        processes.start("server", command)
+        processes.wait_for(lambda: ask(options.base_port, "ListTables"))
+        try:
+            yield Target(options, processes, [options.base_port], items)
+        finally:
+            if processes.running["server"].poll() == -signal.SIGKILL:
+                say("the server was killed, probably because it ran out of memory")
+
+
+def node_command(options: Options, work: Path, **storage: object) -> list[object]:
+    config = work / "node.toml"
+    config.write_text(node_config(work.resolve() / "data", 0, [options.base_port + 1], options.base_port))
+    settings = [f"SLIPRING__STORAGE__{key.upper()}={value}" for key, value in storage.items()]
+    settings.append(f"SLIPRING__NODE__WORKERS={options.workers}")
+    return ["env", *settings, options.programs / "slipring-node", "--config", config]
+
+
+# --- the parts ---
+
+
+def bare(options: Options) -> Lines:
+    reply_bytes = VALUE_BYTES + 92 + 18 * options.attributes  # The JSON of an item is this long.
+    command = [options.programs / "slipring-bench", "constant-server", "--listen", f"127.0.0.1:{options.base_port}"]
+    command += ["--workers", options.workers, "--body-bytes", reply_bytes]
+    with scratch(options) as work, server(options, work, command, options.items) as target:
+        yield "constant", target.with_latency(target.workload("get", "--any-body"), "get", "--any-body")
+
+
+def memory(options: Options) -> Lines:
+    with scratch(options) as work, server(options, work, node_command(options, work), options.items) as node:
+        node.load()
+        for name in options.workloads:
+            yield name, node.with_latency(node.workload(name), name)
+
+
+def dynoxide(options: Options) -> Lines:
+    with scratch(options) as work:
+        command = [options.dynoxide, "serve", "--port", options.base_port, "--db-path", work / "dynoxide.db"]
+        with server(options, work, command, options.items) as target:
+            target.load()
+            for name in options.workloads:
+                yield name, target.workload(name)
+
+
+def load_large_table(options: Options, parent: Path) -> Path:
+    """Loads a node without a memory limit, unless an earlier run has done so. Returns the node's folder."""
+    work = parent / f"{options.disk_items}-items-of-{options.attributes}-attributes"
+    if not (work / "loaded").exists():
+        say(f"loading {options.disk_items:,} items into {work}")
+        work.mkdir(parents=True, exist_ok=True)
+        with server(options, work, node_command(options, work, durability="interval"), options.disk_items) as node:
+            node.load()
+            node.settle(patience_s=30)
+        (work / "loaded").touch()
+    return work
+
+
+def disk(options: Options, work: Path, limited: list[str]) -> Lines:
+    files = [path for path in (work / "data").rglob("*") if path.is_file()]
+    evict(files)
+    yield from direct_reads(options, files)
+    cache_bytes = options.memory_mib * MIB // 16
+    command = [*limited, *node_command(options, work, cache_bytes=cache_bytes, engine_cache_bytes=cache_bytes)]
+    with server(options, work, command, options.disk_items) as node, anonymous_mib(node.pids[0]) as samples:
+        node.wait_for_table()
+        node.settle()
+        node.workload("get")  # This warms the caches.
+        for name in options.workloads:
+            highest = with_bytes_read(node, name)
+            yield name, node.with_latency(highest, name)
+            if name == "get":
+                yield from cached_keys(node, half_of(highest))
+        yield "peak", {"anonymous_mib": max(samples)}
+
+
+def direct_reads(options: Options, files: list[Path]) -> Lines:
+    """Reads the node's largest files. Journals are left out, because they have holes."""
+    by_size = sorted((path for path in files if path.suffix != ".jnl"), key=lambda path: path.stat().st_size)
+    for depth in DISK_DEPTHS:
+        flags = ["--outstanding", depth, "--duration", options.duration]
+        yield f"direct-{depth}", bench(options, "disk-reads", *flags, *by_size[-DISK_FILES_MAX:])
+
+
+def with_bytes_read(node: Target, workload: str) -> Figures:
+    """The bytes per operation are an estimate, because they assume the same rate during the warm-up."""
+    before = counter(node.pids[0], "io", "read_bytes")
+    figures = node.workload(workload)
+    read_kib = (counter(node.pids[0], "io", "read_bytes") - before) / 1024
+    operations = figures["rate"] * (node.options.warmup + node.options.duration)
+    return figures | {"read_kib": read_kib / max(1, operations)}
+
+
+def cached_keys(node: Target, disk_rate: float) -> Lines:
+    """Reads a few keys at a fixed rate: first alone, and then while another client reads all keys."""
+    cached = replace(node, items=BLOCK_ITEMS)
+    reads = 0.0
+    while reads < 10 * cached.items:  # So many random reads miss one key in 20,000.
+        warming = cached.workload("get", duration_s=0.25)
+        reads += warming["rate"] * 0.25 + warming["failed"]
+    yield "cached", cached.workload("get", "--rate", CACHED_RATE)
+    with ThreadPoolExecutor() as pool:
+        longer_s = node.options.duration + node.options.warmup
+        from_disk = pool.submit(node.workload, "get", "--rate", disk_rate, duration_s=longer_s)
+        beside = cached.workload("get", "--rate", CACHED_RATE)
+    yield "cached-beside", beside | {"failed": beside["failed"] + from_disk.result()["failed"]}
+
+
+def three(options: Options) -> Lines:
+    settings = {"NODE__WORKERS": str(options.workers)}
+    with scratch(options) as work, Cluster(work, options.programs, options.base_port, **settings) as cluster:
+        cluster.start_all()
+        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
+        create_table(cluster.http(0), "bench")
+        cluster.wait_for("all nodes lead", lambda: all(cluster.metric(n, "leader_partitions") for n in NODES))
+        nodes = Target(options, cluster, [int(cluster.http(n).split(":")[1]) for n in NODES], options.items)
+        small = replace(nodes, value_bytes=SMALL_VALUE_BYTES)
+        small.load()
+        for name in ("get", "query", "index-query"):
+            if name in options.workloads:
+                yield name, small.workload(name)
+        if "put" in options.workloads:
+            # These puts go to a table without an index, because Redis maintains none.
+            nodes.run("dynamodb", "--gets", duration_s=0.1)  # This writes every key once.
+            yield "put", nodes.run("dynamodb")
+
+
+def redis(options: Options) -> Lines:
+    with scratch(options) as work, Processes(work) as processes:
+        start_redis(processes, [options.base_port + n for n in NODES])
+        time.sleep(1)  # A new replica gets writes only after its first acknowledgement, which is sent each second.
+        yield "set", Target(options, processes, [options.base_port], options.items).run("redis")
+
+
+# --- the report ---
+
+
+def render(options: Options, host: str, rounds: list[Round]) -> Iterator[str]:
+    yield f"Measured on {datetime.datetime.now(datetime.UTC).date()} with {host}."
+    yield f"The figures are medians of {options.rounds} round(s) of {options.duration:g} s per measurement,"
+    yield f"with {options.connections} connections and {options.workers} worker thread(s) per node."
+    yield f"The table in memory has {options.items:,} items of 1 KiB in {options.attributes} attribute(s)."
+    if options.consistent:
+        yield "Reads use `ConsistentRead`, except from the index."
+    if "disk" in options.parts:
+        peak_mib = max(results["disk", "peak"]["anonymous_mib"] for results in rounds)
+        yield f"The table on disk has {options.disk_items:,}, and its node may use {options.memory_mib} MiB"
+        yield f"including the page cache. That node's anonymous memory peaked at {peak_mib:.0f} MiB."
+    if "three" in options.parts:
+        yield "Three nodes read items of 250 bytes, and put items of 1 KiB into a table without an index."
+    if "dynoxide" in options.parts:
+        yield "Dynoxide is compared in memory only, because it would take too long to load the larger table."
+    yield from ratio_table(rounds)
+    for part in options.parts:
+        yield from part_table(part, rounds)
+
+
+def ratio_table(rounds: list[Round]) -> Iterator[str]:
+    yield "\n| ratio within a round | median | range |"
+    yield "|---|--:|--:|"
+    for title, (figure, above, below) in RATIOS.items():
+        pairs = [(results.get(above, {}).get(figure), results.get(below, {}).get(figure)) for results in rounds]
+        if ratios := [ours / theirs for ours, theirs in pairs if ours is not None and theirs]:
+            yield spread(title, ratios)
+
+
+def part_table(part: str, rounds: list[Round]) -> Iterator[str]:
+    lines = {line: [results[part, line] for results in rounds] for line in LINES if (part, line) in rounds[0]}
+    columns = [column for column in COLUMNS if any(column in run for runs in lines.values() for run in runs)]
+    yield "\n" + row([PARTS[part], *(COLUMNS[column][0] for column in columns), "failed"])
+    yield "|---|" + "--:|" * (len(columns) + 1)
+    for line, runs in lines.items():
+        failed = sum(run["failed"] for run in runs)
+        yield row([LINES[line], *(median_cell(column, runs) for column in columns), f"{failed:,}"])
+
+
+def median_cell(column: str, runs: list[Figures]) -> str:
+    values = [run[column] for run in runs if column in run]
+    return COLUMNS[column][1].format(statistics.median(values)) if values else ""
+
+
+def row(cells: Iterable[str]) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+if __name__ == "__main__":
+    main()
