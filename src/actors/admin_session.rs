@@ -111,6 +111,7 @@ impl Handler<DescribeStatus> for AdminSession {
             status.warnings.extend(warning_of_balance(&imbalance));
             status.warnings.extend(parts.metrics.backups.warnings());
             status.warnings.extend(parts.metrics.streams.warning());
+            status.warnings.extend(parts.metrics.reads.warning());
             status.warnings.extend(parts.metrics.process.warnings());
             status.warnings.extend(parts.metrics.security.warnings(&view.local));
             Ok(status)

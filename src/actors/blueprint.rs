@@ -26,7 +26,7 @@ use crate::messages::cluster::{FoundedCluster, LeftCluster, View};
 use crate::messages::lives::RunsTwice;
 use crate::messages::storage::StorageFailed;
 use crate::metrics::Metrics;
-use crate::storage::{CommitterSource, ReadError, Storage};
+use crate::storage::{CommitterSource, ReadError, Readers, Storage};
 use crate::wire::handshake::Secret;
 
 /// What all parts of a node share. Cheap to clone, and may cross threads.
@@ -44,6 +44,8 @@ pub struct Blueprint {
     pub secret: Option<Secret>,
     /// For reads.
     pub storage: Arc<dyn Storage>,
+    /// Runs the reads that may wait for a disk. `None` if the storage never waits.
+    pub readers: Option<Arc<dyn Readers>>,
     /// For writes.
     pub commit: Arc<dyn CommitterSource>,
     /// The wall clock, corrected by `time`.

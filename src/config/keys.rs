@@ -265,6 +265,11 @@ declare_config! {
             unit "bytes", within Rule::Integer { min: 0, max: TIB },
             choose "Leave it at 0 on a dedicated machine, and set it if the machine is shared. The memory is \
                 allocated only as the cache fills.";
+        /// The most reads that the node has under way at its disk. Each takes a thread.
+        reader_threads: usize = 32,
+            unit "", within Rule::Integer { min: 8, max: 1_024 },
+            choose "Multiply the reads per second that the disk can serve by the seconds that one takes. 32 is \
+                enough for 32,000 reads per second of 1 ms each.";
         /// The free disk space below which the node refuses writes, so that reads, handoff and
         /// repair can continue.
         reserve_bytes: u64 = 64 << 20,

@@ -262,6 +262,18 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
         })
     }
 
+    /// Returns the replies so far.
+    pub(crate) fn into_answers(self) -> impl Iterator<Item = T> {
+        self.asked
+            .into_iter()
+            .filter_map(|asked| if let ReplicaState::Answered(reply) = asked { Some(reply) } else { None })
+    }
+
+    /// Makes a pending read need one more reply, if there is a replica left to ask.
+    pub(crate) fn need_another(&mut self) {
+        self.needed += usize::from(self.can_ask_another());
+    }
+
     fn judge(&mut self) {
         if self.verdict != Verdict::Pending {
             return;
@@ -290,8 +302,7 @@ impl<E: Clone> ReadTally<Siblings, E> {
         if self.answers().any(|(_, siblings)| Some(siblings) != first) {
             return Err(self);
         }
-        let answered = |asked| if let ReplicaState::Answered(siblings) = asked { Some(siblings) } else { None };
-        Ok(self.asked.into_iter().find_map(answered).unwrap_or_default())
+        Ok(self.into_answers().next().unwrap_or_default())
     }
 
     /// The replicas whose answer lacks something that `merged` has: they need read repair.

@@ -105,6 +105,14 @@ impl IndexKeys {
         self.of_encoded(stored).into_iter().collect()
     }
 
+    /// Whether `key` is among the index keys of a stored value.
+    pub(crate) fn is_key_of(&self, key: &[u8], stored: &Bytes) -> bool {
+        match Intent::is_one(stored) {
+            true => self.of_stored(stored).contains(key),
+            false => self.of_encoded(stored).is_some_and(|own| own == key),
+        }
+    }
+
     fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
         self.of_entry(&self.picked(item)?)
     }

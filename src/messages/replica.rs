@@ -260,6 +260,9 @@ pub struct ScanSlice {
     pub records: Vec<(RecordKey, Siblings)>,
     /// The last key that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<RecordKey>,
+    /// Set for a leader table if the slice may lack records, because their copies are damaged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_gaps: bool,
 }
 
 /// Why the storage did not accept a write.

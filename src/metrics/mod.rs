@@ -17,6 +17,7 @@ mod leaders;
 mod load;
 mod metadata;
 mod process;
+mod reads;
 mod registry;
 mod repair;
 mod ring;
@@ -61,6 +62,7 @@ pub(crate) use leaders::LeaderMetrics;
 pub use load::LoadMetrics;
 pub use metadata::MetadataMetrics;
 pub use process::ProcessMetrics;
+pub(crate) use reads::ReadMetrics;
 pub use registry::Described;
 use registry::Registry;
 pub use repair::RepairMetrics;
@@ -314,6 +316,7 @@ pub struct Registered {
     pub transactions: TransactionMetrics,
     pub(crate) leaders: LeaderMetrics,
     pub(crate) streams: StreamMetrics,
+    pub(crate) reads: ReadMetrics,
     pub(crate) console: ConsoleMetrics,
     pub(crate) statements: StatementMetrics,
     /// Bridge connections now open.
@@ -389,12 +392,11 @@ impl Metrics {
             counter("refused_connections", "Bridge connections given up for what was said on them");
         let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
         registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
-        let repair = RepairMetrics::new(&mut registry);
-        let garbage = GarbageMetrics::new(&mut registry);
+        let (repair, garbage) = (RepairMetrics::new(&mut registry), GarbageMetrics::new(&mut registry));
         let indexes = IndexMetrics::new(&mut registry);
         let backups = BackupMetrics::new(&mut registry);
         let (metadata, ring) = (MetadataMetrics::new(&mut registry), RingMetrics::new(&mut registry));
-        let routing = RoutingMetrics::new(&mut registry);
+        let (routing, reads) = (RoutingMetrics::new(&mut registry), ReadMetrics::new(&mut registry));
         let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
         let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
         let (transactions, console) = (TransactionMetrics::new(&mut registry), ConsoleMetrics::new(&mut registry));
@@ -453,6 +455,7 @@ impl Metrics {
             transactions,
             leaders,
             streams,
+            reads,
             console,
             statements,
             connections,

@@ -86,8 +86,9 @@ pub struct Report {
 /// failed, not that the database did.
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
-    if let Some(defect) = defect {
-        defect.prepare(&mut plan);
+    match defect {
+        Some(defect) => defect.prepare(&mut plan),
+        None => plan = plan.with_slow_reads(seed),
     }
     run_plan(seed, &plan)
 }

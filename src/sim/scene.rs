@@ -21,7 +21,7 @@ use super::world::cluster::{Cluster, SimError, fork_rng};
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
-use crate::client::CallError;
+use crate::client::{CallError, Client};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
 use crate::wire::operation::BridgeRequest;
@@ -167,6 +167,11 @@ impl Scene {
     /// Deletes a running node's copy of a key from its disk.
     pub fn forget(&mut self, node: usize, key: &str) {
         self.cluster.forget(node, key);
+    }
+
+    /// Corrupts every record on a node's disk, and returns their number.
+    pub fn damage_records(&mut self, node: usize) -> usize {
+        self.cluster.damage_records(node)
     }
 
     /// Makes a node's disk full, or frees its space again.
@@ -330,6 +335,11 @@ pub struct Visitor {
 }
 
 impl Visitor {
+    /// Returns the connection to the node, for requests that are to be under way together.
+    pub async fn connection(&mut self) -> Option<&Client> {
+        self.session.connect(self.node).await
+    }
+
     /// Reads a key. Returns `None` if the read failed.
     pub async fn get(&mut self, key: &str, r: Option<u8>) -> Option<Seen> {
         self.session.connect(self.node).await?;

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  Node actor ── Committer ──┐            point reads, scans
-//!  Node actor ── Committer ──┤ GroupCommit     │
-//!                            ▼ (one thread)    ▼
+//!  Node actor ── Committer ──┤ GroupCommit     │ ReaderPool
+//!                            ▼ (one thread)    ▼ (many threads)
 //!                        ┌──────── Storage ────────┐
 //!                        │ FjallStorage │ MemoryStorage │
 //!                        └──────────────┴───────────────┘
@@ -14,7 +14,8 @@
 //! commit, a sync. [`FjallStorage`] implements it on a disk. [`MemoryStorage`] implements it in
 //! memory, and can simulate crashes, torn writes, corruption and a full disk. Both store every
 //! value inside the same [`frame`], as does [`VolatileStorage`], the engine of an in-memory node.
-//! [`GroupCommit`] lets many submitters share one disk sync.
+//! [`GroupCommit`] lets many submitters share one disk sync, and [`ReaderPool`] keeps many reads
+//! under way.
 //! [`DataDirectory`] ensures that one process owns the folder and that no two starts of a node
 //! share a generation.
 
@@ -25,6 +26,7 @@ mod fjall;
 pub mod frame;
 mod group_commit;
 mod memory;
+mod readers;
 mod space;
 mod space_gate;
 #[cfg(test)]
@@ -42,6 +44,8 @@ pub use fjall::storage::FjallStorage;
 pub use group_commit::{CommitOutcome, Committer, CommitterSource, Durability, GroupCommit, OutcomeSink, Ticket};
 pub use memory::storage::MemoryStorage;
 pub use memory::volatile::VolatileStorage;
+pub use readers::pool::ReaderPool;
+pub use readers::{Priority, ReadJob, Readers};
 pub use space::Space;
 pub use space_gate::{SpaceProbe, SpaceReading};
 pub use traits::{SCAN_PAGE_BYTES, ScanPage, ScanRange, Storage, Usage};

@@ -123,7 +123,11 @@ mod ordinary_day {
     mod log_lines;
     mod lost_voters;
     mod open_files;
+    #[cfg(target_os = "linux")]
+    mod preload;
     mod released_data;
+    #[cfg(target_os = "linux")]
+    mod slow_disk;
     mod stopping;
     mod web_pages;
 }

@@ -27,6 +27,7 @@ mod replicas_converge_without_reads;
 mod requests_together;
 mod simulation;
 mod simulation_finds_bugs;
+mod slow_reads;
 mod tombstones;
 mod transactions;
 

@@ -393,7 +393,7 @@ impl Range<'_> {
         records: &[(RecordKey, Siblings)],
     ) -> Result<(), ExchangeError> {
         let write = |(key, siblings): &(RecordKey, Siblings)| WriteReplica {
-            trace: TraceId::default(),
+            trace: TraceId::BACKGROUND,
             epoch: self.state.epoch(),
             key: key.clone(),
             slot: Slot::Own,
@@ -444,7 +444,7 @@ async fn read(
     keys: &[RecordKey],
 ) -> Result<Vec<(RecordKey, Siblings)>, ExchangeError> {
     let ask_for_all = |is_for_repair: bool| {
-        let (trace, binds) = (TraceId::default(), false);
+        let (trace, binds) = (TraceId::BACKGROUND, false);
         let read =
             |key: &RecordKey| ReadReplica { trace, epoch, key: key.clone(), slot: Slot::Own, binds, is_for_repair };
         ask_all(Some(from), keys.iter().map(read).collect())

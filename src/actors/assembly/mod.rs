@@ -11,6 +11,7 @@
 //!                                   LoadBalancer, Belonging, Sideliner, Converter,
 //!                                   LeaderMonitor, AdminSession
 //!  commit thread                    GroupCommit
+//!  reader threads                   ReaderPool
 //! ```
 //!
 //! First all `Node` shards start, and their sequencers, because every worker needs to know all of
@@ -29,7 +30,7 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::links::{Links, LinksParts};
 use crate::actors::bridge::peer::Peer;
 use crate::actors::failure_detector::FailureDetector;
-use crate::actors::node::{Committed, Node, NodeLimits, NodeParts};
+use crate::actors::node::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::actors::sequencer::write_sequencer::{SequencerParts, WriteSequencer};
 use crate::messages::LinkError;
 use crate::messages::cluster::{PeerDown, PeerUp, View};
@@ -75,7 +76,13 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         metrics: blueprint.metrics.clone(),
         storage_failed: blueprint.storage_failed.clone(),
     })?;
-    Ok(context.run(node.with_unfilled(Arc::clone(&blueprint.unfilled))))
+    let readers = blueprint.readers.clone().map(|readers| ShardReaders {
+        readers,
+        threads: blueprint.config.storage.reader_threads,
+        request_timeout: blueprint.request_timeout(),
+        shard: context.address().recipient(),
+    });
+    Ok(context.run(node.with_unfilled(Arc::clone(&blueprint.unfilled)).with_readers(readers)))
 }
 
 /// A sequencer of one shard's keys.

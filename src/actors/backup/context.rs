@@ -39,7 +39,7 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::together::Together;
 use crate::metadata::TableChange;
 use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Storage};
+use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 
 /// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
 const TRANSFERS_AT_ONCE: usize = 2;
@@ -78,6 +78,8 @@ pub struct BackupParts {
     pub unfilled: Arc<Unfilled>,
     /// This node's storage.
     pub storage: Arc<dyn Storage>,
+    /// Runs the reads of that storage, if it is on a disk.
+    pub readers: Option<Arc<dyn Readers>>,
     /// Where blocking work runs.
     pub aside: Blocking,
     /// Creates tables.
@@ -120,6 +122,7 @@ impl BackupParts {
             gate: Arc::clone(&blueprint.gate),
             unfilled: Arc::clone(&blueprint.unfilled),
             storage: Arc::clone(&blueprint.storage),
+            readers: blueprint.readers.clone(),
             aside: blueprint.aside,
             tables,
             wall: Arc::clone(&blueprint.wall),
@@ -235,7 +238,7 @@ impl Backups {
         let (storage, gate) = (Arc::clone(&parts.storage), Arc::clone(&parts.gate));
         let snapshots = Rc::new(Snapshots::new(
             storage,
-            parts.aside,
+            parts.readers.clone(),
             gate,
             (parts.shards.clone(), parts.draining.clone()),
             Arc::clone(&parts.unfilled),

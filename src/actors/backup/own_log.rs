@@ -52,8 +52,7 @@ pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Resul
 }
 
 async fn read_page(backups: &Backups, archive: u64, after: Option<Bytes>) -> Result<ChangePage, ChangeLogError> {
-    let storage = Arc::clone(&backups.parts.storage);
-    backups.blocking(move || page_of(storage.as_ref(), archive, after.as_deref())).await.map_err(failed)?
+    backups.snapshots.read_storage(move |storage| page_of(storage, archive, after.as_deref())).await.map_err(failed)?
 }
 
 fn page_of(storage: &dyn Storage, archive: u64, after: Option<&[u8]>) -> Result<ChangePage, ChangeLogError> {
@@ -109,8 +108,9 @@ pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<Held
     if !confirmed.await.into_iter().all(|is_logging| is_logging == Ok(true)) {
         return Err(ChangeLogError::NotLogging);
     }
-    let (storage, prefix) = (Arc::clone(&backups.parts.storage), held_prefix(asked.partition, Some(&asked.table)));
-    let read = backups.blocking(move || read_records(storage.as_ref(), None, &prefix, asked.after.as_ref()));
+    let prefix = held_prefix(asked.partition, Some(&asked.table));
+    let read =
+        backups.snapshots.read_storage(move |storage| read_records(storage, None, &prefix, asked.after.as_ref()));
     Ok(backups.snapshots.fit_into_frame(read.await.map_err(failed)?.map_err(failed)?))
 }
 

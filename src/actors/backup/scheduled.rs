@@ -155,6 +155,7 @@ pub(super) mod tests {
             gate: Arc::default(),
             unfilled: Arc::default(),
             storage,
+            readers: None,
             aside: Blocking::AtOnce,
             tables: NoTables.start().recipient(),
             wall: Arc::new(move || now_ms.load(Ordering::Relaxed)),

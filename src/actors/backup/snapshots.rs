@@ -19,7 +19,6 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
 use crate::actors::unfilled::Unfilled;
@@ -30,7 +29,7 @@ use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
 use crate::messages::leaders::DrainLogs;
 use crate::messages::replica::StoredRecord;
-use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
+use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
 
 /// A node resumes writes by itself after this time, because the node that takes the backup may be
 /// gone.
@@ -51,7 +50,7 @@ const SLICE_BYTES: usize = 2 * 1024 * 1024;
 /// The snapshots that this node holds.
 pub(super) struct Snapshots {
     storage: Arc<dyn Storage>,
-    blocking: Blocking,
+    readers: Option<Arc<dyn Readers>>,
     frame_max_bytes: usize,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
@@ -71,7 +70,7 @@ struct HeldSnapshot {
 impl Snapshots {
     pub(super) fn new(
         storage: Arc<dyn Storage>,
-        blocking: Blocking,
+        readers: Option<Arc<dyn Readers>>,
         gate: Arc<WriteGate>,
         (shards, logs): (Vec<Recipient<DeleteNothing>>, Vec<Recipient<DrainLogs>>),
         unfilled: Arc<Unfilled>,
@@ -79,7 +78,7 @@ impl Snapshots {
     ) -> Self {
         Self {
             storage,
-            blocking,
+            readers,
             frame_max_bytes,
             gate,
             shards,
@@ -151,10 +150,19 @@ impl Snapshots {
             }
             None => return Err(HeldError::Gone),
         };
-        let storage = Arc::clone(&self.storage);
-        let slice = self.blocking.run(move || read_held(storage.as_ref(), &asked)).await;
-        let slice = slice.unwrap_or(Err(LinkError::Stopped.into()))?;
+        let slice = self.read_storage(move |storage| read_held(storage, &asked)).await??;
         Ok(HeldSlice { is_unfilled, ..self.fit_into_frame(slice) })
+    }
+
+    /// Reads from this node's storage, yielding to requests at the disk.
+    pub(super) async fn read_storage<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
+    ) -> Result<T, LinkError> {
+        match &self.readers {
+            Some(readers) => readers.in_background(read).await.ok_or(LinkError::Stopped),
+            None => Ok(read(self.storage.as_ref())),
+        }
     }
 
     /// A slice may exceed its bound by one record, and a record may take half of a frame.

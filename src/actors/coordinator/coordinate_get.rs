@@ -123,8 +123,9 @@ fn ask_replica(
     Box::pin(async move {
         let outcome = ask(replicas.as_ref().map(|r| &r.read), message).await;
         cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
-        if let Some(asked) = asked {
-            asked.answered(std::slice::from_ref(&outcome));
+        if let Some(mut asked) = asked {
+            asked.hear(&outcome);
+            asked.answered();
         }
         (at, outcome)
     })

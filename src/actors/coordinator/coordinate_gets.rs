@@ -7,20 +7,23 @@
 //! ```
 //!
 //! The group shares one task, one timer and one future per replica, because these are most of the
-//! cost of a single read. A replica whose copy matches the fingerprint does not send the copy.
+//! cost of a single read. A replica whose copy matches the fingerprint does not send the copy. A
+//! read that waits for a disk holds up no other, because replies are taken in waves.
 
 use std::rc::Rc;
 
-use futures_util::future::LocalBoxFuture;
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::StreamExt as _;
+use futures_util::stream::{LocalBoxStream, SelectAll, Stream, unfold};
 use tokio::time::{Instant, timeout_at};
 
 use super::coordinate_get::{Tally, coordinate_get, read_order, repair};
-use super::coordination::{Coordination, Group, ReplicaRecipients, ask_all};
+use super::coordination::{Coordination, Group};
+use super::read_routing::PeerReads;
 use super::replicas::{KeyRead, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
+use super::waves::{Wave, Waves};
 use crate::dynamo::quorum::Verdict;
+use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Siblings;
@@ -55,8 +58,10 @@ pub(crate) struct ReadGroup {
     reads: Vec<PlacedRead>,
 }
 
-type Outcomes = Vec<Result<Siblings, ReadReplicaError>>;
-type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Outcomes)>>;
+type Outcome = Result<Siblings, ReadReplicaError>;
+
+/// The waves of one replica's replies. Each has the replica's position, and the numbers of reads.
+type Replies = LocalBoxStream<'static, (usize, Wave<usize, Siblings, ReadReplicaError>)>;
 
 impl Group for ReadGroup {
     type Member = PlacedRead;
@@ -94,194 +99,185 @@ impl ReadGroup {
     fn begins_here(&self, cx: &Coordination) -> bool {
         self.order.first().is_some_and(|first| first.node == cx.view.local && first.role == Role::Primary)
     }
+}
 
-    fn recipients<'a>(&self, cx: &'a Coordination, at: usize) -> Option<&'a ReplicaRecipients> {
-        cx.replicas.of(&self.order[at].node, self.reads[0].read.key.partition())
-    }
-
-    /// Reads all keys of the group from the replica at position `at`.
-    fn read_replica(&self, cx: &Coordination, at: usize) -> impl Future<Output = Outcomes> + 'static {
-        let (slot, epoch) = (slot(&self.order[at]), cx.epoch());
-        let message = |one: &PlacedRead| {
-            let (trace, key) = (one.read.trace, one.read.key.clone());
-            ReadReplica {
-                trace,
-                epoch,
-                key,
-                slot: slot.clone(),
-                binds: one.read.terms.awaits_log(),
-                is_for_repair: false,
-            }
-        };
-        let messages = self.reads.iter().map(message).collect();
-        let recipient = self.recipients(cx, at).map(|recipients| recipients.read.clone());
-        let asked = cx.ask_peer(&self.order[at].node, self.reads.len());
-        async move {
-            let outcomes = ask_all(recipient.as_ref(), messages).await;
-            if let Some(asked) = asked {
-                asked.answered(&outcomes);
-            }
-            outcomes
-        }
-    }
-
-    /// Like `read_replica`, but the replica sends only the copies that differ from `known`.
-    fn compare_replica(
-        &self,
-        cx: &Coordination,
-        at: usize,
-        known: &[Siblings],
-    ) -> impl Future<Output = Outcomes> + 'static {
-        let (slot, epoch) = (slot(&self.order[at]), cx.epoch());
-        let message = |(one, known): (&PlacedRead, &Siblings)| {
-            let (trace, key) = (one.read.trace, one.read.key.clone());
-            CompareReplica { trace, epoch, key, slot: slot.clone(), known: known.fingerprint() }
-        };
-        let messages = self.reads.iter().zip(known).map(message).collect();
-        let recipient = self.recipients(cx, at).map(|recipients| recipients.compare.clone());
-        let asked = cx.ask_peer(&self.order[at].node, self.reads.len());
-        let known = known.to_vec();
-        async move {
-            let differing: Vec<Result<Option<Siblings>, _>> = ask_all(recipient.as_ref(), messages).await;
-            if let Some(asked) = asked {
-                asked.answered(&differing);
-            }
-            known.into_iter().zip(differing).map(|(known, other)| other.map(|held| held.unwrap_or(known))).collect()
-        }
-    }
+fn read_replica(cx: &Coordination, replica: &Replica, read: &KeyRead) -> ReadReplica {
+    let (trace, key, binds) = (read.trace, read.key.clone(), read.terms.awaits_log());
+    ReadReplica { trace, epoch: cx.epoch(), key, slot: slot(replica), binds, is_for_repair: false }
 }
 
 pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, answers: GetAnswers) {
     for one in group.reads.extract_if(.., |one| one.read.terms.awaits_leader()) {
         actix::spawn(retry_alone(Rc::clone(&cx), one, answers.clone()));
     }
-    if group.reads.is_empty() {
-        return;
+    let Some(first) = group.reads.first() else { return };
+    let (is_one_enough, needed, partition) = (first.needed == 1, group.needed(), first.read.key.partition());
+    let (begins_here, ReadGroup { order, reads }) = (group.begins_here(&cx), group);
+    if !begins_here {
+        let open = reads.into_iter().map(|one| Some(OpenRead::new(one, order.len(), None))).collect();
+        return QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run().await;
     }
-    if group.reads[0].needed == 1 && group.begins_here(&cx) {
-        answer_from_here(cx, group, answers).await;
-    } else {
-        read_from_quorum(cx, group, answers).await;
+    let local = Some(&cx.replicas.local_shard(partition).read);
+    let mut waves = Waves::ask(local, reads.into_iter().map(|one| (read_replica(&cx, &order[0], &one.read), one)));
+    while let Some(wave) = waves.next_before(cx.deadline).await {
+        if is_one_enough {
+            answer_from_here(&cx, wave, &answers);
+            continue;
+        }
+        let open = wave.into_iter().map(|(one, own)| Some(OpenRead::new(one, order.len(), Some(own)))).collect();
+        let (cx, order, answers) = (Rc::clone(&cx), order.clone(), answers.clone());
+        actix::spawn(QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run());
     }
 }
 
 /// Serves reads with R = 1 from the local copies, without any network message.
-async fn answer_from_here(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
-    let held = group.read_replica(&cx, 0).await;
+fn answer_from_here(cx: &Rc<Coordination>, wave: Vec<(PlacedRead, Outcome)>, answers: &GetAnswers) {
     let now_ms = (cx.wall)();
-    for (one, held) in group.reads.into_iter().zip(held) {
+    for (one, held) in wave {
         match held {
-            Ok(siblings) => answer(&cx, &one, siblings, now_ms, &answers),
-            Err(_) => drop(actix::spawn(retry_alone(Rc::clone(&cx), one, answers.clone()))),
-        }
-    }
-}
-
-/// Reads from R replicas, starting with this node if it is one of them.
-async fn read_from_quorum(cx: Rc<Coordination>, group: ReadGroup, answers: GetAnswers) {
-    let asked_at = Instant::now();
-    cx.hedges.borrow_mut().earn(group.reads.len());
-    let mut tallies = Tallies::of(&group);
-    let mut own = None;
-    if group.begins_here(&cx) {
-        let outcomes = group.read_replica(&cx, 0).await;
-        // An unreadable local copy is compared as if it were empty, so the other replica sends
-        // whatever it holds.
-        own = Some(outcomes.iter().map(|held| held.clone().unwrap_or_default()).collect::<Vec<_>>());
-        tallies.record(0, outcomes);
-    }
-    let ask = |at: usize| -> LocalBoxFuture<'static, (usize, Outcomes)> {
-        match &own {
-            Some(known) => Box::pin(group.compare_replica(&cx, at, known).map(move |told| (at, told))),
-            None => Box::pin(group.read_replica(&cx, at).map(move |told| (at, told))),
-        }
-    };
-    let mut replies: Replies = (usize::from(own.is_some())..group.needed()).map(ask).collect();
-    let mut hedge_at = Instant::now() + cx.hedge_after();
-    while tallies.are_pending() && !replies.is_empty() {
-        let replied = timeout_at(hedge_at.min(cx.deadline), replies.next()).await;
-        cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
-        match replied {
-            Ok(Some((at, outcomes))) => {
-                let decided = tallies.record(at, outcomes);
-                // Replicas beyond the first R are only asked as hedges.
-                if at >= group.needed() {
-                    cx.metrics.hedges_won.inc_by(decided);
-                }
-            }
-            Ok(None) => break,
-            Err(_) if hedge_at >= cx.deadline => break,
-            Err(_) if !tallies.can_ask_another() => hedge_at = cx.deadline,
-            Err(_) => {
-                if cx.may_hedge(group.reads.len()) {
-                    replies.extend(tallies.ask_another().map(ask));
-                }
-                hedge_at = Instant::now() + cx.hedge_after();
-            }
-        }
-    }
-    answer_all(&cx, group, tallies, &answers);
-    // The reads are answered. Still wait for the slow replicas, because their latency decides
-    // whether later reads ask them.
-    drop((cx, answers));
-    while replies.next().await.is_some() {}
-}
-
-/// One tally for each read of a group. All of them have asked the same replicas.
-struct Tallies(Vec<Tally>);
-
-impl Tallies {
-    fn of(group: &ReadGroup) -> Self {
-        let tally = |one: &PlacedRead| {
-            let mut tally = Tally::new(one.needed, group.order.len());
-            while tally.ask().is_some() {}
-            tally
-        };
-        Self(group.reads.iter().map(tally).collect())
-    }
-
-    fn are_pending(&self) -> bool {
-        self.0.iter().any(|tally| tally.verdict() == Verdict::Pending)
-    }
-
-    /// Returns the position of the next replica to ask, if there is one.
-    fn ask_another(&mut self) -> Option<usize> {
-        self.0.iter_mut().filter_map(Tally::ask_another).max()
-    }
-
-    fn can_ask_another(&self) -> bool {
-        self.0.iter().any(Tally::can_ask_another)
-    }
-
-    /// Records one replica's replies. Returns how many reads reached their quorum through them.
-    fn record(&mut self, at: usize, outcomes: Outcomes) -> u64 {
-        let mut decided = 0;
-        for (tally, outcome) in self.0.iter_mut().zip(outcomes) {
-            let was_pending = tally.verdict() == Verdict::Pending;
-            let is_reached = tally.record(at, outcome) == Verdict::Reached;
-            decided += u64::from(was_pending && is_reached);
-        }
-        decided
-    }
-}
-
-fn answer_all(cx: &Rc<Coordination>, group: ReadGroup, tallies: Tallies, answers: &GetAnswers) {
-    let now_ms = (cx.wall)();
-    for (one, tally) in group.reads.into_iter().zip(tallies.0) {
-        if tally.verdict() != Verdict::Reached {
-            actix::spawn(retry_alone(Rc::clone(cx), one, answers.clone()));
-            continue;
-        }
-        let is_sound = tally.failures().next().is_none();
-        match if is_sound { tally.unanimous() } else { Err(tally) } {
             Ok(siblings) => answer(cx, &one, siblings, now_ms, answers),
-            Err(tally) => {
-                answer(cx, &one, tally.merged(), now_ms, answers);
-                let (cx, order) = (Rc::clone(cx), group.order.clone());
-                actix::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
+            Err(_) => drop(actix::spawn(retry_alone(Rc::clone(cx), one, answers.clone()))),
+        }
+    }
+}
+
+/// A read that is waiting for its quorum.
+struct OpenRead {
+    one: PlacedRead,
+    tally: Tally,
+}
+
+impl OpenRead {
+    fn new(one: PlacedRead, replicas: usize, own: Option<Outcome>) -> Self {
+        let mut tally = Tally::new(one.needed, replicas);
+        while tally.ask().is_some() {}
+        if let Some(own) = own {
+            tally.record(0, own);
+        }
+        Self { one, tally }
+    }
+
+    /// Returns the local copy. An unreadable one is compared as if it were empty, so the other
+    /// replica sends whatever it holds.
+    fn own(&self) -> Siblings {
+        self.tally.answers().find(|(at, _)| *at == 0).map(|(_, own)| own.clone()).unwrap_or_default()
+    }
+}
+
+/// Reads that ask the same other replicas together.
+struct QuorumReads {
+    cx: Rc<Coordination>,
+    order: Vec<Replica>,
+    /// How many replicas are asked without hedges.
+    needed: usize,
+    /// The partition of one of the reads. All belong to the same local shard.
+    partition: PartitionId,
+    /// Whether the first replica is this node, which has replied already.
+    begins_here: bool,
+    /// A read is taken out once it has its quorum.
+    open: Vec<Option<OpenRead>>,
+    answers: GetAnswers,
+}
+
+impl QuorumReads {
+    async fn run(mut self) {
+        let (cx, asked_at) = (Rc::clone(&self.cx), Instant::now());
+        cx.hedges.borrow_mut().earn(self.open.len());
+        let mut replies: SelectAll<_> = (usize::from(self.begins_here)..self.needed).map(|at| self.ask(at)).collect();
+        let mut hedge_at = asked_at + cx.hedge_after();
+        while self.tallies().any(|tally| tally.verdict() == Verdict::Pending) {
+            let Some(replied) = timeout_at(hedge_at.min(cx.deadline), replies.next()).await.transpose() else { break };
+            cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
+            match replied {
+                Ok((at, wave)) => self.record(at, wave),
+                Err(_) if hedge_at >= cx.deadline => break,
+                Err(_) if !self.tallies().any(|tally| tally.can_ask_another()) => hedge_at = cx.deadline,
+                Err(_) => {
+                    if cx.may_hedge(self.tallies().count()) {
+                        let another = self.tallies().filter_map(Tally::ask_another).max();
+                        replies.extend(another.map(|at| self.ask(at)));
+                    }
+                    hedge_at = Instant::now() + cx.hedge_after();
+                }
+            }
+        }
+        for OpenRead { one, .. } in self.open.drain(..).flatten() {
+            actix::spawn(retry_alone(Rc::clone(&cx), one, self.answers.clone()));
+        }
+        // The reads are answered. Still wait for the slow replicas, because their latency decides
+        // whether later reads ask them.
+        drop((cx, self));
+        while replies.next().await.is_some() {}
+    }
+
+    fn tallies(&mut self) -> impl Iterator<Item = &mut Tally> {
+        self.open.iter_mut().flatten().map(|open| &mut open.tally)
+    }
+
+    /// Sends the open reads to the replica at position `at`.
+    fn ask(&self, at: usize) -> Replies {
+        let (cx, replica) = (&self.cx, &self.order[at]);
+        let recipients = cx.replicas.of(&replica.node, self.partition);
+        let open = self.open.iter().enumerate().filter_map(|(number, open)| Some((number, open.as_ref()?)));
+        let asked = cx.ask_peer(&replica.node, open.clone().count());
+        if !self.begins_here {
+            let requests = open.map(|(number, open)| (read_replica(cx, replica, &open.one.read), number));
+            let waves = Waves::ask(recipients.map(|recipients| &recipients.read), requests);
+            return measured(waves, asked).map(move |wave| (at, wave)).boxed_local();
+        }
+        let requests = open.map(|(number, open)| {
+            let (trace, key, own) = (open.one.read.trace, open.one.read.key.clone(), open.own());
+            (
+                CompareReplica { trace, epoch: cx.epoch(), key, slot: slot(replica), known: own.fingerprint() },
+                (number, own),
+            )
+        });
+        let waves = Waves::ask(recipients.map(|recipients| &recipients.compare), requests);
+        let copies = measured(waves, asked).map(move |wave| {
+            let copies = wave.into_iter().map(|((number, own), other)| (number, other.map(|held| held.unwrap_or(own))));
+            (at, copies.collect())
+        });
+        copies.boxed_local()
+    }
+
+    /// Records replies of the replica at position `at`, and answers the reads that they complete.
+    fn record(&mut self, at: usize, wave: Vec<(usize, Outcome)>) {
+        let (cx, now_ms) = (&self.cx, (self.cx.wall)());
+        for (number, outcome) in wave {
+            let reached = self.open[number].take_if(|open| open.tally.record(at, outcome) == Verdict::Reached);
+            let Some(OpenRead { one, tally }) = reached else { continue };
+            // Replicas beyond the first R are only asked as hedges.
+            if at >= self.needed {
+                cx.metrics.hedges_won.inc();
+            }
+            let is_sound = tally.failures().next().is_none();
+            match if is_sound { tally.unanimous() } else { Err(tally) } {
+                Ok(siblings) => answer(cx, &one, siblings, now_ms, &self.answers),
+                Err(tally) => {
+                    answer(cx, &one, tally.merged(), now_ms, &self.answers);
+                    let (cx, order) = (Rc::clone(cx), self.order.clone());
+                    actix::spawn(async move { repair(&cx, &one.read, &order, &tally).await });
+                }
             }
         }
     }
+}
+
+/// Passes a peer's waves on, and tells the routing when and how they have ended.
+fn measured<R, T: Send + 'static>(
+    waves: Waves<R, T, ReadReplicaError>,
+    asked: Option<PeerReads>,
+) -> impl Stream<Item = Wave<R, T, ReadReplicaError>> {
+    unfold((waves, asked), |(mut waves, mut asked)| async move {
+        let wave = waves.next().await?;
+        if let Some(asked) = &mut asked {
+            wave.iter().for_each(|(_, outcome)| asked.hear(outcome));
+        }
+        if let Some(asked) = asked.take_if(|_| waves.are_over()) {
+            asked.answered();
+        }
+        Some((wave, (waves, asked)))
+    })
 }
 
 /// Runs a read on its own, because the group cannot serve it or has missed its quorum.

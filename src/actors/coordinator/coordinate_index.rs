@@ -79,8 +79,9 @@ pub(crate) async fn coordinate_index(
     loop {
         let room = query.limit.max(1).saturating_sub(u32::try_from(items.len()).unwrap_or(u32::MAX)).min(SLICE_MAX);
         let (found, covers_up_to) = search.next(&mut cx, &range, room).await?;
+        let now_ms = (cx.wall)();
         for (place, siblings) in found {
-            let versions = search.shown(&cx, &place, &siblings).await?;
+            let versions = search.shown(&cx, &place, &siblings, now_ms).await?;
             if versions.is_empty() {
                 continue;
             }
@@ -177,12 +178,25 @@ impl Search {
         failed: &BTreeMap<NodeId, ReadIndexError>,
     ) -> Result<Vec<(NodeId, PartitionSet)>, PartitionId> {
         let [first, end] = self.partitions;
+        if failed.is_empty() && first < end && self.is_all_here(cx) {
+            return Ok(vec![(cx.view.local.clone(), (first.0..end.0).map(PartitionId).collect())]);
+        }
         let primaries = |partition| {
             let (list, _) = cx.replicas_of(&self.table, partition, self.terms);
             let primaries = nearest(cx, &list).filter(|replica| replica.role == Role::Primary);
             primaries.map(|replica| replica.node.clone()).filter(|node| !failed.contains_key(node)).collect()
         };
         cover((first.0..end.0).map(PartitionId), &cx.view.local, primaries)
+    }
+
+    /// Whether this node holds every partition, as in a cluster of N nodes. That saves looking up
+    /// the replicas of each, which costs more than a small query.
+    fn is_all_here(&self, cx: &Coordination) -> bool {
+        let (view, n) = (&cx.view, self.terms.quorum.n());
+        let is_settled = !cx.is_newer && view.topology.transition().is_none();
+        is_settled
+            && view.ring().owners() <= n
+            && view.ring().primaries(PartitionId(0), n).any(|node| *node == view.local)
     }
 
     /// Reads R replicas of one partition.
@@ -211,7 +225,7 @@ impl Search {
                 };
             }
             if tally.verdict() == Verdict::Reached {
-                let slices: Vec<IndexSlice> = tally.answers().map(|(_, slice)| slice.clone()).collect();
+                let slices: Vec<IndexSlice> = tally.into_answers().collect();
                 return self.agreed(cx, slices, range).await;
             }
             let failures = || tally.failures().map(|(at, error)| (order[at].node.clone(), error.clone()));
@@ -298,14 +312,15 @@ impl Search {
         cx: &Rc<Coordination>,
         place: &EntryPlace,
         siblings: &Siblings,
+        now_ms: u64,
     ) -> Result<Vec<Version>, GetError> {
         let found = resolved(siblings.clone(), self.conflict);
-        let mut visible: Vec<Version> = found.visible((cx.wall)()).cloned().collect();
+        let mut visible: Vec<Version> = found.visible(now_ms).cloned().collect();
         if holds_intent(&visible) {
             visible = settle(cx, self.trace, &place.record(&self.table), visible).await?;
         }
         let has_value = |version: &Version| {
-            version.value.as_ref().is_some_and(|value| self.keys.of_stored(value).contains(place.index_key()))
+            version.value.as_ref().is_some_and(|value| self.keys.is_key_of(place.index_key(), value))
         };
         Ok(if visible.iter().any(has_value) { visible } else { Vec::new() })
     }

@@ -12,12 +12,13 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::{sleep_until, timeout_at};
+use tokio::time::sleep_until;
 use tracing::debug;
 
-use super::coordination::{Coordination, Group, Terms, ask_all};
+use super::coordination::{Coordination, Group, Terms};
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, nearest, slot, slot_of};
+use super::waves::Waves;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{Verdict, WriteTally};
 use crate::dynamo::record_key::RecordKey;
@@ -139,6 +140,9 @@ fn is_permutation<T: PartialEq>(some: &[T], others: &[T]) -> bool {
     some.len() == others.len() && some.iter().all(|one| others.contains(one))
 }
 
+/// A write that has no dot yet, and the replicas that have failed to give it one.
+type Unminted = (PlacedWrite, Vec<ReplicaFailure>);
+
 /// A write that has its dot, and the siblings of its key after the write.
 #[derive(Clone)]
 struct Minted {
@@ -185,8 +189,7 @@ pub(crate) async fn coordinate_puts(
         return;
     }
     cx.gate.pass().await;
-    let minted = mint(&cx, &list, writes, &answers).await;
-    replicate(cx, list, minted, answers).await;
+    mint(&cx, &list, writes, &answers).await;
 }
 
 /// Writes to all replicas once the writes have their dots, and answers the clients.
@@ -328,18 +331,12 @@ async fn replicate_as_it_is(
 }
 
 /// Has one replica give the writes their dots: this node if it is a replica, otherwise the first
-/// reachable one. Answers the writes that are refused.
+/// reachable one. Replicates the writes as they get them, and answers those that are refused.
 ///
 /// The next replica is tried only if the previous one certainly applied nothing, because two dots
 /// for one write would become siblings.
-async fn mint(
-    cx: &Rc<Coordination>,
-    list: &PreferenceList,
-    writes: Vec<PlacedWrite>,
-    answers: &PutAnswers,
-) -> Vec<Minted> {
-    let mut minted = Vec::with_capacity(writes.len());
-    let mut open: Vec<(PlacedWrite, Vec<ReplicaFailure>)> = Vec::with_capacity(writes.len());
+async fn mint(cx: &Rc<Coordination>, list: &PreferenceList, writes: Vec<PlacedWrite>, answers: &PutAnswers) {
+    let mut open: Vec<Unminted> = Vec::with_capacity(writes.len());
     for one in writes {
         if list.reading().len() < one.quorum.w() {
             answers.give(one.place, Err(too_few_replicas(list, one.quorum)));
@@ -352,8 +349,32 @@ async fn mint(
     // that this node writes afterwards.
     let only_here = open.iter().any(|(one, _)| one.write.decided_in.is_some());
     for replica in nearest(cx, list).filter(|replica| !only_here || replica.node == cx.view.local) {
-        let outcomes = ask_to_mint(cx, replica, &open).await;
-        for ((one, mut failures), outcome) in std::mem::take(&mut open).into_iter().zip(outcomes) {
+        open = mint_at(cx, list, replica, open, answers).await;
+    }
+    for (one, failures) in open {
+        match one.list.without(&full_stand_ins(&failures)) {
+            Some(list) => start_over(cx, PlacedWrite { list, ..one }, answers.clone()),
+            None => answers.give(one.place, Err(unreached(one.quorum, 0, failures, WriteOutcome::NotApplied))),
+        }
+    }
+}
+
+/// Asks one replica to mint the writes. Returns those that another replica may still mint.
+async fn mint_at(
+    cx: &Rc<Coordination>,
+    list: &PreferenceList,
+    replica: &Replica,
+    writes: Vec<Unminted>,
+    answers: &PutAnswers,
+) -> Vec<Unminted> {
+    let Some((first, _)) = writes.first() else { return writes };
+    let recipient = cx.replicas.of(&replica.node, first.write.key.partition()).map(|r| &r.coordinate);
+    let requests =
+        writes.into_iter().map(|(one, failures)| (coordinate_write(cx, replica, &one.write), (one, failures)));
+    let (mut waves, mut open) = (Waves::ask(recipient, requests), Vec::new());
+    while let Some(wave) = waves.next_before(cx.deadline).await {
+        let mut minted = Vec::with_capacity(wave.len());
+        for ((one, mut failures), outcome) in wave {
             match outcome {
                 Ok(siblings) => {
                     let insists = one.write.insistence();
@@ -376,14 +397,9 @@ async fn mint(
                 }
             }
         }
+        actix::spawn(replicate(Rc::clone(cx), list.clone(), minted, answers.clone()));
     }
-    for (one, failures) in open {
-        match one.list.without(&full_stand_ins(&failures)) {
-            Some(list) => start_over(cx, PlacedWrite { list, ..one }, answers.clone()),
-            None => answers.give(one.place, Err(unreached(one.quorum, 0, failures, WriteOutcome::NotApplied))),
-        }
-    }
-    minted
+    open
 }
 
 /// Restarts a write that no replica minted because its ring was stale, if this node learns the
@@ -431,27 +447,18 @@ fn full_stand_ins(failures: &[ReplicaFailure]) -> Vec<&NodeId> {
     failures.iter().filter(|failure| is_full(&failure.reason)).map(|failure| &failure.node).collect()
 }
 
-async fn ask_to_mint(
-    cx: &Coordination,
-    replica: &Replica,
-    open: &[(PlacedWrite, Vec<ReplicaFailure>)],
-) -> Vec<Result<Siblings, CoordinateWriteError>> {
-    let Some((first, _)) = open.first() else { return Vec::new() };
-    let message = |(one, _): &(PlacedWrite, Vec<ReplicaFailure>)| CoordinateWrite {
-        trace: one.write.trace,
+fn coordinate_write(cx: &Coordination, replica: &Replica, write: &KeyWrite) -> CoordinateWrite {
+    CoordinateWrite {
+        trace: write.trace,
         epoch: cx.epoch(),
-        key: one.write.key.clone(),
+        key: write.key.clone(),
         slot: slot(replica),
-        context: one.write.context.clone(),
-        change: one.write.change.clone(),
-        conflict: one.write.conflict,
-        above: one.write.above,
-        is_sequenced: one.write.decided_in.is_some(),
-    };
-    let recipient = cx.replicas.of(&replica.node, first.write.key.partition()).map(|r| &r.coordinate);
-    let asked = ask_all(recipient, open.iter().map(message).collect());
-    let late = || Err(CoordinateWriteError::Link(LinkError::TimedOut));
-    timeout_at(cx.deadline, asked).await.unwrap_or_else(|_| open.iter().map(|_| late()).collect())
+        context: write.context.clone(),
+        change: write.change.clone(),
+        conflict: write.conflict,
+        above: write.above,
+        is_sequenced: write.decided_in.is_some(),
+    }
 }
 
 /// Sends the minted writes to every replica in the list, including the minting one. Stores local

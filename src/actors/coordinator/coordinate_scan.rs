@@ -1,7 +1,6 @@
 //! Coordinates scans and queries, one partition at a time. It reads R replicas and merges their
 //! slices up to the last key that all of them cover.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -181,7 +180,7 @@ async fn scan_partition(
         await_leader(cx, part.trace, part.table, part.partition, part.terms).await?;
         let (tally, order, quorum) = scan_once(cx, part).await;
         if tally.verdict() == Verdict::Reached {
-            return Ok(merged(&tally, part));
+            return Ok(merged(tally, part));
         }
         let failed = not_reached(&order, &tally, quorum);
         let Some(stale) = newest(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
@@ -202,10 +201,11 @@ async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<R
             let message = part.message(cx.epoch());
             replies.push(async move { (at, ask(recipient, message).await) });
         }
-        match timeout_at(cx.deadline, replies.next()).await {
-            Ok(Some((at, outcome))) => tally.record(at, outcome),
-            Ok(None) | Err(_) => break,
-        };
+        let Ok(Some((at, outcome))) = timeout_at(cx.deadline, replies.next()).await else { break };
+        if outcome.as_ref().is_ok_and(|slice| slice.has_gaps) {
+            tally.need_another();
+        }
+        tally.record(at, outcome);
     }
     (tally, order, quorum)
 }
@@ -219,19 +219,21 @@ impl PartitionRead<'_> {
 }
 
 /// Merges the replies up to the last key that all of them cover. Also returns that key.
-fn merged(tally: &Tally, part: &PartitionRead<'_>) -> (Vec<(RecordKey, Siblings)>, Option<RecordKey>) {
+fn merged(tally: Tally, part: &PartitionRead<'_>) -> (Vec<(RecordKey, Siblings)>, Option<RecordKey>) {
     let PartitionRead { range, conflict, .. } = part;
     let covered = tally.answers().filter_map(|(_, slice)| slice.covers_up_to.clone());
     let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));
-    let mut records: BTreeMap<RecordKey, Siblings> = BTreeMap::new();
-    for (key, siblings) in tally.answers().flat_map(|(_, slice)| &slice.records) {
-        if covers_up_to.as_ref().is_none_or(|last| range.reaches(key, last)) {
-            records.entry(key.clone()).or_default().merge(siblings);
+    let mut records = Vec::new();
+    tally.into_answers().for_each(|mut slice| records.append(&mut slice.records));
+    records.retain(|(key, _)| covers_up_to.as_ref().is_none_or(|last| range.reaches(key, last)));
+    records.sort_by(|(one, _), (other, _)| if range.descends { other.cmp(one) } else { one.cmp(other) });
+    records.dedup_by(|(key, copy), (kept_key, kept)| {
+        if key == kept_key {
+            kept.merge(copy);
         }
-    }
-    let ascending = records.into_iter().map(|(key, found)| (key, resolved(found, *conflict)));
-    let records = if range.descends { ascending.rev().collect() } else { ascending.collect() };
-    (records, covers_up_to)
+        key == kept_key
+    });
+    (records.into_iter().map(|(key, found)| (key, resolved(found, *conflict))).collect(), covers_up_to)
 }
 
 fn not_reached(order: &[Replica], tally: &Tally, quorum: Quorum) -> GetError {

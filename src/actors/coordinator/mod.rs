@@ -12,4 +12,5 @@ pub mod read_routing;
 pub(super) mod replicas;
 pub mod replication_coordinator;
 pub(super) mod settle_intents;
+mod waves;
 pub mod write_gate;

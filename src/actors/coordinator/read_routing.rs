@@ -110,13 +110,19 @@ pub(crate) struct PeerReads {
 }
 
 impl PeerReads {
-    /// Ends the reads with these replies.
-    pub(crate) fn answered<T>(mut self, outcomes: &[Result<T, ReadReplicaError>]) {
-        let failed = outcomes.iter().find_map(|outcome| outcome.as_ref().err().filter(|error| is_failure(error)));
-        if let Some(error) = failed {
+    /// Notes one of the replies.
+    pub(crate) fn hear<T>(&mut self, outcome: &Result<T, ReadReplicaError>) {
+        if let Some(error) = outcome.as_ref().err().filter(|error| is_failure(error)) {
             debug!(peer = %self.node, %error, "a peer did not answer a read, and counts as slow");
+            self.ending = Ending::Failed;
         }
-        self.ending = if failed.is_some() { Ending::Failed } else { Ending::Answered };
+    }
+
+    /// Ends the reads, once all replies have been heard.
+    pub(crate) fn answered(mut self) {
+        if self.ending != Ending::Failed {
+            self.ending = Ending::Answered;
+        }
     }
 }
 

@@ -141,7 +141,7 @@ impl Walk<'_> {
     /// Reads from one replica only, because each delete checks the item again.
     fn slice(&self, cursor: ScanCursor) -> Scan {
         Scan {
-            trace: TraceId::default(),
+            trace: TraceId::BACKGROUND,
             table: self.table.name.to_string(),
             cursor: Some(cursor),
             until: Some(PartitionId(self.partition.0 + 1)),

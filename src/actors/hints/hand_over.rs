@@ -175,7 +175,7 @@ impl Handover {
         let writes = hints.iter().map(|hint| self.write(hint)).collect();
         let outcomes = ask_all(self.peers.get(&self.target), writes).await;
         let durable = hints.into_iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()).map(|(hint, _)| hint);
-        self.settle(shard, durable.collect(), Settlement::Delivered);
+        self.settle(shard, durable.collect(), Settlement::Delivered).await;
         let refused: Vec<WriteReplicaError> = outcomes.into_iter().filter_map(Result::err).collect();
         let complete = refused.is_empty();
         refused.into_iter().find(|error| !concerns_one_hint(error)).map_or(Ok(complete), Err)
@@ -188,7 +188,7 @@ impl Handover {
         let everywhere = hints.into_iter().zip(holders).filter(|((_, owners), holders)| *holders == owners.len());
         let settled: Vec<Hint> = everywhere.map(|((hint, _), _)| hint).collect();
         let complete = settled.len() == count;
-        self.settle(shard, settled, Settlement::Retargeted);
+        self.settle(shard, settled, Settlement::Retargeted).await;
         complete
     }
 
@@ -206,7 +206,7 @@ impl Handover {
                 .collect();
             let holders = self.spread(shard, &old).await;
             let settled = old.into_iter().zip(holders).filter(|((hint, _), holders)| enough(hint, *holders));
-            self.settle(shard, settled.map(|((hint, _), _)| hint).collect(), Settlement::GivenUp);
+            self.settle(shard, settled.map(|((hint, _), _)| hint).collect(), Settlement::GivenUp).await;
         }
     }
 
@@ -239,17 +239,18 @@ impl Handover {
         holders
     }
 
-    fn settle(&self, shard: &HintShard, hints: Vec<Hint>, how: Settlement) {
+    async fn settle(&self, shard: &HintShard, hints: Vec<Hint>, how: Settlement) {
         if !hints.is_empty() {
             self.settled.set(self.settled.get() + hints.len() as u64);
-            shard.settle.do_send(SettleHints { target: self.target.clone(), hints, how });
+            // A hint that is not settled is handed over again.
+            let _ = shard.settle.send(SettleHints { target: self.target.clone(), hints, how }).await;
         }
     }
 
     fn write(&self, hint: &Hint) -> WriteReplica {
         let table = self.view.stored_table(hint.key.table());
         WriteReplica {
-            trace: TraceId::default(),
+            trace: TraceId::BACKGROUND,
             epoch: self.view.topology.epoch(),
             key: hint.key.clone(),
             slot: Slot::Own,

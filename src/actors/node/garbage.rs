@@ -4,9 +4,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::Handler;
-use bytes::Bytes;
+use actix::{Handler, ResponseFuture};
 
+use super::disk_reads::{Overtaken, Reply};
+use super::lookups::{Loaded, load};
 use super::node_parts::{Acknowledgement, StorageKey};
 use super::{Node, unreadable};
 use crate::dynamo::anti_entropy::merkle::Digest;
@@ -20,20 +21,56 @@ use crate::messages::garbage::{
 };
 use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::messages::together::{Answers, Together};
-use crate::storage::{ScanRange, Space};
+use crate::storage::{ScanPage, ScanRange, Space, Storage};
+use crate::wire::budget::PageBudget;
 
 /// How many entries of the garbage list are scanned at once.
 const ENTRIES: usize = 1024;
 
-/// The result of examining one entry of the garbage list.
-enum EntryOutcome {
-    /// The record was not read, because it belongs to another shard, is about to change, or is not
-    /// due.
-    Passed(Option<Kept>),
-    /// The record was read, and cannot be collected now.
-    Read(Option<Kept>),
-    /// The record is dead here. The other replicas must be asked before it is deleted.
-    Dead(DeadRecord),
+/// An entry of the garbage list whose record has to be read.
+struct Due {
+    key: RecordKey,
+    entry: GarbageEntry,
+    /// Why the record cannot be collected now, even if it is dead.
+    kept: Option<Kept>,
+}
+
+/// Reads the records of these entries, as far as they fit into one page.
+fn read_due(storage: &dyn Storage, due: &[Due]) -> Vec<Loaded> {
+    let mut budget = PageBudget::default();
+    let read = |due: &Due| match load(storage, &StorageKey::of(&due.key, &Slot::Own)) {
+        Ok(Some(record)) if !budget.admit_record(due.key.as_bytes(), &record.siblings) => None,
+        loaded => Some(loaded),
+    };
+    due.iter().map_while(read).collect()
+}
+
+/// The stored copy of a tombstone's key.
+enum StoredCopy {
+    Absent,
+    /// It matches the tombstone exactly.
+    Same(Siblings),
+    Other,
+    Corrupt,
+}
+
+fn read_copies(storage: &dyn Storage, tombstones: Vec<Tombstone>) -> Vec<(RecordKey, StoredCopy)> {
+    let read = |Tombstone { key, digest }| {
+        let copy = match load(storage, &StorageKey::of(&key, &Slot::Own)) {
+            Ok(None) => StoredCopy::Absent,
+            Ok(Some(record)) if Digest::of_record(key.as_bytes(), &record.siblings) == digest => {
+                StoredCopy::Same(record.siblings)
+            }
+            Err(ReadReplicaError::Corrupt) => StoredCopy::Corrupt,
+            Ok(Some(_)) | Err(_) => StoredCopy::Other,
+        };
+        (key, copy)
+    };
+    tombstones.into_iter().map(read).collect()
+}
+
+fn count_kept(slice: &mut ReapSlice, entry: &GarbageEntry, why: Option<Kept>) {
+    why.into_iter().for_each(|why| slice.kept.add(why, entry.fate == Fate::Expired, entry.at_ms));
 }
 
 impl Node {
@@ -58,71 +95,95 @@ impl Node {
         Some(DeadRecord { tombstone, since_ms, is_expired })
     }
 
-    fn look_at(&mut self, listed: &Bytes, entry: &GarbageEntry, reap: &ReapExpired) -> EntryOutcome {
-        let Ok(key) = RecordKey::try_from(entry.record.clone()) else { return EntryOutcome::Passed(None) };
-        let at = StorageKey { space: Space::Records, key: entry.record.clone() };
-        // A pending write is based on the current record. The next walk examines its result.
-        if !self.owns(key.partition()) || self.pending.contains(&at) || self.is_left_over(&key) {
-            return EntryOutcome::Passed(None);
+    /// Picks the entries of a page whose records have to be read, and counts the others.
+    fn pick_due(&self, page: ScanPage, reap: &ReapExpired) -> (Vec<Due>, ReapSlice) {
+        let (mut due, mut slice) = (Vec::new(), ReapSlice { resume_after: page.resume_after, ..ReapSlice::default() });
+        let (now_ms, min_age, View { topology, local, .. }) = ((self.wall)(), reap.tombstones_min_age, &*reap.view);
+        for (listed, _) in page.entries {
+            let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
+            if entry.fate == Fate::Expires && entry.at_ms > now_ms.saturating_sub(self.limits.expired_min_age_ms) {
+                // The list is sorted by time, so no later entry of this kind is due either.
+                slice.resume_after = Some(Fate::Expires.end());
+                break;
+            }
+            let is_own = |key: &RecordKey| self.owns(key.partition()) && !self.is_left_over(key);
+            let Some(key) = RecordKey::try_from(entry.record.clone()).ok().filter(is_own) else { continue };
+            let age = Duration::from_millis(now_ms.saturating_sub(entry.at_ms));
+            let kept = match entry.fate {
+                Fate::Expires => None,
+                Fate::Deleted | Fate::Expired => why_kept(topology, local, key.partition(), age, min_age),
+            };
+            // The collecting node has had enough time by now, so check whether the entry is wrong.
+            let is_overdue = age >= 2 * min_age;
+            if kept.is_some() && !is_overdue {
+                count_kept(&mut slice, &entry, kept);
+                continue;
+            }
+            due.push(Due { key, entry, kept });
+            if due.len() == reap.limit {
+                slice.resume_after = Some(listed);
+                break;
+            }
         }
-        let (min_age, View { topology, local, .. }) = (reap.tombstones_min_age, &*reap.view);
-        let age = Duration::from_millis((self.wall)().saturating_sub(entry.at_ms));
-        let kept = match entry.fate {
-            Fate::Expires => None,
-            Fate::Deleted | Fate::Expired => why_kept(topology, local, key.partition(), age, min_age),
-        };
-        // The collecting node has had enough time by now, so check whether the entry is wrong.
-        let is_overdue = age >= 2 * min_age;
-        if kept.is_some() && !is_overdue {
-            return EntryOutcome::Passed(kept);
+        (due, slice)
+    }
+
+    /// Reads and examines these records page by page, and then replies with the slice.
+    fn examine_all(&mut self, due: Vec<Due>, mut slice: ReapSlice, reply: Reply<ReapSlice>) {
+        if due.is_empty() {
+            return reply.send(Ok(slice));
         }
-        // Bypass the cache, so that a walk does not evict hot records. A damaged record is left to
+        let read = move |storage: &dyn Storage| (read_due(storage, &due), due);
+        self.read_in_background(read, move |node, (records, mut due), overtaken| {
+            for (due, loaded) in due.drain(..records.len()).zip(records) {
+                node.examine(due, loaded, overtaken, &mut slice);
+            }
+            node.examine_all(due, slice, reply);
+        });
+    }
+
+    fn examine(&mut self, Due { key, entry, kept }: Due, loaded: Loaded, overtaken: &Overtaken, slice: &mut ReapSlice) {
+        let at = StorageKey::of(&key, &Slot::Own);
+        // The next walk examines the result of a newer write. A damaged record is left to
         // anti-entropy, which learns of it from the requests that need the record.
-        let Ok(stored) = self.storage.get(at.space, &at.key) else { return EntryOutcome::Read(None) };
-        let record = stored.and_then(|bytes| StoredRecord::from_bytes(&bytes));
-        if record.as_ref().and_then(|record| GarbageEntry::of(&at.key, &record.siblings)).as_ref() != Some(entry) {
-            self.gathered.delete(Space::Meta, listed.clone());
-            self.pending.add(StorageKey { space: Space::Meta, key: listed.clone() }, None);
-            return EntryOutcome::Read(None);
+        let Some(record) = loaded.ok().filter(|_| !self.is_outdated(&at, overtaken)) else { return };
+        if record.as_ref().and_then(|record| GarbageEntry::of(&at.key, &record.siblings)).as_ref() != Some(&entry) {
+            self.gathered.delete(Space::Meta, entry.to_key());
+            self.pending.add(StorageKey { space: Space::Meta, key: entry.to_key() }, None);
+            return;
         }
         match record.and_then(|record| self.reap(&at, key, &record)) {
-            Some(dead) if kept.is_none() => EntryOutcome::Dead(dead),
-            _ => EntryOutcome::Read(kept),
+            Some(dead) if kept.is_none() => slice.dead.push(dead),
+            _ => count_kept(slice, &entry, kept),
         }
     }
 
-    fn copy_state(&mut self, tombstone: &Tombstone) -> CopyState {
-        if self.hints.keeps(&tombstone.key) {
+    fn copy_state(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> CopyState {
+        if self.hints.keeps(key) {
             return CopyState::Hinted;
         }
-        let at = StorageKey::of(&tombstone.key, &Slot::Own);
-        if self.pending.contains(&at) || self.logs.mentions(&tombstone.key) {
+        let at = StorageKey::of(key, &Slot::Own);
+        if self.is_outdated(&at, overtaken) || self.lookups.contains(&at) || self.logs.mentions(key) {
             return CopyState::Other;
         }
-        // Bypass the cache, because only the copy on disk counts.
-        match self.stored(&at) {
-            Ok(None) => CopyState::Absent,
-            Ok(Some(record)) if self.is_dead(&at, &record, tombstone) => CopyState::Same,
-            Ok(Some(_)) | Err(_) => CopyState::Other,
+        self.note_damaged(key.partition(), usize::from(matches!(copy, StoredCopy::Corrupt)));
+        match copy {
+            StoredCopy::Absent => CopyState::Absent,
+            // It must have no visible version by this node's clock either.
+            StoredCopy::Same(siblings) if siblings.visible((self.wall)()).next().is_none() => CopyState::Same,
+            StoredCopy::Same(_) | StoredCopy::Other | StoredCopy::Corrupt => CopyState::Other,
         }
-    }
-
-    /// Whether `held` matches the tombstone, and has no visible version by this node's clock
-    /// either.
-    fn is_dead(&self, at: &StorageKey, held: &StoredRecord, tombstone: &Tombstone) -> bool {
-        let is_visible = held.siblings.visible((self.wall)()).next().is_some();
-        !is_visible && Digest::of_record(&at.key, &held.siblings) == tombstone.digest
     }
 
     /// Queues the deletion of the record if it matches the tombstone exactly. Returns whether it
     /// did.
-    fn collect(&mut self, tombstone: &Tombstone) -> bool {
-        if self.keeps_all || self.copy_state(tombstone) != CopyState::Same {
+    fn collect(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> bool {
+        let StoredCopy::Same(siblings) = copy else { return false };
+        if self.keeps_all || self.copy_state(key, copy, overtaken) != CopyState::Same {
             return false;
         }
-        let at = StorageKey::of(&tombstone.key, &Slot::Own);
-        let Ok(Some(record)) = self.stored(&at) else { return false };
-        self.replace(&at, &record.siblings, &Siblings::default());
+        let at = StorageKey::of(key, &Slot::Own);
+        self.replace(&at, siblings, &Siblings::default());
         self.gathered.delete(at.space, at.key.clone());
         self.pending.add(at, None);
         true
@@ -140,36 +201,19 @@ impl Node {
 }
 
 impl Handler<ReapExpired> for Node {
-    type Result = Result<ReapSlice, ReadReplicaError>;
+    type Result = ResponseFuture<Result<ReapSlice, ReadReplicaError>>;
 
     fn handle(&mut self, reap: ReapExpired, _: &mut Self::Context) -> Self::Result {
-        let all = ScanRange::prefix(GARBAGE_PREFIX);
-        let page = self.storage.scan(Space::Meta, reap.after.as_deref().map_or(all, |last| all.after(last)), ENTRIES);
-        let page = page.map_err(unreadable)?;
-        let mut slice = ReapSlice { resume_after: page.resume_after, ..ReapSlice::default() };
-        let (mut read, expired_by_ms) = (0, (self.wall)().saturating_sub(self.limits.expired_min_age_ms));
-        for (listed, _) in page.entries {
-            let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
-            if entry.fate == Fate::Expires && entry.at_ms > expired_by_ms {
-                // The list is sorted by time, so no later entry of this kind is due either.
-                slice.resume_after = Some(Fate::Expires.end());
-                break;
-            }
-            let found = self.look_at(&listed, &entry, &reap);
-            read += usize::from(!matches!(found, EntryOutcome::Passed(_)));
-            match found {
-                EntryOutcome::Passed(why) | EntryOutcome::Read(why) => {
-                    why.into_iter().for_each(|why| slice.kept.add(why, entry.fate == Fate::Expired, entry.at_ms));
-                }
-                EntryOutcome::Dead(dead) => slice.dead.push(dead),
-            }
-            if read == reap.limit {
-                slice.resume_after = Some(listed);
-                break;
-            }
-        }
-        self.send_off();
-        Ok(slice)
+        let (all, after) = (ScanRange::prefix(GARBAGE_PREFIX), reap.after.clone());
+        let read = move |storage: &dyn Storage| {
+            storage.scan(Space::Meta, after.as_deref().map_or(all, |last| all.after(last)), ENTRIES)
+        };
+        Reply::of(|reply| {
+            self.read_in_background(read, move |node, page, _| match page.map(|page| node.pick_due(page, &reap)) {
+                Ok((due, slice)) => node.examine_all(due, slice, reply),
+                Err(error) => reply.send(Err(unreadable(error))),
+            });
+        })
     }
 }
 
@@ -178,9 +222,11 @@ impl Handler<Together<ProbeTombstones>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ProbeTombstones>, _: &mut Self::Context) {
         for (at, probe) in requests.into_iter().enumerate() {
-            let states: Vec<CopyState> = probe.tombstones.iter().map(|tombstone| self.copy_state(tombstone)).collect();
-            let answers = answers.clone();
-            self.when_durable(move |outcome| answers.give(at, outcome.map(|()| states.clone())));
+            let (read, answers) = (|storage: &dyn Storage| read_copies(storage, probe.tombstones), answers.clone());
+            self.read_in_background(read, move |node, copies, overtaken| {
+                let states: Vec<_> = copies.iter().map(|(key, copy)| node.copy_state(key, copy, overtaken)).collect();
+                node.when_durable(move |outcome| answers.give(at, outcome.map(|()| states.clone())));
+            });
         }
     }
 }
@@ -190,10 +236,11 @@ impl Handler<Together<CollectTombstones>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CollectTombstones>, _: &mut Self::Context) {
         for (at, collect) in requests.into_iter().enumerate() {
-            let gone = collect.tombstones.iter().filter(|tombstone| self.collect(tombstone)).count() as u64;
-            let answers = answers.clone();
-            self.when_durable(move |outcome| answers.give(at, outcome.map(|()| gone)));
+            let (read, answers) = (|storage: &dyn Storage| read_copies(storage, collect.tombstones), answers.clone());
+            self.read_in_background(read, move |node, copies, overtaken| {
+                let gone = copies.iter().filter(|(key, copy)| node.collect(key, copy, overtaken)).count() as u64;
+                node.when_durable(move |outcome| answers.give(at, outcome.map(|()| gone)));
+            });
         }
-        self.send_off();
     }
 }

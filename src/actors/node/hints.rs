@@ -3,13 +3,14 @@
 //!
 //! A refused hint does not count toward W. A dirty range records that its target missed the write.
 
-use std::rc::Rc;
-
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
+use futures_util::FutureExt as _;
 use tracing::warn;
 
 use super::Node;
+use super::disk_reads::{Overtaken, Reply};
 use super::hint_ledger::since_ms;
+use super::lookups::{Loaded, load};
 use super::node_parts::{StorageKey, Written, hint_parts};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -18,9 +19,10 @@ use crate::messages::hints::{
     CountHints, ForgetDirty, Hint, HintSurvey, HintsPending, NextHints, SettleHints, Settlement, SurveyHints,
     WhichHints,
 };
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
+use crate::messages::replica::{ReadReplicaError, Slot};
 use crate::metrics::HintLoss;
-use crate::storage::Space;
+use crate::storage::{Space, Storage};
+use crate::wire::budget::PageBudget;
 
 /// The shortest time between a shard's log lines about lost hints, in ms.
 const LOSS_LOG_INTERVAL_MS: u64 = 10_000;
@@ -91,32 +93,37 @@ impl Node {
         }
     }
 
-    fn next_hints(&mut self, next: &NextHints) -> Result<Vec<Hint>, ReadReplicaError> {
-        let Some(waiting) = self.hints.waiting(&next.target) else { return Ok(Vec::new()) };
-        let keys: Vec<RecordKey> = match &next.which {
+    fn next_keys(&self, next: &NextHints) -> Vec<RecordKey> {
+        let Some(waiting) = self.hints.waiting(&next.target) else { return Vec::new() };
+        match &next.which {
             WhichHints::ByKey(after) => waiting.after(after.as_ref()).take(next.limit).cloned().collect(),
             WhichHints::ByAge { before_ms, after } => {
                 let older = waiting.older_than(*before_ms, after.as_ref());
                 older.take(next.limit).map(|(_, key)| key.clone()).collect()
             }
-        };
-        // Limit the page, because client requests queue behind it on the link to the target.
-        let (mut hints, mut budget) = (Vec::with_capacity(keys.len()), self.limits.page_budget());
-        for key in keys {
-            let at = StorageKey::of(&key, &Slot::HintFor(next.target.clone()));
-            // Bypass the cache. A hint is read only once and must not evict hot records.
-            match self.stored(&at) {
-                Ok(Some(record)) if budget.admit_record(key.as_bytes(), &record.siblings) => {
-                    hints.push(hint(key, &record));
+        }
+    }
+
+    /// Returns the sound hints among those that were read, and deletes the corrupt ones.
+    fn sound_hints(
+        &mut self,
+        target: &NodeId,
+        read: Vec<(RecordKey, Loaded)>,
+        overtaken: &Overtaken,
+    ) -> Result<Vec<Hint>, ReadReplicaError> {
+        let mut hints = Vec::with_capacity(read.len());
+        for (key, loaded) in read {
+            let at = hint_at(target, &key);
+            match self.noting_damage(&at, loaded) {
+                Ok(Some(record)) => {
+                    hints.push(Hint { key, siblings: record.siblings, since_ms: record.born.unix_ms() })
                 }
-                Ok(Some(_)) => break,
-                Err(ReadReplicaError::Corrupt) => {
-                    // A corrupt hint is of no use to any node.
-                    self.forget_hint(&next.target, &key, at);
-                    self.lose_hint(key.partition(), &next.target, HintLoss::Corrupt);
+                Err(ReadReplicaError::Corrupt) if !self.is_outdated(&at, overtaken) => {
+                    self.forget_hint(target, &key, at);
+                    self.lose_hint(key.partition(), target, HintLoss::Corrupt);
                 }
-                // The hint is not on disk yet. The next round picks it up.
-                Ok(None) => {}
+                // The hint was not on disk yet. The next round picks it up.
+                Ok(None) | Err(ReadReplicaError::Corrupt) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -129,11 +136,11 @@ impl Node {
         self.pending.add(at, None);
     }
 
-    fn settle(&mut self, target: &NodeId, hint: &Hint, how: Settlement) {
-        let at = StorageKey::of(&hint.key, &Slot::HintFor(target.clone()));
-        let unchanged = matches!(self.latest(&at), Ok(Some(record)) if record.siblings == hint.siblings);
+    /// Deletes a hint that was unchanged when it was read.
+    fn settle(&mut self, target: &NodeId, hint: &Hint, how: Settlement, overtaken: &Overtaken) {
+        let at = hint_at(target, &hint.key);
         // A hint that stays is handed over again.
-        if !unchanged || self.keeps_all {
+        if self.is_outdated(&at, overtaken) || self.keeps_all {
             return;
         }
         self.forget_hint(target, &hint.key, at);
@@ -146,26 +153,55 @@ impl Node {
     }
 }
 
-fn hint(key: RecordKey, record: &Rc<StoredRecord>) -> Hint {
-    Hint { key, siblings: record.siblings.clone(), since_ms: record.born.unix_ms() }
+fn hint_at(target: &NodeId, key: &RecordKey) -> StorageKey {
+    StorageKey::of(key, &Slot::HintFor(target.clone()))
+}
+
+/// Reads one page of hints, because client requests queue behind it on the link to the target.
+fn read_hints(
+    storage: &dyn Storage,
+    target: &NodeId,
+    keys: Vec<RecordKey>,
+    mut budget: PageBudget,
+) -> Vec<(RecordKey, Loaded)> {
+    let read = |key: RecordKey| match load(storage, &hint_at(target, &key)) {
+        Ok(Some(record)) if !budget.admit_record(key.as_bytes(), &record.siblings) => None,
+        loaded => Some((key, loaded)),
+    };
+    keys.into_iter().map_while(read).collect()
 }
 
 impl Handler<NextHints> for Node {
-    type Result = Result<Vec<Hint>, ReadReplicaError>;
+    type Result = ResponseFuture<Result<Vec<Hint>, ReadReplicaError>>;
 
     fn handle(&mut self, next: NextHints, _: &mut Self::Context) -> Self::Result {
-        let hints = self.next_hints(&next);
-        self.send_off();
-        hints
+        let (keys, target, budget) = (self.next_keys(&next), next.target.clone(), self.limits.page_budget());
+        Reply::of(|reply| {
+            self.read_in_background(
+                move |storage| read_hints(storage, &target, keys, budget),
+                move |node, read, overtaken| reply.send(node.sound_hints(&next.target, read, overtaken)),
+            );
+        })
     }
 }
 
 impl Handler<SettleHints> for Node {
-    type Result = ();
+    type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, SettleHints { target, hints, how }: SettleHints, _: &mut Self::Context) {
-        hints.iter().for_each(|hint| self.settle(&target, hint, how));
-        self.send_off();
+    fn handle(&mut self, SettleHints { target, mut hints, how }: SettleHints, _: &mut Self::Context) -> Self::Result {
+        let unchanged = move |storage: &dyn Storage| {
+            hints.retain(|hint| {
+                matches!(load(storage, &hint_at(&target, &hint.key)), Ok(Some(kept)) if kept.siblings == hint.siblings)
+            });
+            (target, hints)
+        };
+        let settled = Reply::of(|reply: Reply<()>| {
+            self.read_in_background(unchanged, move |node, (target, hints), overtaken| {
+                hints.iter().for_each(|hint| node.settle(&target, hint, how, overtaken));
+                reply.send(Ok(()));
+            });
+        });
+        Box::pin(settled.map(drop))
     }
 }
 

@@ -1,101 +1,122 @@
 //! Checks a `Node` shard's indexes against its records, in both directions, and repairs them.
-//! Records with a pending write are skipped, because that write updates their entries.
+//! Records with a newer write are skipped, because that write updates their entries.
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
-use super::indexes::Cursor;
+use super::disk_reads::{Overtaken, Reply};
+use super::indexes::{Cursor, OwnPartitions, ShardIndex};
 use super::node_parts::{Acknowledgement, StorageKey};
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::messages::together::Answers;
-use crate::storage::{ScanRange, Space};
+use crate::storage::{ScanRange, Space, Storage};
 
-impl Node {
-    fn check_records(&mut self, owner: IndexOwner, check: &CheckEntries) -> Result<CheckedSlice, ReadReplicaError> {
-        let Some(index) = self.indexes.index(owner) else { return Ok(CheckedSlice::default()) };
-        let from = check.after.as_ref().map_or_else(Cursor::default, Cursor::after);
-        let (records, next) = self.walk(&index.table, from, check.limit)?;
-        let mut slice = CheckedSlice::default();
-        slice.findings.records = records.len() as u64;
-        for (key, value) in records {
-            let at = StorageKey { space: Space::Records, key: key.clone() };
-            let record = RecordKey::try_from(key).ok().zip(StoredRecord::from_bytes(&value));
-            let Some((key, record)) = record.filter(|_| !self.pending.contains(&at)) else { continue };
-            for entry in index.entries(&key, &record.siblings) {
-                if matches!(self.storage.get(Space::Indexes, &entry), Ok(Some(_))) {
-                    continue;
-                }
-                slice.findings.note(WrongKind::Missing, key.key());
-                if check.mends {
-                    self.gathered.put(Space::Indexes, entry.clone(), Bytes::new());
-                    self.pending.add(StorageKey { space: Space::Indexes, key: entry }, None);
-                    slice.findings.mended += 1;
-                }
-            }
+/// The check of one slice.
+struct Check {
+    asked: CheckEntries,
+    index: ShardIndex,
+    own: OwnPartitions,
+    slice: CheckedSlice,
+    /// The entries that did not match their records when they were read.
+    suspects: Vec<(WrongKind, RecordKey, Bytes)>,
+}
+
+impl Check {
+    fn read(self, storage: &dyn Storage) -> Result<Self, ReadReplicaError> {
+        match self.asked.part {
+            CheckedPart::Records => self.read_records(storage),
+            CheckedPart::Entries => self.read_entries(storage),
         }
-        slice.resume_after = next.map(|next| next.to_bytes());
-        Ok(slice)
     }
 
-    fn check_entries(&mut self, owner: IndexOwner, check: &CheckEntries) -> Result<CheckedSlice, ReadReplicaError> {
-        let Some(index) = self.indexes.index(owner) else { return Ok(CheckedSlice::default()) };
-        let prefix = owner.to_bytes();
-        let all = ScanRange::prefix(&prefix);
-        let range = check.after.as_deref().map_or(all, |last| all.after(last));
-        let page = self.storage.scan(Space::Indexes, range, check.limit).map_err(unreadable)?;
-        let mut slice = CheckedSlice { resume_after: page.resume_after, ..CheckedSlice::default() };
-        for (entry, _) in page.entries {
-            let Some(place) = EntryPlace::of_entry(&entry).filter(|place| self.owns(place.partition())) else {
+    fn read_records(mut self, storage: &dyn Storage) -> Result<Self, ReadReplicaError> {
+        let from = self.asked.after.as_ref().map_or_else(Cursor::default, Cursor::after);
+        let (records, next) = self.own.walk(storage, &self.index.table, from, self.asked.limit)?;
+        self.slice.findings.records = records.len() as u64;
+        self.slice.resume_after = next.map(|next| next.to_bytes());
+        for (key, value) in records {
+            let Some((key, record)) = RecordKey::try_from(key).ok().zip(StoredRecord::from_bytes(&value)) else {
                 continue;
             };
-            let record = place.record(&index.table);
-            slice.findings.entries += 1;
-            if self.pending.contains(&StorageKey { space: Space::Records, key: record.as_bytes().clone() }) {
+            let entries = self.index.entries(&key, &record.siblings).into_iter();
+            let missing = entries.filter(|entry| !matches!(storage.get(Space::Indexes, entry), Ok(Some(_))));
+            self.suspects.extend(missing.map(|entry| (WrongKind::Missing, key.clone(), entry)));
+        }
+        Ok(self)
+    }
+
+    fn read_entries(mut self, storage: &dyn Storage) -> Result<Self, ReadReplicaError> {
+        let prefix = self.index.owner.to_bytes();
+        let all = ScanRange::prefix(&prefix);
+        let range = self.asked.after.as_deref().map_or(all, |last| all.after(last));
+        let page = storage.scan(Space::Indexes, range, self.asked.limit).map_err(unreadable)?;
+        self.slice.resume_after = page.resume_after;
+        for (entry, _) in page.entries {
+            let Some(place) = EntryPlace::of_entry(&entry).filter(|place| self.own.contains(place.partition())) else {
                 continue;
-            }
+            };
+            let record = place.record(&self.index.table);
+            self.slice.findings.entries += 1;
             // The entries of an unreadable record cannot be checked.
-            let Ok(stored) = self.storage.get(Space::Records, record.as_bytes()) else { continue };
+            let Ok(stored) = storage.get(Space::Records, record.as_bytes()) else { continue };
             let wrong = match stored.and_then(|bytes| StoredRecord::from_bytes(&bytes)) {
                 None => WrongKind::LeftOver,
-                Some(stored) if !index.entries(&record, &stored.siblings).contains(&entry) => WrongKind::Stale,
+                Some(stored) if !self.index.entries(&record, &stored.siblings).contains(&entry) => WrongKind::Stale,
                 Some(_) => continue,
             };
-            slice.findings.note(wrong, record.key());
-            if check.mends {
-                self.gathered.delete(Space::Indexes, entry.clone());
-                self.pending.add(StorageKey { space: Space::Indexes, key: entry }, None);
-                slice.findings.mended += 1;
-            }
+            self.suspects.push((wrong, record, entry));
         }
-        Ok(slice)
+        Ok(self)
+    }
+}
+
+impl Node {
+    /// Reports the suspects whose records have not changed since, and repairs them if asked to.
+    fn conclude_check(&mut self, check: Check, overtaken: &Overtaken, reply: Reply<CheckedSlice>) {
+        let Check { asked, index, mut slice, mut suspects, .. } = check;
+        suspects.retain(|(_, record, _)| {
+            self.indexes.still(&index).is_some() && !self.is_outdated(&StorageKey::of(record, &Slot::Own), overtaken)
+        });
+        suspects.iter().for_each(|(wrong, record, _)| slice.findings.note(*wrong, record.key()));
+        if !asked.mends || suspects.is_empty() {
+            return reply.send(Ok(slice));
+        }
+        let mut mended = slice.clone();
+        mended.findings.mended = suspects.len() as u64;
+        for (wrong, _, entry) in suspects {
+            match wrong {
+                WrongKind::Missing => self.gathered.put(Space::Indexes, entry.clone(), Bytes::new()),
+                WrongKind::LeftOver | WrongKind::Stale => self.gathered.delete(Space::Indexes, entry.clone()),
+            }
+            self.pending.add(StorageKey { space: Space::Indexes, key: entry }, None);
+        }
+        // An entry counts as repaired only once it is on the disk.
+        let answers = Answers::new(move |_, written: Result<(), _>| {
+            reply.send(Ok(if written.is_ok() { mended.clone() } else { slice.clone() }));
+        });
+        self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers, at: 0 });
     }
 }
 
 impl Handler<CheckEntries> for Node {
     type Result = ResponseFuture<Result<CheckedSlice, ReadReplicaError>>;
 
-    fn handle(&mut self, check: CheckEntries, _: &mut Self::Context) -> Self::Result {
-        let owner = IndexOwner { table: check.table.0, index: check.index.0 };
-        let checked = match check.part {
-            CheckedPart::Records => self.check_records(owner, &check),
-            CheckedPart::Entries => self.check_entries(owner, &check),
-        };
-        let (answers, written) = Answers::to_one();
-        if checked.as_ref().is_ok_and(|slice| slice.findings.mended > 0) {
-            self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers, at: 0 });
-        }
-        self.send_off();
-        Box::pin(async move {
-            let mut slice = checked?;
-            // An entry counts as repaired only once it is on the disk.
-            if slice.findings.mended > 0 && !matches!(written.await, Ok(Ok(()))) {
-                slice.findings.mended = 0;
-            }
-            Ok(slice)
+    fn handle(&mut self, asked: CheckEntries, _: &mut Self::Context) -> Self::Result {
+        let (owner, slice) = (IndexOwner { table: asked.table.0, index: asked.index.0 }, CheckedSlice::default());
+        Reply::of(|reply| {
+            let Some(index) = self.indexes.index(owner).cloned() else { return reply.send(Ok(slice)) };
+            let check = Check { asked, index, own: self.own_partitions(), slice, suspects: Vec::new() };
+            self.read_in_background(
+                |storage| check.read(storage),
+                |node, check, overtaken| match check {
+                    Ok(check) => node.conclude_check(check, overtaken, reply),
+                    Err(error) => reply.send(Err(error)),
+                },
+            );
         })
     }
 }

@@ -14,11 +14,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
@@ -27,22 +28,13 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{IndexKeys, TableId, TableSchema};
-use crate::messages::index::{
-    BuildIndexes, BuiltSlice, IndexSlice, ReadIndex, ReadIndexError, SweepIndexes, SweptEntries,
-};
+use crate::messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
-use crate::messages::together::Together;
 use crate::metadata::{LiveTables, Metadata};
-use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
+use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the build marks. The shard and the index follow.
 const MARK_KEY_PREFIX: &[u8] = b"index/";
-
-/// How many entries are scanned at once. Each costs one read of a record.
-const ENTRIES_MAX: usize = 256;
-
-/// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
-const SLICE_MAX_BYTES: usize = 1024 * 1024;
 
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {
@@ -56,10 +48,13 @@ pub(super) struct NodeIndexes {
     stale_marks: BTreeMap<IndexOwner, u64>,
     /// Whether the shard has received the metadata since the process started.
     is_told: bool,
+    /// No build has a higher number than this.
+    builds: u64,
     register: Arc<IndexRegister>,
 }
 
 /// An index, and this shard's progress in building it.
+#[derive(Clone)]
 pub(super) struct ShardIndex {
     pub(super) owner: IndexOwner,
     pub(super) keys: IndexKeys,
@@ -69,6 +64,8 @@ pub(super) struct ShardIndex {
     next: Option<Cursor>,
     /// If a batch up to this ticket is refused, records that the build has passed may lack entries.
     uncertain_up_to: u64,
+    /// The number of its build, which changes when the index is created or built anew.
+    build: u64,
 }
 
 /// A position in a walk through the records of a table.
@@ -95,6 +92,53 @@ impl Cursor {
 
 /// Stored keys and values, and the cursor to continue from (`None` at the end).
 type Walked = (Vec<(Bytes, Bytes)>, Option<Cursor>);
+
+/// The partitions of one shard.
+#[derive(Clone, Copy)]
+pub(super) struct OwnPartitions {
+    shard: usize,
+    shards: usize,
+    /// The number of partitions in the ring.
+    partitions: u32,
+}
+
+impl OwnPartitions {
+    pub(super) fn contains(self, partition: PartitionId) -> bool {
+        partition.shard_of(self.shards) == self.shard
+    }
+
+    /// Returns the next records of a table in these partitions. Unreadable records are
+    /// skipped, because the write that replaces one adds its entries.
+    pub(super) fn walk(
+        self,
+        storage: &dyn Storage,
+        table: &str,
+        mut at: Cursor,
+        limit: usize,
+    ) -> Result<Walked, ReadReplicaError> {
+        let (mut records, mut steps) = (Vec::new(), 0);
+        while steps < limit {
+            if at.partition >= self.partitions {
+                return Ok((records, None));
+            }
+            steps += 1;
+            if self.contains(PartitionId(at.partition)) {
+                let prefix = RecordKey::new(PartitionId(at.partition), table, &[]);
+                let all = ScanRange::prefix(prefix.as_bytes());
+                let range = at.after.as_deref().map_or(all, |last| all.after(last));
+                let page = storage.scan(Space::Records, range, limit - steps + 1).map_err(unreadable)?;
+                steps += page.entries.len();
+                records.extend(page.entries);
+                if let Some(last) = page.resume_after {
+                    at.after = Some(last);
+                    continue;
+                }
+            }
+            at = Cursor { partition: at.partition + 1, after: None };
+        }
+        Ok((records, Some(at)))
+    }
+}
 
 /// The stored build state of an index on one shard.
 #[derive(Serialize, Deserialize)]
@@ -126,9 +170,14 @@ impl NodeIndexes {
             match of_table.iter_mut().find(|known| known.owner == owner) {
                 Some(known) if is_own => known.next = next,
                 Some(_) => {}
-                None => {
-                    of_table.push(ShardIndex { owner, keys: mark.keys, table: mark.table, next, uncertain_up_to: 0 })
-                }
+                None => of_table.push(ShardIndex {
+                    owner,
+                    keys: mark.keys,
+                    table: mark.table,
+                    next,
+                    uncertain_up_to: 0,
+                    build: 0,
+                }),
             }
         }
         Ok(Self {
@@ -138,12 +187,24 @@ impl NodeIndexes {
             unheard_of: BTreeSet::new(),
             stale_marks: BTreeMap::new(),
             is_told: false,
+            builds: 0,
             register,
         })
     }
 
     pub(super) fn index(&self, owner: IndexOwner) -> Option<&ShardIndex> {
         self.by_table.get(&TableId(owner.table))?.iter().find(|index| index.owner == owner)
+    }
+
+    /// Returns the index if all shards of this node have built it.
+    pub(super) fn built(&self, owner: IndexOwner) -> Option<&ShardIndex> {
+        self.index(owner).filter(|_| self.register.is_built(owner))
+    }
+
+    /// Returns the present state of an index, unless it has been dropped or begun anew since
+    /// `earlier` was copied.
+    pub(super) fn still(&self, earlier: &ShardIndex) -> Option<&ShardIndex> {
+        self.index(earlier.owner).filter(|index| index.build == earlier.build)
     }
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut ShardIndex> {
@@ -242,7 +303,8 @@ impl Node {
                 let is_empty = is_new && !self.indexes.unheard_of.contains(&schema.id);
                 let next = (!is_empty).then(Cursor::default);
                 let table = schema.storage_name().into_owned();
-                let index = ShardIndex { owner, keys, table, next, uncertain_up_to: 0 };
+                self.indexes.builds += 1;
+                let index = ShardIndex { owner, keys, table, next, uncertain_up_to: 0, build: self.indexes.builds };
                 marks.push((owner, index.to_mark(self.shards)));
                 present.push(index);
             }
@@ -290,7 +352,10 @@ impl Node {
     /// Restarts the builds that relied on the refused batches, which begin at ticket `first`.
     pub(super) fn indexes_refused(&mut self, first: u64) {
         let (partitions, mut begun_anew) = (self.partitions(), Vec::new());
+        self.indexes.builds += 1;
+        let build = self.indexes.builds;
         for index in self.indexes.all_mut().filter(|index| index.uncertain_up_to >= first) {
+            index.build = build;
             index.next = Some(Cursor::default());
             index.uncertain_up_to = 0;
             begun_anew.push(index.owner);
@@ -301,54 +366,42 @@ impl Node {
         }
     }
 
-    /// Returns the next records of a table in this shard's partitions. Unreadable records are
-    /// skipped, because the write that replaces one adds its entries.
-    pub(super) fn walk(&self, table: &str, mut at: Cursor, limit: usize) -> Result<Walked, ReadReplicaError> {
-        let (mut records, mut steps) = (Vec::new(), 0);
-        while steps < limit {
-            if at.partition >= self.partitions() {
-                return Ok((records, None));
-            }
-            steps += 1;
-            if self.owns(PartitionId(at.partition)) {
-                let prefix = RecordKey::new(PartitionId(at.partition), table, &[]);
-                let all = ScanRange::prefix(prefix.as_bytes());
-                let range = at.after.as_deref().map_or(all, |last| all.after(last));
-                let page = self.storage.scan(Space::Records, range, limit - steps + 1).map_err(unreadable)?;
-                steps += page.entries.len();
-                records.extend(page.entries);
-                if let Some(last) = page.resume_after {
-                    at.after = Some(last);
-                    continue;
-                }
-            }
-            at = Cursor { partition: at.partition + 1, after: None };
-        }
-        Ok((records, Some(at)))
+    pub(super) fn own_partitions(&self) -> OwnPartitions {
+        OwnPartitions { shard: self.shard, shards: self.shards, partitions: self.partitions() }
     }
 
     /// Adds the next records to the first unfinished index.
-    fn build(&mut self, limit: usize) -> Result<BuiltSlice, ReadReplicaError> {
-        let partitions = self.partitions();
+    fn build(&mut self, limit: usize, reply: Reply<BuiltSlice>) {
+        let own = self.own_partitions();
         let unfinished = self.indexes.by_table.values().flatten().find(|index| index.next.is_some());
-        let Some(ShardIndex { owner, table, next: Some(next), .. }) = unfinished.filter(|_| partitions > 0) else {
-            return Ok(BuiltSlice { records: 0, is_done: true });
+        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| own.partitions > 0) else {
+            return reply.send(Ok(BuiltSlice { records: 0, is_done: true }));
         };
         // Writes that were pending when the index was added have no entries, so wait for the first
         // mark: they are on disk once it is. Wait at the end too, because the build skipped records
         // with pending writes, and those writes may still be refused.
-        let (is_first, is_last) = (*next == Cursor::default(), next.partition >= partitions);
+        let (is_first, is_last) = (*next == Cursor::default(), next.partition >= own.partitions);
         let mark = StorageKey { space: Space::Meta, key: self.index_mark_key(*owner) };
         if (is_first || is_last) && self.pending.contains(&mark) {
-            return Ok(BuiltSlice::default());
+            return reply.send(Ok(BuiltSlice::default()));
         }
-        let (owner, (records, next)) = (*owner, self.walk(table, next.clone(), limit)?);
-        let next = next.or_else(|| (!is_last).then_some(Cursor { partition: partitions, after: None }));
-        let Some(index) = self.indexes.index(owner) else { return Ok(BuiltSlice::default()) };
+        let (index, from) = (index.clone(), next.clone());
+        let end = (!is_last).then_some(Cursor { partition: own.partitions, after: None });
+        let read = move |storage: &dyn Storage| (own.walk(storage, &index.table, from, limit), index);
+        self.read_in_background(read, move |node, (walked, index), overtaken| {
+            reply.send(walked.map(|(records, next)| node.add_to_index(&index, (records, next.or(end)), overtaken)));
+        });
+    }
+
+    /// Indexes the records that were read at the position of `index`, unless it has another by now.
+    fn add_to_index(&mut self, index: &ShardIndex, (records, next): Walked, overtaken: &Overtaken) -> BuiltSlice {
+        if self.indexes.still(index).is_none_or(|present| present.next != index.next) {
+            return BuiltSlice::default();
+        }
+        let (owner, partitions) = (index.owner, self.partitions());
         for (key, value) in &records {
-            let at = StorageKey { space: Space::Records, key: key.clone() };
-            // A pending write adds its own entries.
-            if self.pending.contains(&at) {
+            // A newer write adds its own entries.
+            if self.is_outdated(&StorageKey { space: Space::Records, key: key.clone() }, overtaken) {
                 continue;
             }
             let record = RecordKey::try_from(key.clone()).ok().zip(StoredRecord::from_bytes(value));
@@ -364,28 +417,20 @@ impl Node {
             self.gathered.put(Space::Meta, key.clone(), index.to_mark(shards));
         }
         self.indexes.index(owner).into_iter().for_each(|index| self.indexes.note(index, partitions));
-        Ok(BuiltSlice { records: records.len() as u64, is_done: false })
+        BuiltSlice { records: records.len() as u64, is_done: false }
     }
 
-    /// Deletes this shard's next entries of dropped indexes.
-    fn sweep_entries(&mut self, after: Option<Bytes>, limit: usize) -> Result<SweptEntries, ReadReplicaError> {
-        if !self.indexes.is_told {
-            return Ok(SweptEntries::default());
-        }
-        let all = ScanRange::all();
-        let range = after.as_deref().map_or(all, |last| all.after(last));
-        let first = self.storage.scan(Space::Indexes, range, 1).map_err(unreadable)?;
-        let Some((first, _)) = first.entries.first() else { return Ok(SweptEntries::default()) };
-        let Some(owner) = IndexOwner::of_entry(first) else { return Ok(SweptEntries::default()) };
+    /// Deletes this shard's entries in a page, if the index of the first one has been dropped.
+    fn sweep_entries(&mut self, mut page: ScanPage) -> SweptEntries {
+        let owner = page.entries.first().and_then(|(first, _)| IndexOwner::of_entry(first));
+        let Some(owner) = owner.filter(|_| self.indexes.is_told) else { return SweptEntries::default() };
         let prefix = owner.to_bytes();
         if self.indexes.index(owner).is_some() || self.tables.is_unheard_of(TableId(owner.table)) {
             // No entry continues with 0xFF, so this key skips the whole index.
             let behind = [&prefix[..], &[u8::MAX]].concat();
-            return Ok(SweptEntries { deleted: 0, resume_after: Some(behind.into()) });
+            return SweptEntries { deleted: 0, resume_after: Some(behind.into()) };
         }
-        let of_index = ScanRange::prefix(&prefix);
-        let range = after.as_deref().map_or(of_index, |last| of_index.after(last));
-        let page = self.storage.scan(Space::Indexes, range, limit).map_err(unreadable)?;
+        page.entries.retain(|(key, _)| key.starts_with(&prefix));
         let mut swept = SweptEntries { deleted: 0, resume_after: page.entries.last().map(|(key, _)| key.clone()) };
         for (key, _) in page.entries {
             let place = EntryPlace::of_entry(&key);
@@ -395,88 +440,28 @@ impl Node {
                 swept.deleted += 1;
             }
         }
-        Ok(swept)
-    }
-
-    fn read_index(&self, read: &ReadIndex) -> Result<IndexSlice, ReadIndexError> {
-        if let Some(stale) = read.partitions.iter().find_map(|partition| self.ring.refuses(partition, read.epoch)) {
-            return Err(stale.into());
-        }
-        read.partitions.iter().try_for_each(|partition| self.check_filled(partition))?;
-        let table = TableSchema::stored_id(&read.table).unwrap_or_default();
-        let owner = IndexOwner { table: table.0, index: read.index.0 };
-        let Some(index) = self.indexes.index(owner).filter(|_| self.indexes.register.is_built(owner)) else {
-            return Err(ReadIndexError::Building);
-        };
-        let bound = |bound: &std::ops::Bound<Bytes>| bound.as_ref().map(|place| owner.stored(place));
-        let (prefix, from, to) = (owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
-        let up = ScanRange::prefix(&prefix).between(from.as_ref().map(AsRef::as_ref), to.as_ref().map(AsRef::as_ref));
-        let range = if read.range.descends { up.descending() } else { up };
-        let page = self.storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
-        let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
-        let mut budget = self.limits.page_budget().at_most(SLICE_MAX_BYTES);
-        for (entry, _) in page.entries {
-            if slice.found.len() >= read.limit as usize {
-                return Ok(ended_early(slice));
-            }
-            let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))
-            else {
-                continue;
-            };
-            let record = place.record(&read.table);
-            let stored = self.storage.get(Space::Records, record.as_bytes());
-            // Skip a damaged record. Anti-entropy finds it by comparing replicas.
-            let Some(stored) = stored.ok().flatten().and_then(|bytes| StoredRecord::from_bytes(&bytes)) else {
-                continue;
-            };
-            // A write that was refused may have left an entry behind.
-            if !index.entries(&record, &stored.siblings).contains(&entry) {
-                continue;
-            }
-            if !budget.admit_record(place.as_bytes(), &stored.siblings) {
-                return Ok(ended_early(slice));
-            }
-            slice.found.push((place, stored.siblings));
-        }
-        Ok(slice)
-    }
-}
-
-/// Marks the slice as covering the index only up to its last record.
-fn ended_early(slice: IndexSlice) -> IndexSlice {
-    IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice }
-}
-
-fn place_bytes(entry: &Bytes) -> Bytes {
-    entry.slice(crate::dynamo::indexes::entry::OWNER_BYTES.min(entry.len())..)
-}
-
-impl Handler<Together<ReadIndex>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, _: &mut Self::Context) {
-        for (at, read) in requests.iter().enumerate() {
-            answers.give(at, self.read_index(read));
-        }
+        swept
     }
 }
 
 impl Handler<BuildIndexes> for Node {
-    type Result = Result<BuiltSlice, ReadReplicaError>;
+    type Result = ResponseFuture<Result<BuiltSlice, ReadReplicaError>>;
 
     fn handle(&mut self, BuildIndexes { limit }: BuildIndexes, _: &mut Self::Context) -> Self::Result {
-        let built = self.build(limit);
-        self.send_off();
-        built
+        Reply::of(|reply| self.build(limit, reply))
     }
 }
 
 impl Handler<SweepIndexes> for Node {
-    type Result = Result<SweptEntries, ReadReplicaError>;
+    type Result = ResponseFuture<Result<SweptEntries, ReadReplicaError>>;
 
     fn handle(&mut self, SweepIndexes { after, limit }: SweepIndexes, _: &mut Self::Context) -> Self::Result {
-        let swept = self.sweep_entries(after, limit);
-        self.send_off();
-        swept
+        let read = move |storage: &dyn Storage| {
+            let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
+            storage.scan(Space::Indexes, range, limit).map_err(unreadable)
+        };
+        Reply::of(|reply| {
+            self.read_in_background(read, move |node, page, _| reply.send(page.map(|page| node.sweep_entries(page))));
+        })
     }
 }

@@ -1,18 +1,15 @@
 //! Counts a shard's reads and writes by partition, whether they come from clients, from repair or
 //! from delivered hints.
 
-use std::rc::Rc;
-
 use actix::Handler;
 
 use super::Node;
+use super::node_parts::Found;
 use crate::dynamo::load::LoadCount;
 use crate::dynamo::ring::{MAX_PARTITIONS, PartitionId};
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::load::TakeCounts;
-use crate::messages::replica::{ReadReplicaError, ScanSlice, StoredRecord};
-
-type Found = Result<Option<Rc<StoredRecord>>, ReadReplicaError>;
+use crate::messages::replica::{ReadReplicaError, ScanSlice};
 
 impl Node {
     /// Ignores a partition number that no ring can have, because it would inflate the vector.

@@ -7,13 +7,16 @@
 //! new generation.
 
 mod change_log;
+mod disk_reads;
 mod garbage;
 pub(super) mod hint_ledger;
 mod hints;
 mod index_check;
+mod index_reads;
 mod indexes;
 mod load;
 mod logs;
+mod lookups;
 pub(super) mod node_parts;
 pub mod node_trees;
 mod reads;
@@ -22,6 +25,8 @@ mod ring;
 mod sequencer_ceiling;
 mod standstill;
 mod sweep;
+#[cfg(test)]
+mod tests;
 mod votes;
 
 use std::rc::Rc;
@@ -30,11 +35,14 @@ use std::sync::Arc;
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient};
 use bytes::Bytes;
 use change_log::ShardLog;
+use disk_reads::DiskReads;
+pub(crate) use disk_reads::ShardReaders;
 use hints::Losses;
 use indexes::NodeIndexes;
 pub(crate) use indexes::built_on;
 pub(crate) use logs::AttachLogs;
 use logs::Logs;
+use lookups::{Demand, Lookups};
 pub(crate) use node_parts::hint_key;
 use ring::KnownRing;
 use sequencer_ceiling::SequencedWrites;
@@ -43,7 +51,9 @@ use tracing::{error, warn};
 
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::node::hint_ledger::{DirtyRanges, HintLedger};
-use crate::actors::node::node_parts::{Acknowledgement, CeilingWrite, Pending, RecordCache, StorageKey, hint_parts};
+use crate::actors::node::node_parts::{
+    Acknowledgement, CeilingWrite, Found, Pending, Record, RecordCache, StorageKey, hint_parts,
+};
 use crate::actors::node::node_trees::NodeTrees;
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
@@ -132,6 +142,9 @@ pub struct Node {
     /// The current batch. It goes to the commit thread once the current message is handled.
     gathered: Batch,
     cache: RecordCache,
+    /// The records that requests are waiting for.
+    lookups: Lookups,
+    disk_reads: DiskReads,
     hints: HintLedger,
     /// Ranges in which other nodes have missed writes that no hint will deliver.
     dirty: DirtyRanges,
@@ -209,6 +222,8 @@ impl Node {
             pending: Pending::default(),
             gathered: Batch::default(),
             cache: RecordCache::new(parts.limits.cache_bytes),
+            lookups: Lookups::default(),
+            disk_reads: DiskReads::default(),
             hints,
             dirty,
             losses: Losses::default(),
@@ -231,39 +246,11 @@ impl Node {
         partition.shard_of(self.shards) == self.shard
     }
 
-    /// Returns the record as it will be once the pending writes are on disk.
-    fn latest(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        match self.pending.latest(at) {
-            Some(pending) => Ok(pending),
-            None => self.committed(at),
-        }
-    }
-
-    /// Returns the record on disk, through the cache.
-    fn committed(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        if let Some(record) = self.cache.get(at) {
-            return Ok(Some(record));
-        }
-        let record = self.stored(at)?;
-        if let Some(record) = &record
-            && !self.pending.contains(at)
-        {
-            self.cache.insert(at.clone(), Rc::clone(record));
-        }
-        Ok(record)
-    }
-
-    /// Returns the record on disk, bypassing the cache.
-    fn stored(&mut self, at: &StorageKey) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        let bytes = self.storage.get(at.space, &at.key).map_err(|error| self.unreadable(at, &error))?;
-        bytes.map(|bytes| StoredRecord::from_bytes(&bytes).map(Rc::new).ok_or_else(|| self.corrupt(at))).transpose()
-    }
-
     /// Returns the record that a write applies to. An unreadable copy counts as forgotten. The
     /// record then gets a new birth time, so that its next dot does not claim to cover the lost
     /// versions.
-    fn write_base(&mut self, at: &StorageKey) -> Result<WriteBase, StorageRefusal> {
-        let (found, is_damaged) = match self.latest(at) {
+    fn write_base(&mut self, latest: Found) -> Result<WriteBase, StorageRefusal> {
+        let (found, is_damaged) = match latest {
             Err(ReadReplicaError::Corrupt) => (Ok(None), true),
             found => (found, false),
         };
@@ -340,12 +327,12 @@ impl Node {
         }
     }
 
-    fn coordinate(&mut self, write: CoordinateWrite) -> Result<Siblings, CoordinateWriteError> {
+    fn coordinate(&mut self, write: CoordinateWrite, latest: Found) -> Result<Siblings, CoordinateWriteError> {
         if let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch) {
             return Err(stale.into());
         }
         let at = StorageKey::of(&write.key, &write.slot);
-        let WriteBase { record: base, is_damaged } = self.write_base(&at)?;
+        let WriteBase { record: base, is_damaged } = self.write_base(latest)?;
         let mut siblings = base.siblings.clone();
         if write.conflict == Conflict::Lww
             && let Some(epoch) = later_tenure(&siblings, write.change.tenure)
@@ -433,7 +420,7 @@ impl Node {
 
     /// Merges a write into the stored copy. Returns the ticket to wait for before acknowledging it,
     /// or `None` if nothing has to reach the disk.
-    fn merge(&mut self, write: WriteReplica) -> Result<Option<u64>, WriteReplicaError> {
+    fn merge(&mut self, write: WriteReplica, latest: Found) -> Result<Option<u64>, WriteReplicaError> {
         // A hint is accepted from a stale ring, because handoff finds the current owners.
         if write.slot == Slot::Own
             && let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch)
@@ -450,7 +437,7 @@ impl Node {
             self.minter.hear(latest, (self.wall)());
         }
         let at = StorageKey::of(&write.key, &write.slot);
-        let WriteBase { record: base, is_damaged } = self.write_base(&at).map_err(WriteReplicaError::Storage)?;
+        let WriteBase { record: base, is_damaged } = self.write_base(latest).map_err(WriteReplicaError::Storage)?;
         match objection(&base.siblings, &write.siblings, write.insists) {
             Some(Objection::Tenure(epoch)) => return Err(StaleEpoch { epoch }.into()),
             Some(Objection::Time(time)) => return Err(WriteReplicaError::Outranked { time }),
@@ -494,17 +481,16 @@ impl Node {
         }
     }
 
-    fn unreadable(&mut self, at: &StorageKey, error: &ReadError) -> ReadReplicaError {
-        match error {
-            ReadError::Corrupt { .. } => self.corrupt(at),
-            other => ReadReplicaError::Unreadable { reason: other.to_string() },
+    /// Updates every copy in memory of a key whose write is on disk now.
+    fn overtake(&mut self, at: StorageKey, record: Record) {
+        if !matches!(at.space, Space::Records | Space::Hints) {
+            return;
         }
-    }
-
-    fn corrupt(&mut self, at: &StorageKey) -> ReadReplicaError {
-        self.metrics.corrupt_records.inc();
-        self.trees.distrust(at);
-        ReadReplicaError::Corrupt
+        self.disk_reads.overtake(&at);
+        self.lookups.overtake(&at, record.as_ref());
+        self.logs.overtake(&at, record.as_ref());
+        // Deletions come from background work, which must not evict hot records.
+        if record.is_some() { self.cache.insert(at, record) } else { self.cache.remove(&at) }
     }
 }
 
@@ -534,11 +520,13 @@ impl Handler<Together<CoordinateWrite>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CoordinateWrite>, _: &mut Self::Context) {
         for (at, write) in requests.into_iter().enumerate() {
-            let is_sequenced = write.is_sequenced;
-            match self.coordinate(write) {
-                Ok(minted) if is_sequenced => self.answer_below_ceiling(minted, &answers, at),
+            let (key, is_sequenced) = (StorageKey::of(&write.key, &write.slot), write.is_sequenced);
+            let demand = Demand::of(write.trace, write.change.value.as_ref().map_or(0, Bytes::len));
+            let answers = answers.clone();
+            self.with_latest(key, demand, move |node, latest| match node.coordinate(write, latest) {
+                Ok(minted) if is_sequenced => node.answer_below_ceiling(minted, &answers, at),
                 outcome => answers.give(at, outcome),
-            }
+            });
         }
         self.send_off();
     }
@@ -550,13 +538,13 @@ impl Handler<Together<WriteReplica>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<WriteReplica>, _: &mut Self::Context) {
         for (at, write) in requests.into_iter().enumerate() {
             self.count_write(write.key.partition(), &write.siblings);
-            match self.merge(write) {
-                Ok(None) => answers.give(at, Ok(())),
-                Ok(Some(ticket)) => {
-                    self.pending.acknowledge(ticket, Acknowledgement { answers: answers.clone(), at });
-                }
-                Err(refused) => answers.give(at, Err(refused)),
-            }
+            let key = StorageKey::of(&write.key, &write.slot);
+            let demand = Demand::of(write.trace, write.siblings.payload_bytes());
+            let acknowledgement = Acknowledgement { answers: answers.clone(), at };
+            self.with_latest(key, demand, move |node, latest| match node.merge(write, latest) {
+                Ok(Some(ticket)) => node.pending.acknowledge(ticket, acknowledgement),
+                outcome => acknowledgement.give(outcome.map(drop)),
+            });
         }
         self.send_off();
     }
@@ -583,11 +571,9 @@ impl Handler<Committed> for Node {
             if refusal.is_some() && !written.superseded {
                 self.take_back(&written.at, written.record.as_deref());
             }
-            match (written.record, &refusal) {
-                (Some(record), None) => self.cache.insert(written.at, record),
-                // Evict the key even if a later write is pending. The write that is acknowledged
-                // now must be readable at once, and the cached copy is older.
-                _ => self.cache.remove(&written.at),
+            match refusal {
+                None => self.overtake(written.at, written.record),
+                Some(_) => self.cache.remove(&written.at),
             }
             for acknowledgement in written.waiting {
                 acknowledgement.give(refusal.clone().map_or(Ok(()), |refusal| Err(refusal.into())));

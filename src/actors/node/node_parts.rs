@@ -8,9 +8,15 @@ use smallvec::SmallVec;
 
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
-use crate::messages::replica::{Slot, StoredRecord, WriteReplicaError};
+use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
 use crate::messages::together::Answers;
 use crate::storage::Space;
+
+/// A key's record, or `None` if the key has none.
+pub(crate) type Record = Option<Rc<StoredRecord>>;
+
+/// The result of looking a record up.
+pub(crate) type Found = Result<Record, ReadReplicaError>;
 
 /// Where a copy is stored: a record under its own key, a hint under its target and key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,46 +52,42 @@ type Waiting = SmallVec<[Acknowledgement; 1]>;
 /// A write that has been taken out of [`Pending`] because the disk has reported it.
 pub(crate) struct Written {
     pub(crate) at: StorageKey,
-    /// The record that was written. `None` for a deletion, a mark or a superseded write.
-    pub(crate) record: Option<Rc<StoredRecord>>,
+    /// The record that was written. `None` for a deletion or a mark.
+    pub(crate) record: Record,
     pub(crate) waiting: Waiting,
     /// Whether a later write of the same key is pending.
     pub(crate) superseded: bool,
 }
 
 /// The ticket and the record of a key's latest pending write.
-type LatestWrite = (u64, Option<Rc<StoredRecord>>);
+type LatestWrite = (u64, Record);
 
 /// Writes that are not on disk yet, in ticket order.
 #[derive(Default)]
 pub(crate) struct Pending {
     last_ticket: u64,
     latest: BTreeMap<StorageKey, LatestWrite>,
-    in_order: VecDeque<(u64, StorageKey, Waiting)>,
+    in_order: VecDeque<(u64, StorageKey, Record, Waiting)>,
 }
 
 impl Pending {
-    pub(crate) fn add(&mut self, at: StorageKey, record: Option<Rc<StoredRecord>>) -> u64 {
+    pub(crate) fn add(&mut self, at: StorageKey, record: Record) -> u64 {
         self.last_ticket += 1;
-        self.latest.insert(at.clone(), (self.last_ticket, record));
-        self.in_order.push_back((self.last_ticket, at, Waiting::new()));
+        self.latest.insert(at.clone(), (self.last_ticket, record.clone()));
+        self.in_order.push_back((self.last_ticket, at, record, Waiting::new()));
         self.last_ticket
     }
 
     /// Returns what the key will hold, or `None` if it has no pending write.
-    pub(crate) fn latest(&self, at: &StorageKey) -> Option<Option<Rc<StoredRecord>>> {
+    pub(crate) fn latest(&self, at: &StorageKey) -> Option<Record> {
         self.latest.get(at).map(|(_, record)| record.clone())
     }
 
-    /// Returns the keys of the pending records that begin with `prefix`, from `after` (exclusive)
-    /// to `upto` (inclusive).
-    pub(crate) fn records_after(&self, prefix: &[u8], after: Option<&Bytes>, upto: Option<&Bytes>) -> Vec<Bytes> {
-        let start = after.map_or_else(|| Bytes::copy_from_slice(prefix), Bytes::clone);
-        let behind = self.latest.range(StorageKey { space: Space::Records, key: start }..);
-        let in_range = behind.map(|(at, _)| at).take_while(|at| {
-            at.space == Space::Records && at.key.starts_with(prefix) && upto.is_none_or(|upto| at.key <= *upto)
-        });
-        in_range.filter(|at| Some(&at.key) != after).map(|at| at.key.clone()).collect()
+    /// Returns the pending records whose keys begin with `prefix`.
+    pub(crate) fn records(&self, prefix: &[u8]) -> impl Iterator<Item = (&Bytes, &Record)> {
+        let from_there = self.latest.range(StorageKey { space: Space::Records, key: Bytes::copy_from_slice(prefix) }..);
+        let within = from_there.take_while(move |(at, _)| at.space == Space::Records && at.key.starts_with(prefix));
+        within.map(|(at, (_, record))| (&at.key, record))
     }
 
     /// The ticket given out last.
@@ -104,10 +106,10 @@ impl Pending {
 
     /// Sends the acknowledgement once the disk has reported the write with this ticket.
     pub(crate) fn acknowledge(&mut self, ticket: u64, acknowledgement: Acknowledgement) {
-        let first = self.in_order.front().map_or(0, |(first, _, _)| *first);
+        let first = self.in_order.front().map_or(0, |(first, ..)| *first);
         let place = usize::try_from(ticket.saturating_sub(first)).unwrap_or(usize::MAX);
         match self.in_order.get_mut(place) {
-            Some((_, _, waiting)) => waiting.push(acknowledgement),
+            Some((.., waiting)) => waiting.push(acknowledgement),
             None => acknowledgement.give(Ok(())),
         }
     }
@@ -117,9 +119,11 @@ impl Pending {
         if self.in_order.front()?.0 > last {
             return None;
         }
-        let (ticket, at, waiting) = self.in_order.pop_front()?;
+        let (ticket, at, record, waiting) = self.in_order.pop_front()?;
         let superseded = self.ticket(&at).is_some_and(|latest| latest != ticket);
-        let record = if superseded { None } else { self.latest.remove(&at).and_then(|(_, record)| record) };
+        if !superseded {
+            self.latest.remove(&at);
+        }
         Some(Written { at, record, waiting, superseded })
     }
 }
@@ -156,19 +160,20 @@ impl CeilingWrite {
     }
 }
 
-/// A cache of recently used records, bounded in bytes.
+/// A cache of recently used records, bounded in bytes. It also remembers that a key has none.
 pub(crate) struct RecordCache {
-    records: quick_cache::unsync::Cache<StorageKey, Rc<StoredRecord>, ByPayload>,
+    records: quick_cache::unsync::Cache<StorageKey, Record, ByPayload>,
 }
 
 #[derive(Clone)]
 struct ByPayload;
 
-impl quick_cache::Weighter<StorageKey, Rc<StoredRecord>> for ByPayload {
-    fn weight(&self, at: &StorageKey, record: &Rc<StoredRecord>) -> u64 {
+impl quick_cache::Weighter<StorageKey, Record> for ByPayload {
+    fn weight(&self, at: &StorageKey, record: &Record) -> u64 {
         const OVERHEAD_BYTES: usize = 256;
-        let clock_bytes = std::mem::size_of_val(record.siblings.context().spans());
-        (at.key.len() + record.siblings.payload_bytes() + clock_bytes + OVERHEAD_BYTES) as u64
+        let siblings = record.as_ref().map(|record| &record.siblings);
+        let bytes = siblings.map_or(0, |siblings| siblings.payload_bytes() + size_of_val(siblings.context().spans()));
+        (at.key.len() + bytes + OVERHEAD_BYTES) as u64
     }
 }
 
@@ -178,11 +183,11 @@ impl RecordCache {
         Self { records: quick_cache::unsync::Cache::with_weighter(expected_items, bytes, ByPayload) }
     }
 
-    pub(crate) fn get(&mut self, at: &StorageKey) -> Option<Rc<StoredRecord>> {
+    pub(crate) fn get(&mut self, at: &StorageKey) -> Option<Record> {
         self.records.get(at).cloned()
     }
 
-    pub(crate) fn insert(&mut self, at: StorageKey, record: Rc<StoredRecord>) {
+    pub(crate) fn insert(&mut self, at: StorageKey, record: Record) {
         self.records.insert(at, record);
     }
 

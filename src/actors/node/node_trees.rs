@@ -1,6 +1,7 @@
 //! A `Node` shard's Merkle trees. They are loaded with the shard, updated with each record, written
 //! with each batch, and audited against the records.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +15,7 @@ use crate::dynamo::anti_entropy::tree_recovery::{Recovered, Standing, recover};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::repair::{AuditFinding, AuditProgress};
+use crate::messages::repair::{AuditFinding, AuditProgress, RepairError};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
@@ -42,6 +43,36 @@ struct Audit {
     upto: Option<Bytes>,
     leaves: Box<[Digest; LEAVES]>,
     corrupt: u64,
+    /// While a slice is being read, the digests of the writes after `upto` that it may miss.
+    newer: Option<BTreeMap<Bytes, Digest>>,
+}
+
+/// The stored records that an audit has read.
+pub(crate) struct AuditSlice {
+    /// The digest of each record, or `None` if it is unreadable.
+    digests: BTreeMap<Bytes, Option<Digest>>,
+    bytes: u64,
+    resume_after: Option<Bytes>,
+}
+
+impl AuditSlice {
+    pub(crate) fn read(
+        storage: &dyn Storage,
+        partition: PartitionId,
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Self, ReadError> {
+        let prefix = partition.0.to_be_bytes();
+        let all = ScanRange::prefix(&prefix);
+        let page = storage.scan(Space::Records, after.map_or(all, |after| all.after(after)), limit)?;
+        let bytes = page.entries.iter().map(|(_, value)| value.len() as u64).sum();
+        let readable = page.entries.into_iter().map(|(key, value)| {
+            let digest = StoredRecord::from_bytes(&value).map(|record| Digest::of_record(&key, &record.siblings));
+            (key, digest)
+        });
+        let digests = readable.chain(page.corrupt.into_iter().map(|key| (key, None))).collect();
+        Ok(Self { digests, bytes, resume_after: page.resume_after })
+    }
 }
 
 impl NodeTrees {
@@ -66,12 +97,8 @@ impl NodeTrees {
         let (Some(log), Some(partition)) = (&mut self.log, partition_of(at)) else { return };
         let (before, after) = (Digest::of_record(&at.key, before), Digest::of_record(&at.key, after));
         log.replace(&at.key, partition, before, after);
-        if let Some(audit) = &mut self.audit
-            && audit.partition == partition
-            && audit.upto.as_ref().is_some_and(|upto| at.key <= *upto)
-        {
-            let leaf = &mut audit.leaves[usize::from(leaf_of(&at.key))];
-            *leaf = leaf.replaced(before, after);
+        if let Some(audit) = self.audit.as_mut().filter(|audit| audit.partition == partition) {
+            audit.replace(&at.key, before, after);
         }
     }
 
@@ -131,42 +158,42 @@ impl NodeTrees {
         move || refusals.load(Ordering::Relaxed) != before
     }
 
-    /// Audits the next slice of a partition. Pending writes count as stored, as they do in the
-    /// tree.
-    pub(crate) fn audit(
+    /// Prepares the audit of a partition's next slice, and returns the key after which that begins.
+    /// Pending writes count as stored, as they do in the tree. Fails during another slice.
+    pub(crate) fn begin_slice(
         &mut self,
-        storage: &dyn Storage,
         pending: &Pending,
         partition: PartitionId,
-        limit: usize,
-    ) -> Result<AuditProgress, ReadError> {
-        let fresh = || Audit { partition, upto: None, leaves: Box::new([Digest::EMPTY; LEAVES]), corrupt: 0 };
-        let mut audit = self.audit.take().filter(|audit| audit.partition == partition).unwrap_or_else(fresh);
+    ) -> Result<Option<Bytes>, RepairError> {
+        self.log.as_ref().ok_or(RepairError::Disabled)?;
+        if self.audit.as_ref().is_some_and(|audit| audit.newer.is_some()) {
+            return Err(RepairError::Unsettled);
+        }
+        let fresh =
+            || Audit { partition, upto: None, leaves: Box::new([Digest::EMPTY; LEAVES]), corrupt: 0, newer: None };
+        let audit = self.audit.take().filter(|audit| audit.partition == partition).unwrap_or_else(fresh);
         let prefix = partition.0.to_be_bytes();
-        let range =
-            audit.upto.as_deref().map_or(ScanRange::prefix(&prefix), |upto| ScanRange::prefix(&prefix).after(upto));
-        let page = storage.scan(Space::Records, range, limit)?;
-        let mut progress = AuditProgress { records: page.entries.len() as u64, ..AuditProgress::default() };
-        for (key, value) in &page.entries {
-            progress.bytes += value.len() as u64;
-            audit.corrupt += u64::from(!audit.add(key, Some(value), pending));
+        let newer = pending.records(&prefix).filter(|(key, _)| !audit.covers(key)).map(|(key, record)| {
+            (key.clone(), record.as_ref().map_or(Digest::EMPTY, |record| Digest::of_record(key, &record.siblings)))
+        });
+        let newer = Some(newer.collect());
+        Ok(self.audit.insert(Audit { newer, ..audit }).upto.clone())
+    }
+
+    /// Adds the slice that was read since [`begin_slice`](Self::begin_slice).
+    pub(crate) fn end_slice(&mut self, slice: Result<AuditSlice, RepairError>) -> Result<AuditProgress, RepairError> {
+        let mut audit = self.audit.take().ok_or(RepairError::Unsettled)?;
+        let AuditSlice { mut digests, bytes, resume_after } = slice?;
+        let mut progress = AuditProgress { records: digests.values().flatten().count() as u64, bytes, finding: None };
+        let newer = audit.newer.take().unwrap_or_default().into_iter();
+        let within = newer.take_while(|(key, _)| resume_after.as_ref().is_none_or(|last| key <= last));
+        digests.extend(within.map(|(key, digest)| (key, Some(digest))));
+        for (key, digest) in digests {
+            audit.corrupt += u64::from(digest.is_none());
+            audit.replace_in_leaf(&key, Digest::EMPTY, digest.unwrap_or(Digest::EMPTY));
         }
-        for key in &page.corrupt {
-            audit.corrupt += u64::from(!audit.add(key, None, pending));
-        }
-        let seen = |key: &Bytes| {
-            page.corrupt.contains(key) || page.entries.binary_search_by(|(known, _)| known.cmp(key)).is_ok()
-        };
-        for key in pending.records_after(&prefix, audit.upto.as_ref(), page.resume_after.as_ref()) {
-            if !seen(&key) {
-                audit.add(&key, None, pending);
-            }
-        }
-        match page.resume_after {
-            Some(last) => {
-                audit.upto = Some(last);
-                self.audit = Some(audit);
-            }
+        match resume_after {
+            Some(last) => self.audit = Some(Audit { upto: Some(last), ..audit }),
             None => progress.finding = self.finish(&audit),
         }
         Ok(progress)
@@ -181,19 +208,22 @@ impl NodeTrees {
 }
 
 impl Audit {
-    /// Adds a record, or its pending version, to the leaves. Returns `false` if it is unreadable. A
-    /// record that is being deleted adds nothing.
-    fn add(&mut self, key: &Bytes, value: Option<&Bytes>, pending: &Pending) -> bool {
-        let at = StorageKey { space: Space::Records, key: key.clone() };
-        let siblings = match (pending.latest(&at), value) {
-            (Some(None), _) => return true,
-            (Some(Some(record)), _) => Some(record.siblings.clone()),
-            (None, value) => value.and_then(|bytes| StoredRecord::from_bytes(bytes)).map(|record| record.siblings),
-        };
-        let Some(siblings) = siblings else { return false };
+    fn covers(&self, key: &Bytes) -> bool {
+        self.upto.as_ref().is_some_and(|upto| key <= upto)
+    }
+
+    /// Follows a write to the partition.
+    fn replace(&mut self, key: &Bytes, before: Digest, after: Digest) {
+        if self.covers(key) {
+            self.replace_in_leaf(key, before, after);
+        } else if let Some(newer) = &mut self.newer {
+            newer.insert(key.clone(), after);
+        }
+    }
+
+    fn replace_in_leaf(&mut self, key: &Bytes, before: Digest, after: Digest) {
         let leaf = &mut self.leaves[usize::from(leaf_of(key))];
-        *leaf = leaf.replaced(Digest::EMPTY, Digest::of_record(key, &siblings));
-        true
+        *leaf = leaf.replaced(before, after);
     }
 }
 

@@ -1,18 +1,21 @@
 //! A `Node` shard's part in anti-entropy. It serves its trees and keys, and audits that they match.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 
 use super::Node;
+use super::disk_reads::Reply;
 use super::node_parts::{Acknowledgement, StorageKey};
+use super::node_trees::AuditSlice;
 use crate::dynamo::anti_entropy::merkle::{Digest, leaf_of};
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::repair::{
     AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, RepairError, RootState,
 };
 use crate::messages::replica::StoredRecord;
 use crate::messages::together::{Answers, Together};
-use crate::storage::{ReadError, ScanRange, Space};
+use crate::storage::{Priority, ReadError, ScanPage, ScanRange, Space, Storage};
 
 impl Node {
     /// Rolls the tree back after a refused write or deletion, because the old record is still
@@ -57,15 +60,16 @@ impl Node {
             .unwrap_or(100)
     }
 
-    fn list_buckets(&mut self, list: &ListBuckets) -> Result<BucketSlice, RepairError> {
-        let prefix = list.partition.0.to_be_bytes();
-        let all = ScanRange::prefix(&prefix);
-        let range = list.after.as_ref().map_or(all, |key| all.after(key.as_bytes()));
-        let page = self.storage.scan(Space::Records, range, list.limit as usize).map_err(unreadable)?;
-        if !page.corrupt.is_empty() {
-            self.metrics.corrupt_records.inc_by(page.corrupt.len() as u64);
-            self.trees.distrust_partition(list.partition);
+    /// Tells anti-entropy of the damaged records that a read has met.
+    pub(super) fn note_damaged(&mut self, partition: PartitionId, records: usize) {
+        if records > 0 {
+            self.metrics.corrupt_records.inc_by(records as u64);
+            self.trees.distrust_partition(partition);
         }
+    }
+
+    fn list_buckets(&mut self, list: &ListBuckets, page: ScanPage) -> BucketSlice {
+        self.note_damaged(list.partition, page.corrupt.len());
         let in_buckets = page.entries.into_iter().filter(|(key, _)| list.leaves.contains(leaf_of(key)));
         let record = |(key, value): (bytes::Bytes, bytes::Bytes)| {
             let digest = Digest::of_record(&key, &StoredRecord::from_bytes(&value)?.siblings);
@@ -73,8 +77,29 @@ impl Node {
         };
         let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
         let records = in_buckets.filter_map(record).collect();
-        Ok(BucketSlice { records, covers_up_to, speed_percent: self.repair_speed_percent() })
+        BucketSlice { records, covers_up_to, speed_percent: self.repair_speed_percent() }
     }
+
+    fn audited(&mut self, slice: Result<AuditSlice, ReadError>) -> Result<AuditProgress, RepairError> {
+        let progress = self.trees.end_slice(slice.map_err(unreadable))?;
+        if let Some(finding) = progress.finding {
+            self.metrics.corrupt_records.inc_by(finding.corrupt);
+            if finding.corrupt + finding.corrected > 0 {
+                // The cache may still hold a record that the disk has lost. A repair write would
+                // then look redundant and be skipped.
+                self.cache.clear();
+            }
+            self.send_off_trees();
+        }
+        Ok(progress)
+    }
+}
+
+fn read_listed(storage: &dyn Storage, list: &ListBuckets) -> Result<ScanPage, RepairError> {
+    let prefix = list.partition.0.to_be_bytes();
+    let all = ScanRange::prefix(&prefix);
+    let range = list.after.as_ref().map_or(all, |key| all.after(key.as_bytes()));
+    storage.scan(Space::Records, range, list.limit as usize).map_err(unreadable)
 }
 
 fn unreadable(error: ReadError) -> RepairError {
@@ -122,8 +147,11 @@ impl Handler<Together<ListBuckets>> for Node {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ListBuckets>, _: &mut Self::Context) {
-        for (at, list) in requests.iter().enumerate() {
-            answers.give(at, self.list_buckets(list));
+        for (at, list) in requests.into_iter().enumerate() {
+            let (read, answers) = (|storage: &dyn Storage| (read_listed(storage, &list), list), answers.clone());
+            self.read_disk(Priority::Background, read, move |node, (page, list)| {
+                answers.give(at, page.map(|page| node.list_buckets(&list, page)));
+            });
         }
     }
 }
@@ -140,24 +168,15 @@ impl Handler<Together<DistrustTree>> for Node {
 }
 
 impl Handler<AuditPartition> for Node {
-    type Result = Result<AuditProgress, RepairError>;
+    type Result = ResponseFuture<Result<AuditProgress, RepairError>>;
 
-    fn handle(&mut self, audit: AuditPartition, _: &mut Self::Context) -> Self::Result {
-        if self.trees.log().is_none() {
-            return Err(RepairError::Disabled);
-        }
-        let storage = std::sync::Arc::clone(&self.storage);
-        let audited = self.trees.audit(storage.as_ref(), &self.pending, audit.partition, audit.limit);
-        let progress = audited.map_err(unreadable)?;
-        if let Some(finding) = progress.finding {
-            self.metrics.corrupt_records.inc_by(finding.corrupt);
-            if finding.corrupt + finding.corrected > 0 {
-                // The cache may still hold a record that the disk has lost. A repair write would
-                // then look redundant and be skipped.
-                self.cache.clear();
-            }
-            self.send_off_trees();
-        }
-        Ok(progress)
+    fn handle(&mut self, AuditPartition { partition, limit }: AuditPartition, _: &mut Self::Context) -> Self::Result {
+        Reply::of(|reply| match self.trees.begin_slice(&self.pending, partition) {
+            Ok(after) => self.read_in_background(
+                move |storage| AuditSlice::read(storage, partition, after.as_deref(), limit),
+                move |node, slice, _| reply.send(node.audited(slice)),
+            ),
+            Err(refused) => reply.send(Err(refused)),
+        })
     }
 }

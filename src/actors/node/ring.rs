@@ -8,6 +8,7 @@ use actix::Handler;
 use bytes::Bytes;
 
 use super::Node;
+use super::lookups::Demand;
 use super::node_parts::StorageKey;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
@@ -93,6 +94,11 @@ impl KnownRing {
         self.promised.values().copied().fold(self.epoch(), u64::max)
     }
 
+    /// Whether no partition refuses a request of this epoch.
+    pub(super) fn is_current(&self, epoch: u64) -> bool {
+        epoch >= self.epoch_to_persist().max(self.inherited)
+    }
+
     /// Returns the required epoch if `epoch` is too old for a request to this partition.
     pub(super) fn refuses(&self, partition: PartitionId, epoch: u64) -> Option<StaleEpoch> {
         let known = self.topology.as_ref().map_or(0, |topology| topology.fence(partition));
@@ -154,8 +160,9 @@ impl Node {
         let on_disk = self.ring.on_disk;
         let is_due = |read: &mut BindingRead| read.epoch <= on_disk && read.ticket <= last;
         for BindingRead { key, answers, at, .. } in self.ring.bound.extract_if(.., is_due).collect::<Vec<_>>() {
-            let found = self.committed(&key);
-            answers.give(at, found.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default()));
+            self.with_committed(key, Demand::accepted(0), move |_, found| {
+                answers.give(at, found.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default()));
+            });
         }
     }
 

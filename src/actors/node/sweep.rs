@@ -4,9 +4,10 @@
 //! A sweep reads everything, so it runs only if [`SweepMark`] says that there may be something to
 //! find.
 
-use actix::Handler;
+use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
+use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
 use crate::dynamo::record_key::RecordKey;
@@ -16,7 +17,7 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
 use crate::messages::garbage::{SweepRecords, SweptSlice};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
-use crate::storage::{ScanRange, Space};
+use crate::storage::{ScanRange, Space, Storage};
 
 /// The key prefix of the shards' sweep marks.
 const MARK_KEY_PREFIX: &[u8] = b"swept/";
@@ -27,6 +28,29 @@ pub(super) struct Sweep {
     began_with: SweepMark,
     /// Whether the sweep has met a leftover record that it could not delete yet.
     has_missed: bool,
+}
+
+/// A record that a sweep has read.
+struct Met {
+    key: Bytes,
+    /// `None` if the record is unreadable.
+    record: Option<StoredRecord>,
+    /// The record's entry in the garbage list, if that is missing.
+    unlisted: Option<Bytes>,
+}
+
+/// Returns the next records, and the key after which the sweep goes on.
+fn read_slice(storage: &dyn Storage, sweep: &SweepRecords) -> Result<(Vec<Met>, Option<Bytes>), ReadReplicaError> {
+    let range = sweep.after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
+    let page = storage.scan(Space::Records, range, sweep.limit).map_err(unreadable)?;
+    let readable = page.entries.into_iter().map(|(key, value)| {
+        let record = StoredRecord::from_bytes(&value);
+        let entry = record.as_ref().and_then(|record| GarbageEntry::of(&key, &record.siblings));
+        let is_missing = |entry: &Bytes| !matches!(storage.get(Space::Meta, entry), Ok(Some(_)));
+        Met { key, record, unlisted: entry.map(|entry| entry.to_key()).filter(is_missing) }
+    });
+    let damaged = page.corrupt.into_iter().map(|key| Met { key, record: None, unlisted: None });
+    Ok((readable.chain(damaged).collect(), page.resume_after))
 }
 
 impl Node {
@@ -62,12 +86,9 @@ impl Node {
         Some(SweepMark { shards, dropped_tables: self.tables.dropped(), ring_epoch: self.ring.certain_epoch()?, at_ms })
     }
 
-    /// Returns `None` if there is nothing to sweep.
-    fn begin_sweep(&self) -> Option<Sweep> {
+    /// Returns `None` if there is nothing to sweep since the `last` one.
+    fn begin_sweep(&self, last: Option<SweepMark>) -> Option<Sweep> {
         let began_with = self.present_mark()?;
-        // A mark that cannot be read costs another sweep.
-        let stored = self.storage.get(Space::Meta, &self.mark_key()).ok().flatten();
-        let last = stored.and_then(|bytes| SweepMark::from_bytes(&bytes));
         let is_covered = last.is_some_and(|last| last.covers(&began_with));
         (!is_covered).then_some(Sweep { began_with, has_missed: false })
     }
@@ -91,49 +112,57 @@ impl Node {
     }
 
     /// Returns whether the record was deleted as a leftover.
-    fn sweep_record(&mut self, key: Bytes, value: Option<&Bytes>) -> bool {
+    fn sweep_record(&mut self, Met { key, record, unlisted }: Met, overtaken: &Overtaken) -> bool {
         let Ok(record_key) = RecordKey::try_from(key.clone()) else { return false };
         if !self.owns(record_key.partition()) {
             return false;
         }
         let at = StorageKey { space: Space::Records, key };
         let is_left_over = self.is_left_over(&record_key);
-        if self.pending.contains(&at) || self.keeps_all {
-            // A pending write adds its own garbage list entry.
+        if self.is_outdated(&at, overtaken) || self.keeps_all {
+            // A newer write adds its own garbage list entry.
             self.sweep.iter_mut().for_each(|sweep| sweep.has_missed |= is_left_over);
             return false;
         }
-        let record = value.and_then(|value| StoredRecord::from_bytes(value));
         if is_left_over {
             self.delete_left_over(at, record.as_ref());
-        } else if let Some(entry) = record.and_then(|record| GarbageEntry::of(&at.key, &record.siblings))
-            && !matches!(self.storage.get(Space::Meta, &entry.to_key()), Ok(Some(_)))
-        {
-            self.put_meta(entry.to_key(), Bytes::new());
+        } else if let Some(entry) = unlisted {
+            self.put_meta(entry, Bytes::new());
         }
         is_left_over
+    }
+
+    fn sweep_slice(&mut self, sweep: SweepRecords, reply: Reply<SweptSlice>) {
+        let read = move |storage: &dyn Storage| read_slice(storage, &sweep);
+        self.read_in_background(read, move |node, read, overtaken| {
+            reply.send(read.map(|(records, resume_after)| {
+                let left_over = records.into_iter().map(|met| u64::from(node.sweep_record(met, overtaken))).sum();
+                if resume_after.is_none() {
+                    node.end_sweep();
+                }
+                SweptSlice { left_over, resume_after }
+            }));
+        });
+    }
+
+    fn sweep_first_slice(&mut self, sweep: SweepRecords, reply: Reply<SweptSlice>) {
+        let key = self.mark_key();
+        // A mark that cannot be read costs another sweep.
+        let read = move |storage: &dyn Storage| SweepMark::from_bytes(&storage.get(Space::Meta, &key).ok()??);
+        self.read_in_background(read, move |node, last, _| {
+            node.sweep = node.begin_sweep(last);
+            if node.sweep.is_some() { node.sweep_slice(sweep, reply) } else { reply.send(Ok(SweptSlice::default())) }
+        });
     }
 }
 
 impl Handler<SweepRecords> for Node {
-    type Result = Result<SweptSlice, ReadReplicaError>;
+    type Result = ResponseFuture<Result<SweptSlice, ReadReplicaError>>;
 
-    fn handle(&mut self, SweepRecords { after, limit }: SweepRecords, _: &mut Self::Context) -> Self::Result {
-        if after.is_none() {
-            self.sweep = self.begin_sweep();
-            if self.sweep.is_none() {
-                return Ok(SweptSlice::default());
-            }
-        }
-        let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
-        let page = self.storage.scan(Space::Records, range, limit).map_err(unreadable)?;
-        let readable = page.entries.into_iter().map(|(key, value)| (key, Some(value)));
-        let records = readable.chain(page.corrupt.into_iter().map(|key| (key, None)));
-        let left_over = records.filter(|(key, value)| self.sweep_record(key.clone(), value.as_ref())).count() as u64;
-        if page.resume_after.is_none() {
-            self.end_sweep();
-        }
-        self.send_off();
-        Ok(SweptSlice { left_over, resume_after: page.resume_after })
+    fn handle(&mut self, sweep: SweepRecords, _: &mut Self::Context) -> Self::Result {
+        Reply::of(|reply| match sweep.after {
+            None => self.sweep_first_slice(sweep, reply),
+            Some(_) => self.sweep_slice(sweep, reply),
+        })
     }
 }

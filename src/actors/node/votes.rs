@@ -3,7 +3,6 @@
 //! A replica that has lost its disk, or its copy of a record, answers no client read of that data
 //! until it has refilled it. Its empty or older reply could outvote an acknowledged write.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +11,7 @@ use super::Node;
 use crate::actors::unfilled::{Unfilled, record_mark};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
+use crate::messages::replica::{ReadReplicaError, Slot};
 use crate::storage::Space;
 
 impl Node {
@@ -27,17 +26,10 @@ impl Node {
         if is_unfilled { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
     }
 
-    /// Reads a copy for a read quorum. Fails if the copy is unfilled.
-    pub(super) fn vote(
-        &mut self,
-        key: &RecordKey,
-        slot: &Slot,
-        epoch: u64,
-    ) -> Result<Option<Rc<StoredRecord>>, ReadReplicaError> {
-        if *slot == Slot::Own && self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key)) {
-            return Err(ReadReplicaError::Unfilled);
-        }
-        self.read(key, slot, epoch)
+    /// Fails if the copy is unfilled, and so must not count toward a read quorum.
+    pub(super) fn check_vote(&self, key: &RecordKey, slot: &Slot) -> Result<(), ReadReplicaError> {
+        let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
+        if is_unfilled && *slot == Slot::Own { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
     }
 
     /// Marks a damaged copy as unfilled, in the same batch as the write that overwrites it.

@@ -42,7 +42,8 @@ use slipring::metrics::Metrics;
 use slipring::seed::{Seed, SeedError, SeedTarget};
 use slipring::storage::{
     ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, EngineOptions, FjallStorage, GroupCommit,
-    OpenError, ReadError, StateFile, StateFileError, Storage, VolatileStorage, fitting_cache_bytes,
+    OpenError, ReadError, ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
+    fitting_cache_bytes,
 };
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::wire::handshake::Secret;
@@ -153,6 +154,8 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
         Home::on_disk(&config, files.engine)?
     };
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage), durability(&config))?);
+    let readers = (!options.in_memory).then(|| ReaderPool::start(Arc::clone(&storage), config.storage.reader_threads));
+    let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);
     let http_connections_max = files.http;
     let node = Opened {
         config: Arc::new(config),
@@ -160,6 +163,7 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
         founded,
         directory,
         storage,
+        readers,
         commit,
         metrics,
         transport,
@@ -251,6 +255,7 @@ struct Opened {
     /// `None` for an in-memory node.
     directory: Option<DataDirectory>,
     storage: Arc<dyn Storage>,
+    readers: Option<Arc<dyn Readers>>,
     commit: Arc<GroupCommit>,
     metrics: Metrics,
     transport: Transport,
@@ -401,6 +406,7 @@ impl Opened {
             founded,
             secret,
             storage: Arc::clone(&self.storage),
+            readers: self.readers.clone(),
             commit: Arc::clone(&self.commit) as Arc<dyn CommitterSource>,
             wall: time.wall(),
             time,

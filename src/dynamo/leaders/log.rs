@@ -422,12 +422,19 @@ impl PartitionLog {
         }
     }
 
-    /// Returns the committed writes that are not applied yet. They must be merged into the records
-    /// in the same batch as the next [`Changes`].
-    pub(crate) fn apply(&mut self) -> Vec<(RecordKey, Siblings)> {
-        let due = self.after(self.head.applied).take_while(|(index, _)| *index <= self.committed);
-        let writes = due.filter_map(|(_, entry)| entry.write.clone()).collect();
-        self.head.applied = self.committed;
+    /// Returns the committed writes that are not applied yet, each with the record that it
+    /// replaces, up to the first for which `replaced` has none. They must be merged into the
+    /// records in the same batch as the next [`Changes`].
+    pub(crate) fn apply<R>(&mut self, replaced: impl Fn(&RecordKey) -> Option<R>) -> Vec<(RecordKey, Siblings, R)> {
+        let (mut writes, mut applied) = (Vec::new(), self.head.applied);
+        for (index, entry) in self.after(applied).take_while(|(index, _)| *index <= self.committed) {
+            if let Some((key, written)) = &entry.write {
+                let Some(record) = replaced(key) else { break };
+                writes.push((key.clone(), written.clone(), record));
+            }
+            applied = index;
+        }
+        self.head.applied = applied;
         writes
     }
 

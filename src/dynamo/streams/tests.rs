@@ -74,7 +74,7 @@ impl Source {
     fn trim(&mut self) {
         let trimmable = self.feed.trimmable(&self.log);
         self.log.release(trimmable);
-        self.log.apply();
+        self.log.apply(|_| Some(()));
         self.log.trim();
     }
 }

@@ -13,6 +13,9 @@ use crate::storage::{
     Batch, CommitError, MemoryStorage, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage,
 };
 
+/// How many times longer a slow disk takes.
+const SLOWNESS: u64 = 100;
+
 /// The reading end of a disk.
 pub(crate) struct Device {
     pub(crate) storage: MemoryStorage,
@@ -102,6 +105,11 @@ pub(crate) struct DiskFaults {
 }
 
 impl DiskFaults {
+    /// Returns how many times longer than usual the disk takes.
+    pub(crate) fn slowness(&self) -> u64 {
+        if self.slow.load(Ordering::Relaxed) { SLOWNESS } else { 1 }
+    }
+
     pub(crate) fn is_unreadable(&self) -> bool {
         self.unreadable.load(Ordering::Relaxed)
     }

@@ -15,16 +15,15 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
 use super::defect::Defect;
+use super::delay::Delay;
 use super::device::{Device, DiskFaults};
 use super::log_keys;
+use super::readers::SimulatedReaders;
 use crate::dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use crate::storage::{
-    Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Space, Storage,
-    Write,
+    Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Readers, Space,
+    Storage, Write,
 };
-
-/// How many times longer a slow disk takes.
-const SLOWNESS: u64 = 100;
 
 /// The write behaviour of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +79,13 @@ impl Disk {
         Arc::new(Device { storage: self.storage.clone(), faults: Arc::clone(&self.faults), defect: self.defect })
     }
 
-    /// While `slow` is set, writes take a hundred times as long.
+    /// Returns the readers of a process, whose reads of `storage` take this long.
+    pub(crate) fn slow_readers(&self, storage: &Arc<dyn Storage>, latency: Delay, seed: u64) -> Arc<dyn Readers> {
+        let (storage, faults) = (Arc::clone(storage), Arc::clone(&self.faults));
+        Arc::new(SimulatedReaders { storage, faults, latency, rng: Mutex::new(StdRng::seed_from_u64(seed)) })
+    }
+
+    /// While `slow` is set, reads and writes take a hundred times as long.
     pub fn set_slow(&self, slow: bool) {
         self.faults.slow.store(slow, Ordering::Relaxed);
     }
@@ -250,8 +255,7 @@ impl DiskWriter {
     async fn rest(&mut self) {
         let DiskHabits { latency_min_ms, latency_max_ms, .. } = self.habits;
         let usual_ms = self.rng.random_range(latency_min_ms..=latency_max_ms);
-        let slowness = if self.faults.slow.load(Ordering::Relaxed) { SLOWNESS } else { 1 };
-        sleep(Duration::from_millis(usual_ms * slowness)).await;
+        sleep(Duration::from_millis(usual_ms * self.faults.slowness())).await;
     }
 }
 

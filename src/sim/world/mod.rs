@@ -13,6 +13,7 @@ pub(super) mod frames;
 pub(super) mod log_keys;
 pub(super) mod network;
 pub(super) mod process;
+mod readers;
 pub(super) mod roster;
 pub(super) mod stream;
 pub(super) mod swarm;

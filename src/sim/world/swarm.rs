@@ -22,6 +22,9 @@ const PARTITIONS: u32 = 64;
 const QUORUMS: &[(u8, u8, u8)] =
     &[(3, 2, 2), (3, 2, 2), (3, 2, 2), (3, 1, 1), (3, 1, 2), (3, 1, 3), (3, 3, 1), (3, 2, 3), (2, 1, 2), (1, 1, 1)];
 
+/// The longest times of a disk read to draw from.
+const READ_LATENCIES_MAX_MS: &[u64] = &[0, 1, 3, 8, 20];
+
 /// A tombstone age that no run reaches.
 pub(crate) const TOMBSTONES_KEPT_S: u64 = 86_400;
 
@@ -80,6 +83,8 @@ pub struct Plan {
     /// The distribution of that latency.
     pub spread: Spread,
     pub disk: DiskHabits,
+    /// How long a read of the disk takes. With `None`, nothing else happens during a read.
+    pub read_latency: Option<Delay>,
     /// The size of each node's record cache.
     pub cache_bytes: u64,
     /// The limit on the hints for one target node.
@@ -167,6 +172,7 @@ impl Plan {
             delay: Delay { min_ms, max_ms: min_ms + rng.random_range(1..=20) },
             spread: Spread::ALL.choose(rng).copied().unwrap_or(Spread::Even),
             disk: DiskHabits { latency_min_ms: 0, latency_max_ms: rng.random_range(1..=30), divides_instants: true },
+            read_latency: None,
             cache_bytes: if rng.random_bool(0.5) { 1 << 20 } else { 0 },
             hints_max_bytes: if rng.random_bool(0.3) { 16 << 10 } else { 64 << 20 },
             hints_max_age_s: if rng.random_bool(0.3) { rng.random_range(1..60) } else { 3_600 },
@@ -212,10 +218,17 @@ impl Plan {
         plan
     }
 
+    /// Returns this plan with reads that take time, in some runs more than writes do.
+    #[must_use]
+    pub(crate) fn with_slow_reads(self, seed: u64) -> Self {
+        let max_ms = READ_LATENCIES_MAX_MS.choose(&mut StdRng::seed_from_u64(seed ^ 1 << 58));
+        Self { read_latency: max_ms.map(|max_ms| Delay { min_ms: 0, max_ms: *max_ms }), ..self }
+    }
+
     /// The plan of a seed with a stream, and without the other clients. Such a run is much cheaper.
     #[must_use]
     pub fn of_streams(seed: u64) -> Self {
-        let mut plan = Self { table_mode: TableMode::Leader, ..Self::drawn_from(seed) };
+        let mut plan = Self { table_mode: TableMode::Leader, ..Self::drawn_from(seed).with_slow_reads(seed) };
         plan.faults.retain(|fault| !fault.makes_forget() || fault.empties_a_disk());
         plan.draw_streams(&mut StdRng::seed_from_u64(seed ^ 1 << 59));
         Self { streams: plan.streams.map(|streams| StreamPlan { is_alone: true, ..streams }), ..plan }

@@ -311,7 +311,7 @@ pub fn replica_operations(records: &mut Records) {
     records.operation(&compare, &Some(siblings()), &[ReadReplicaError::Corrupt]);
     let (partition, table, range) = (PartitionId(7), "kv".to_owned(), key_range());
     let scan = ScanReplica { trace, epoch, partition, table, range, limit: 1000, is_consistent: false };
-    let slice = ScanSlice { records: vec![(key.clone(), siblings())], covers_up_to: Some(key) };
+    let slice = ScanSlice { records: vec![(key.clone(), siblings())], covers_up_to: Some(key), has_gaps: false };
     records.operation(&scan, &slice, &[ReadReplicaError::Corrupt]);
 }
 

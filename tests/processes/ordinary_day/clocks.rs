@@ -1,11 +1,9 @@
 //! Clocks that are an hour ahead or behind and are set right: of one node, and of all. No write
 //! waits for the hour to pass.
 //!
-//! A library between the process and the system shows it another wall clock. It is compiled with
-//! the linker that Rust needs anyway.
+//! A library between the process and the system shows it another wall clock.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use slipring::client::Client;
@@ -85,12 +83,7 @@ impl Clocks {
 
 /// The library that shows another clock.
 pub(super) fn compiled(folder: &Path) -> PathBuf {
-    let (source, library) = (folder.join("clock.c"), folder.join("clock.so"));
-    std::fs::write(&source, include_str!("clock.c")).expect("a file");
-    let linker = Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).arg(&source).output();
-    let linker = linker.expect("cc, with which Rust links");
-    assert!(linker.status.success(), "{}", String::from_utf8_lossy(&linker.stderr));
-    library
+    super::preload::compiled(folder, include_str!("clock.c"))
 }
 
 async fn replace(client: &Client, key: &str, value: &str) -> bool {

@@ -10,7 +10,8 @@ use super::Node;
 use super::disk;
 use super::replica::{Log, Reply, Role};
 use crate::actors::node::WriteBase;
-use crate::actors::node::node_parts::StorageKey;
+use crate::actors::node::lookups::Demand;
+use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::dynamo::leaders::log::{Ballot, Entry, LogId, Position};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -74,16 +75,37 @@ impl Node {
         self.send_off();
     }
 
+    /// Begins to look up the records that a log's new entries will replace.
+    fn look_up_replaced(&mut self, id: LogId) {
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        log.awaits_disk = false;
+        for (key, bytes) in log.replaced.missing(&log.state) {
+            self.with_committed(StorageKey::of(&key, &Slot::Own), Demand::accepted(bytes), move |node, found| {
+                let Some(log) = node.logs.all.get_mut(&id) else { return };
+                log.replaced.found(key, found);
+                if log.awaits_disk {
+                    node.logs.save(id);
+                }
+            });
+        }
+    }
+
     /// Applies and trims a log, and adds its changes to the current batch.
     fn gather_log(&mut self, id: LogId) -> Option<Flushed> {
+        self.look_up_replaced(id);
         let crowded_bytes = self.log_max_bytes() / 2;
-        let Log { state, role, replies, is_damaged, feed, .. } = self.logs.all.get_mut(&id)?;
+        let Log { state, role, replies, is_damaged, feed, replaced, awaits_disk, .. } = self.logs.all.get_mut(&id)?;
+        let is_alone = matches!(role, Role::Leader(leader) if leader.is_alone());
+        if is_alone && !replaced.is_complete() {
+            // A single replica stores no entry without its record, so that a refusal is final.
+            *awaits_disk = true;
+            return None;
+        }
         if *is_damaged {
             disk::delete(self.storage.as_ref(), id, state, &mut self.gathered);
         }
-        let (mut is_alone, mut followers) = (false, Vec::new());
+        let mut followers = Vec::new();
         if let Role::Leader(leader) = role {
-            is_alone = leader.is_alone();
             if is_alone {
                 // This batch alone decides the entries, so only their records need to be in it.
                 leader.stored(state, state.last(), state.last().index);
@@ -93,23 +115,29 @@ impl Node {
             let behind = leader.followers().filter(|(_, stored)| *stored < trimmable);
             followers.extend(behind.map(|(node, stored)| (node.clone(), stored)));
         }
-        let (writes, trimmed, changes) = (state.apply(), state.trim(), state.take_changes());
+        let writes = state.apply(|key| replaced.get(key).cloned());
+        replaced.release(state);
+        let (trimmed, changes) = (state.trim(), state.take_changes());
         let has_new_writes = is_alone || changes.added.iter().any(|(_, entry)| entry.write.is_some());
         let (promised, last, applied) = (state.promised(), state.last(), state.applied());
-        let flushed = Flushed { id, promised, last, applied, replies: std::mem::take(replies), has_new_writes };
+        *awaits_disk = applied.index < state.committed();
+        // The last reply waits for the rest, because it tells the leader how far they are applied.
+        let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk))).collect();
+        let flushed = Flushed { id, promised, last, applied, replies, has_new_writes };
         disk::write(id, &changes, &mut self.gathered);
-        writes.into_iter().for_each(|(key, siblings)| self.apply_write(&key, &siblings));
+        writes.into_iter().for_each(|(key, siblings, committed)| self.apply_write(&key, &siblings, committed));
         followers.into_iter().for_each(|(follower, stored)| self.keep_hints(follower, stored, &trimmed));
         Some(flushed)
     }
 
-    fn apply_write(&mut self, key: &RecordKey, written: &Siblings) {
+    fn apply_write(&mut self, key: &RecordKey, written: &Siblings, committed: Found) {
         self.count_write(key.partition(), written);
         self.metrics.leaders.applied_writes.inc();
         written.latest().into_iter().for_each(|latest| self.minter.hear(latest, (self.wall)()));
         let at = StorageKey::of(key, &Slot::Own);
+        let latest = self.pending.latest(&at).map_or(committed, Ok);
         // The log cannot go on without this entry, so an unreadable copy is replaced.
-        let WriteBase { record: base, is_damaged } = self.write_base(&at).unwrap_or_else(|_| {
+        let WriteBase { record: base, is_damaged } = self.write_base(latest).unwrap_or_else(|_| {
             self.trees.distrust(&at);
             let record = StoredRecord { born: self.minter.born((self.wall)()), siblings: Siblings::default() };
             WriteBase { record: Rc::new(record), is_damaged: true }
@@ -132,10 +160,13 @@ impl Node {
         let (trace, slot, epoch) = (TraceId::default(), Slot::HintFor(follower), 0);
         for (key, siblings) in missed {
             let (slot, conflict, insists) = (slot.clone(), Conflict::Lww, Insistence::Nothing);
+            let (at, demand) = (StorageKey::of(&key, &slot), Demand::of(trace, siblings.payload_bytes()));
             // Anti-entropy brings a write for which there is no room.
-            if self.merge(WriteReplica { trace, epoch, key, slot, siblings, conflict, insists }).is_ok() {
-                self.metrics.hints_kept.inc();
-            }
+            self.with_latest(at, demand, move |node, latest| {
+                if node.merge(WriteReplica { trace, epoch, key, slot, siblings, conflict, insists }, latest).is_ok() {
+                    node.metrics.hints_kept.inc();
+                }
+            });
         }
     }
 

@@ -42,11 +42,18 @@ impl Node {
         Ok(Box::new(move |_| LogReply::Promised(tail)))
     }
 
+    /// Whether the disk is too slow to read the records that this log's entries replace. The log
+    /// would grow without a bound, because the other replicas let the leader go on.
+    fn is_behind_with(&self, id: LogId) -> bool {
+        let stuck = self.logs.all.get(&id).filter(|log| log.awaits_disk);
+        stuck.is_some_and(|log| self.disk_reads.is_overloaded() || log.state.bytes() > self.log_max_bytes() / 2)
+    }
+
     fn accept(&mut self, id: LogId, mut append: Append, is_paused: bool) -> Result<Durable, LogError> {
         self.check_fence(id, append.ballot.fence)?;
         let refusal = match self.logs.check_room() {
             Err(full) => Some(full.into()),
-            Ok(()) => (self.keeps_all && !is_paused).then_some(LogError::NotReady),
+            Ok(()) => ((self.keeps_all && !is_paused) || self.is_behind_with(id)).then_some(LogError::NotReady),
         };
         let log = self.logs.all.entry(id).or_default();
         // A replica that takes no new writes must still learn the fate of those that it holds.

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::{Handler, Message, MessageResult, ResponseFuture};
-use tokio::time::Instant;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 use super::replica::{Fetch, Log, Role, Until, Waiter};
 use super::{Node, TICK};
-use crate::actors::node::node_parts::StorageKey;
+use crate::actors::node::lookups::Demand;
+use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::leader::{Leader, Link, Receipt};
 use crate::dynamo::leaders::log::{Ballot, Entry, LogId, Rejection};
@@ -20,13 +22,13 @@ use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::minter::Ground;
 use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
-use crate::messages::LinkError;
 use crate::messages::leaders::{
     FetchRecords, LeadError, LeaderRead, LedLog, LogError, LogReply, LogStep, ProposeWrite, ReadAsLeader,
     StepPartitionLog, SurveyLogs,
 };
 use crate::messages::replica::Slot;
 use crate::messages::together::{Answers, Together};
+use crate::messages::{LinkError, TraceId};
 
 /// The pause before a leader tries again to complete its records.
 const FETCH_PAUSE: Duration = Duration::from_secs(5);
@@ -109,7 +111,7 @@ impl Node {
             }
             role => role,
         };
-        if matches!(&log.role, Role::Leader(leader) if leader.must_apply(&log.state)) {
+        if !log.awaits_disk && matches!(&log.role, Role::Leader(leader) if leader.must_apply(&log.state)) {
             self.logs.unsaved.insert(id);
         }
         self.logs.touch(id);
@@ -158,7 +160,7 @@ impl Node {
         }
     }
 
-    fn read_as_leader(&mut self, id: LogId, key: &RecordKey) -> Result<LeaderRead, LeadError> {
+    fn read_as_leader(&mut self, id: LogId, key: &RecordKey, latest: Found) -> Result<LeaderRead, LeadError> {
         let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get(&id) else {
             return Err(LeadError::Retry);
         };
@@ -169,7 +171,7 @@ impl Node {
         let is_converting = self.logs.tables.get(&id.table).is_none_or(|table| table.is_converting);
         let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
         let latest = match (is_converting || is_unfilled, state.is_complete()) {
-            (false, true) => self.latest(&StorageKey::of(key, &Slot::Own)).ok(),
+            (false, true) => latest.ok(),
             (false, false) => {
                 self.complete_records(id);
                 None
@@ -198,8 +200,31 @@ impl Node {
         });
     }
 
-    /// Appends a write, and returns what its acknowledgement has to wait for.
-    fn propose(&mut self, propose: ProposeWrite) -> Result<Until, LeadError> {
+    /// Appends a write, and answers once its fate is known.
+    fn write_as_leader(
+        &mut self,
+        propose: ProposeWrite,
+        replaces: Option<Found>,
+        deadline: Instant,
+        answers: Answers<Result<(), LeadError>>,
+    ) {
+        let (id, feeds) = (propose.log, propose.changes.is_some());
+        match self.propose(propose, replaces) {
+            Ok(until @ (Until::Committed(position) | Until::Applied { position, .. })) if feeds => {
+                let committed = move |node: &mut Self, outcome| match outcome {
+                    Ok(()) => node.await_feed(id, position.index, deadline, move || answers.give(0, Ok(()))),
+                    failed => answers.give(0, failed),
+                };
+                self.wait(id, Waiter::new(until, deadline, committed));
+            }
+            Ok(until) => self.wait(id, Waiter::new(until, deadline, move |_, outcome| answers.give(0, outcome))),
+            Err(refused) => answers.give(0, Err(refused)),
+        }
+    }
+
+    /// Appends a write, and returns what its acknowledgement has to wait for. `committed` is the
+    /// record that it will replace.
+    fn propose(&mut self, propose: ProposeWrite, committed: Option<Found>) -> Result<Until, LeadError> {
         let ProposeWrite { log: id, key, ballot, seen, change, changes, may_be_asynchronous, .. } = propose;
         if change.is_some() {
             self.logs.check_room().map_err(LeadError::Refused)?;
@@ -208,7 +233,7 @@ impl Node {
         let write = change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change })));
         let entry = Entry { ballot, write, captured: changes };
         let (max_bytes, table) = (self.log_max_bytes(), *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?);
-        let Some(Log { role: Role::Leader(leader), state, .. }) = self.logs.all.get_mut(&id) else {
+        let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.logs.all.get_mut(&id) else {
             return Err(LeadError::Retry);
         };
         if leader.ballot() != ballot || self.keeps_all {
@@ -223,6 +248,9 @@ impl Node {
             return Err(LeadError::Retry);
         }
         let awaits_records = table.awaits_records && entry.write.is_some();
+        if let Some(((key, _), committed)) = entry.write.as_ref().zip(committed) {
+            replaced.found(key.clone(), committed);
+        }
         let position = leader.propose(state, entry);
         let is_asynchronous = table.is_asynchronous && may_be_asynchronous;
         let until = if leader.is_alone() || (awaits_records && !is_asynchronous) {
@@ -332,16 +360,22 @@ impl Handler<ReadAsLeader> for Node {
     type Result = ResponseFuture<Result<LeaderRead, LeadError>>;
 
     fn handle(&mut self, ReadAsLeader { log: id, key, timeout }: ReadAsLeader, _: &mut Self::Context) -> Self::Result {
-        if let Ok(read) = self.read_as_leader(id, &key) {
-            return Box::pin(std::future::ready(Ok(read)));
-        }
-        self.take_over(id);
-        let (answers, answer) = Answers::to_one();
-        let read = move |node: &mut Self, led: Result<(), _>| {
-            answers.give(0, led.and_then(|()| node.read_as_leader(id, &key)))
+        let ((reply, answer), deadline) = (oneshot::channel(), Instant::now() + timeout);
+        let read = move |node: &mut Self, led: Result<(), LeadError>| {
+            if led.is_ok() {
+                let (at, demand) = (StorageKey::of(&key, &Slot::Own), Demand::of(TraceId::default(), 0));
+                node.with_latest(at, demand, move |node, latest| {
+                    drop(reply.send(node.read_as_leader(id, &key, latest)))
+                });
+            }
         };
-        self.wait(id, Waiter::new(Until::Leading, Instant::now() + timeout, read));
-        Box::pin(async move { answer.await.unwrap_or(Err(LeadError::Retry)) })
+        if matches!(self.logs.all.get(&id), Some(Log { role: Role::Leader(_), .. })) {
+            read(self, Ok(()));
+        } else {
+            self.take_over(id);
+            self.wait(id, Waiter::new(Until::Leading, deadline, read));
+        }
+        Box::pin(async move { timeout_at(deadline, answer).await.ok().and_then(Result::ok).ok_or(LeadError::Retry)? })
     }
 }
 
@@ -349,18 +383,13 @@ impl Handler<ProposeWrite> for Node {
     type Result = ResponseFuture<Result<(), LeadError>>;
 
     fn handle(&mut self, propose: ProposeWrite, _: &mut Self::Context) -> Self::Result {
-        let (id, deadline, feeds) = (propose.log, Instant::now() + propose.timeout, propose.changes.is_some());
-        let (answers, answer) = Answers::to_one();
-        match self.propose(propose) {
-            Ok(until @ (Until::Committed(position) | Until::Applied { position, .. })) if feeds => {
-                let committed = move |node: &mut Self, outcome| match outcome {
-                    Ok(()) => node.await_feed(id, position.index, deadline, move || answers.give(0, Ok(()))),
-                    failed => answers.give(0, failed),
-                };
-                self.wait(id, Waiter::new(until, deadline, committed));
-            }
-            Ok(until) => self.wait(id, Waiter::new(until, deadline, move |_, outcome| answers.give(0, outcome))),
-            Err(refused) => answers.give(0, Err(refused)),
+        let ((answers, answer), deadline) = (Answers::to_one(), Instant::now() + propose.timeout);
+        if propose.change.is_some() {
+            self.with_committed(StorageKey::of(&propose.key, &Slot::Own), Demand::accepted(0), move |node, found| {
+                node.write_as_leader(propose, Some(found), deadline, answers);
+            });
+        } else {
+            self.write_as_leader(propose, None, deadline, answers);
         }
         Box::pin(async move { answer.await.unwrap_or(Err(LeadError::Unknown)) })
     }

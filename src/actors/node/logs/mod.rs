@@ -17,9 +17,11 @@ mod flush;
 mod follow;
 mod lead;
 mod reads;
+mod replaced;
 mod replica;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +33,7 @@ use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use super::Node;
+use super::node_parts::StorageKey;
 use crate::actors::bridge::links::LinksChanged;
 use crate::dynamo::leaders::log::{Accepted, LogId};
 use crate::dynamo::leaders::voters::Voters;
@@ -43,11 +46,11 @@ use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
 use crate::messages::leaders::{FetchRecords, LeadError, StepPartitionLog};
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
-use crate::messages::replica::StorageRefusal;
+use crate::messages::replica::{StorageRefusal, StoredRecord};
 use crate::messages::streams::FeedShard;
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
-use crate::storage::{ReadError, Storage};
+use crate::storage::{ReadError, Space, Storage};
 
 /// The pace of retries and of news that no request waits for.
 const TICK: Duration = Duration::from_millis(50);
@@ -159,6 +162,11 @@ impl Logs {
         }
     }
 
+    /// Whether the table with this storage name is a leader table.
+    pub(super) fn are_kept_for(&self, table: &str) -> bool {
+        TableSchema::stored_id(table).is_some_and(|id| self.tables.contains_key(&id))
+    }
+
     /// Returns the partitions that have a damaged log.
     pub(super) fn damaged(&self) -> impl Iterator<Item = PartitionId> {
         self.all.iter().filter(|(_, log)| log.is_damaged).map(|(id, _)| id.partition)
@@ -168,6 +176,16 @@ impl Logs {
     pub(super) fn mentions(&self, key: &RecordKey) -> bool {
         let log = LogId::of(key).and_then(|id| self.all.get(&id));
         log.is_some_and(|log| log.state.last_write(0, |written| written == key).is_some())
+    }
+
+    /// Records that a write of this key has been committed.
+    pub(super) fn overtake(&mut self, at: &StorageKey, record: Option<&Rc<StoredRecord>>) {
+        if at.space == Space::Records
+            && let Ok(key) = RecordKey::try_from(at.key.clone())
+            && let Some(log) = LogId::of(&key).and_then(|id| self.all.get_mut(&id))
+        {
+            log.replaced.overtake(&key, record);
+        }
     }
 
     fn of_partition(&self, partition: PartitionId) -> impl Iterator<Item = (&LogId, &Log)> {

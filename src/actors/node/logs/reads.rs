@@ -71,13 +71,14 @@ impl Node {
         Some(Awaited { id, position: written.max(applied)? })
     }
 
-    /// Runs `read` once the entry is in the records or discarded.
+    /// Runs `read` once the entry, if any, is in the records or discarded.
     pub(in crate::actors::node) fn read_after(
         &mut self,
-        awaited: Awaited,
+        awaited: Option<Awaited>,
         patience: Patience,
         read: impl FnOnce(&mut Self, Result<(), ReadReplicaError>) + 'static,
     ) {
+        let Some(awaited) = awaited else { return read(self, Ok(())) };
         self.metrics.leaders.waiting_reads.inc();
         let wait = if patience == Patience::Consistent { LONG_WAIT } else { BRIEF_WAIT };
         self.wait_for(awaited, wait, move |node, is_decided| {

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 
 use super::Node;
+use super::replaced::Replaced;
 use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::leader::Leader;
@@ -26,6 +27,9 @@ pub(super) struct Log {
     pub(super) has_prodded: bool,
     /// Whether the disk holds an unreadable copy, which the next write replaces.
     pub(super) is_damaged: bool,
+    pub(super) replaced: Replaced,
+    /// Whether an entry is due, but the record that it replaces is still being read.
+    pub(super) awaits_disk: bool,
     pub(super) fetch: Fetch,
     pub(super) feed: Feed,
 }

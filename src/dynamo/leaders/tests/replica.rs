@@ -416,7 +416,9 @@ impl Replica {
             self.log.release(leader.trimmable(self.log.bytes() > CROWDED_BYTES));
             followers.extend(leader.followers().map(|(node, stored)| (world.voters.number(node).unwrap(), stored)));
         }
-        let (writes, trimmed, changes) = (self.log.apply(), self.log.trim(), self.log.take_changes());
+        let writes: Vec<_> =
+            self.log.apply(|_| Some(())).into_iter().map(|(key, written, ())| (key, written)).collect();
+        let (trimmed, changes) = (self.log.trim(), self.log.take_changes());
         let hint = |(follower, stored): (usize, u64)| {
             let missed = trimmed.iter().filter(|(index, _)| *index > stored).flat_map(|(_, entry)| &entry.write);
             (follower, written(Records::default(), missed))

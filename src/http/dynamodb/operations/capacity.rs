@@ -41,7 +41,8 @@ impl Cost {
         let mut cost = Self::from(units_of_write(size(old).max(size(new))));
         for index in table.settings.local_indexes.iter().chain(&table.settings.global_indexes) {
             let Ok(view) = IndexView::find(table, &index.name, None, None) else { continue };
-            let [before, after] = [old, new].map(|item| item.and_then(|item| view.projected(item)));
+            let is_indexed = |item: &&Item| view.keys.of_item(item).is_some();
+            let [before, after] = [old, new].map(|item| item.filter(is_indexed).map(|item| view.projected(item)));
             let units = match (&before, &after) {
                 (before, after) if before == after => continue,
                 (Some(before), Some(after)) if view.keys.of_item(before) != view.keys.of_item(after) => {

@@ -21,7 +21,7 @@ pub(super) struct IndexView<'a> {
     pub(super) keys: IndexKeys,
     pub(super) is_global: bool,
     /// Whether all attributes of the items are wanted.
-    wants_all: bool,
+    pub(super) wants_all: bool,
 }
 
 impl<'a> IndexView<'a> {
@@ -52,11 +52,10 @@ impl<'a> IndexView<'a> {
         self.keys.attributes().map(|part| part.name.as_str())
     }
 
-    /// Returns the projected attributes of an item, or `None` if the item is not in the index.
-    pub(super) fn projected(&self, item: &Item) -> Option<Item> {
-        self.keys.of_item(item)?;
+    /// Returns the projected attributes of an item.
+    pub(super) fn projected(&self, item: &Item) -> Item {
         let kept = item.iter().filter(|(name, _)| self.projects(name));
-        Some(kept.map(|(name, value)| (name.clone(), value.clone())).collect())
+        kept.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
     fn projects(&self, attribute: &str) -> bool {
@@ -91,17 +90,6 @@ impl<'a> IndexView<'a> {
         let names = paths.into_iter().map(DocumentPath::root);
         let missing: BTreeSet<&str> = names.filter(|name| self.is_global && !self.projects(name)).collect();
         (!missing.is_empty()).then(|| Vec::from_iter(missing).join(", "))
-    }
-
-    /// Returns the attributes that expressions can see. A local index reads unprojected ones from
-    /// the table.
-    pub(super) fn seen(&self, item: Item, projected: &Item) -> Item {
-        if self.is_global { projected.clone() } else { item }
-    }
-
-    /// Returns the attributes for the reply when the request names none.
-    pub(super) fn shown(&self, seen: Item, projected: Item) -> Item {
-        if self.wants_all { seen } else { projected }
     }
 
     /// Returns the attributes of a `LastEvaluatedKey`: the keys of the table and of the index.

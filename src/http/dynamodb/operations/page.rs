@@ -1,4 +1,7 @@
-//! Collects the items of a query or scan until the page is full.
+//! Collects the items of a query or scan until the page is full. An item is decoded only if a
+//! filter or a projection needs its attributes.
+
+use bytes::Bytes;
 
 use super::capacity::Cost;
 use super::index_view::IndexView;
@@ -9,8 +12,8 @@ use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
-use crate::item::Item;
 use crate::item::expression::{Condition, Projection};
+use crate::item::{CodecError, Item, Projected};
 
 /// The size limit of a page, measured by `Item::size`.
 pub(super) const PAGE_MAX_BYTES: usize = 1024 * 1024;
@@ -32,11 +35,11 @@ pub(super) struct PageSpec<'a> {
 pub(super) struct Page<'a> {
     pub(super) table: &'a Table,
     wanted: PageSpec<'a>,
-    items: Vec<Item>,
+    items: Vec<Bytes>,
     scanned: u32,
     bytes: usize,
-    /// The keys of the last evaluated item. `None` once there are no more items.
-    last: Option<Item>,
+    /// The last evaluated item. `None` once there are no more items.
+    last: Option<Bytes>,
 }
 
 impl<'a> Page<'a> {
@@ -59,20 +62,17 @@ impl<'a> Page<'a> {
         for versions in slice {
             let newest = versions.into_iter().max_by_key(|version| version.rank());
             let Some(bytes) = newest.and_then(|version| version.value) else { continue };
-            let item = Item::from_bytes(&bytes).map_err(failures::damaged)?;
-            let projected = match self.wanted.index.map(|index| index.projected(&item)) {
-                Some(None) => continue,
-                Some(projected) => projected,
-                None => None,
-            };
-            let size = projected.as_ref().unwrap_or(&item).size();
+            if self.wanted.index.is_some_and(|index| !index.keys.has_valid_key(&bytes)) {
+                continue;
+            }
+            let (size, shown) = self.evaluate(&bytes).map_err(failures::damaged)?;
             if self.scanned > 0 && self.bytes + size > PAGE_MAX_BYTES {
                 return Ok(None);
             }
             self.bytes += size;
             self.scanned += 1;
-            self.last = Some(self.place(&item)?);
-            self.keep(item, projected);
+            self.last = Some(bytes);
+            self.items.extend(shown);
             if self.wanted.limit == Some(self.scanned) {
                 return Ok(None);
             }
@@ -84,44 +84,50 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the keys after which the next page resumes.
-    fn place(&self, item: &Item) -> Result<Item, ApiError> {
+    fn place(&self, stored: &[u8]) -> Result<Item, ApiError> {
+        let item = &Item::from_bytes(stored).map_err(failures::damaged)?;
         match self.wanted.index {
             Some(index) => Ok(index.place_attributes(item)),
             None => Ok(self.table.key_attributes(&self.table.key_of(item).map_err(failures::damaged)?)),
         }
     }
 
-    /// Adds the projection of an item to the page, unless the filter rejects the item.
-    fn keep(&mut self, item: Item, projected: Option<Item>) {
-        let seen = match (self.wanted.index, &projected) {
-            (Some(index), Some(projected)) => index.seen(item, projected),
-            _ => item,
-        };
-        if self.wanted.filter.as_ref().is_some_and(|filter| !filter.holds(&seen)) {
-            return;
+    /// Returns the size that an item counts as, and its projection unless the filter rejects it.
+    fn evaluate(&self, stored: &Bytes) -> Result<(usize, Option<Bytes>), CodecError> {
+        let PageSpec { index, filter, projection, .. } = &self.wanted;
+        let narrow_index = index.filter(|index| index.schema.projection != Projected::All);
+        if narrow_index.is_none() && filter.is_none() && projection.is_none() {
+            return Ok((Item::size_of_encoded(stored)?, Some(stored.clone())));
         }
-        let shown = match (&self.wanted.projection, self.wanted.index, projected) {
-            (Some(projection), ..) => projection.apply(&seen),
-            (None, Some(index), Some(projected)) => index.shown(seen, projected),
-            (None, ..) => seen,
-        };
-        self.items.push(shown);
+        let item = Item::from_bytes(stored)?;
+        let projected = narrow_index.map(|index| index.projected(&item));
+        let in_index = projected.as_ref().unwrap_or(&item);
+        // A local index reads the attributes that it lacks from the table.
+        let seen = if index.is_some_and(|index| index.is_global) { in_index } else { &item };
+        let shown = filter.as_ref().is_none_or(|filter| filter.holds(seen)).then(|| match projection {
+            Some(projection) => projection.apply(seen).to_bytes(),
+            None if narrow_index.is_some_and(|index| !index.wants_all) => in_index.to_bytes(),
+            None => stored.clone(),
+        });
+        Ok((in_index.size(), shown))
     }
 
-    pub(super) fn finish(self, consistent: Option<bool>) -> Found {
-        let Self { items, scanned, bytes, last, .. } = self;
+    pub(super) fn finish(self, consistent: Option<bool>) -> Result<Found, ApiError> {
+        let last = self.last.as_deref().map(|last| self.place(last)).transpose()?;
+        let Self { items, scanned, bytes, .. } = self;
         let units = capacity::of_read(bytes, consistent);
         let cost = match self.wanted.index {
             Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
             None => units.into(),
         };
-        Found { items, scanned, bytes, last, cost }
+        Ok(Found { items, scanned, bytes, last, cost })
     }
 }
 
 /// A full page, or the last one.
 pub(super) struct Found {
-    pub(super) items: Vec<Item>,
+    /// The encoded items.
+    pub(super) items: Vec<Bytes>,
     pub(super) scanned: u32,
     pub(super) bytes: usize,
     pub(super) last: Option<Item>,
@@ -129,10 +135,17 @@ pub(super) struct Found {
 }
 
 impl Found {
-    pub(super) fn reply(self, table: &str, counts: bool, asked: Option<ReturnConsumedCapacity>) -> Reply {
-        Reply::object(|out: &mut JsonWriter| {
+    pub(super) fn reply(
+        self,
+        table: &str,
+        counts: bool,
+        asked: Option<ReturnConsumedCapacity>,
+    ) -> Result<Reply, ApiError> {
+        let shown_bytes: usize = self.items.iter().filter(|_| !counts).map(Bytes::len).sum();
+        let (mut out, mut written) = (JsonWriter::with_capacity(shown_bytes * 3 / 2), Ok(()));
+        out.object(|out| {
             if !counts {
-                out.name("Items").array(|out| self.items.iter().for_each(|item| out.item(item)));
+                out.name("Items").array(|out| written = self.items.iter().try_for_each(|item| out.stored_item(item)));
             }
             out.name("Count").count(self.items.len());
             out.name("ScannedCount").integer(self.scanned);
@@ -140,6 +153,7 @@ impl Found {
                 out.name("LastEvaluatedKey").item(last);
             }
             capacity::write(out, asked, table, &self.cost);
-        })
+        });
+        written.map(|()| out.into()).map_err(failures::damaged)
     }
 }

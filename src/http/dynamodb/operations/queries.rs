@@ -25,12 +25,12 @@ use crate::messages::index::QueryIndex;
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {
         let (table, select, capacity) = (query.table_name.clone(), query.select, query.return_consumed_capacity);
-        Ok(self.query_page(query).await?.reply(&table, select == Some(Select::Count), capacity))
+        self.query_page(query).await?.reply(&table, select == Some(Select::Count), capacity)
     }
 
     pub(super) async fn run_scan(&self, scan: Scan) -> Result<Reply, ApiError> {
         let (table, select, capacity) = (scan.table_name.clone(), scan.select, scan.return_consumed_capacity);
-        Ok(self.scan_page(scan).await?.reply(&table, select == Some(Select::Count), capacity))
+        self.scan_page(scan).await?.reply(&table, select == Some(Select::Count), capacity)
     }
 
     pub(super) async fn query_page(&self, query: Query) -> Result<Found, ApiError> {
@@ -76,7 +76,7 @@ impl Store {
             index.check_filter(filter.as_ref())?;
             let mut page = Page::new(&table, PageSpec { index: Some(&index), filter, projection, limit });
             self.read_index(&mut page, &index, range, partitions, r).await?;
-            return Ok(page.finish(query.consistent_read));
+            return page.finish(query.consistent_read);
         }
         let keys = terms.for_keys(&table.partition_key, table.sort_key.as_ref())?;
         check_sizes(&keys)?;
@@ -100,7 +100,7 @@ impl Store {
                 partition_key: partition_key.clone(),
                 range: range.clone(),
                 limit: page.room(),
-                r: table.replicas_to_read(query.consistent_read),
+                r: table.replicas_to_query(query.consistent_read),
                 timeout_ms: None,
             };
             let reply = self.query.send(message).await?.map_err(failures::of_get)?;
@@ -109,7 +109,7 @@ impl Store {
                 None => break,
             }
         }
-        Ok(page.finish(query.consistent_read))
+        page.finish(query.consistent_read)
     }
 
     pub(super) async fn scan_page(&self, scan: Scan) -> Result<Found, ApiError> {
@@ -144,7 +144,7 @@ impl Store {
             let place = scan.exclusive_start_key.as_ref().map(|start| index.place(start)).transpose()?;
             let range = place.into_iter().fold(KeyRange::default(), KeyRange::after);
             self.read_index(&mut page, index, range, Some([begin, until]), None).await?;
-            return Ok(page.finish(scan.consistent_read));
+            return page.finish(scan.consistent_read);
         }
         let mut cursor = ScanCursor { partition: begin, after: None };
         if let Some(start) = &scan.exclusive_start_key {
@@ -168,7 +168,7 @@ impl Store {
                 None => break,
             }
         }
-        Ok(page.finish(scan.consistent_read))
+        page.finish(scan.consistent_read)
     }
 
     /// Fills the page with items in the order of an index.

@@ -6,11 +6,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Store;
 use super::capacity::Cost;
 use super::index_view::IndexView;
 use super::page::{Found, PAGE_MAX_BYTES};
 use super::table::Table;
+use super::{Store, failures};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{self, ExecuteStatement, ExpressionValues, Query, Scan, StartKey};
 use crate::item::Item;
@@ -69,8 +69,10 @@ impl Store {
                 Some(keys) => self.query_page(query(scan, keys, plan.is_forward)).await?,
                 None => self.scan_page(scan).await?,
             };
-            let matching = found.items.into_iter().filter(|item| condition.is_none_or(|it| it.holds(item)));
-            rows.items.extend(matching.map(|item| select.row(item)));
+            for stored in &found.items {
+                let item = Item::from_bytes(stored).map_err(failures::damaged)?;
+                rows.items.extend(condition.is_none_or(|it| it.holds(&item)).then(|| select.row(item)));
+            }
             rows.cost += found.cost;
             rows.read += found.scanned;
             (limit, bytes) = (limit.map(|limit| limit.saturating_sub(found.scanned)), bytes + found.bytes);

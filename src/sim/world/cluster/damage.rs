@@ -124,6 +124,15 @@ impl Cluster {
         }
     }
 
+    /// Corrupts every record of a node, and returns their number.
+    pub(crate) fn damage_records(&mut self, at: usize) -> usize {
+        let node = &mut self.nodes[at];
+        let records = node.disk.storage.scan(Space::Records, ScanRange::all(), usize::MAX).unwrap_or_default().entries;
+        node.forgettings += 1;
+        node.damaged.extend(records.iter().filter_map(|(key, _)| partition_of(Space::Records, key)));
+        records.iter().filter(|(key, _)| node.disk.storage.corrupt(Space::Records, key)).count()
+    }
+
     /// Returns how often the node has lost acknowledged writes.
     #[must_use]
     pub fn forgettings(&self, at: usize) -> u64 {

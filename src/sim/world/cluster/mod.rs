@@ -274,6 +274,7 @@ impl Cluster {
         let time = ClusterTime::new(local.member.member.id.clone(), own, tolerance_ms, metrics.clone());
         // A defect: the CLUSTER file does not say that the disk replaces a lost one.
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
+        let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
             config,
             workers,
@@ -282,6 +283,7 @@ impl Cluster {
             founded: FoundedCluster { replaces_lost_disk: founded.replaces_lost_disk && notes_lost_disk, ..founded },
             secret: None,
             storage,
+            readers,
             commit,
             wall: time.wall(),
             time,

@@ -1,0 +1,67 @@
+//! The replies of one replica to a group of requests, in the order in which they arrive.
+//!
+//! A replica answers at once for the records in its memory, and later for those on its disk. The
+//! replies that have arrived together are a *wave*, and their requests go on as a group.
+
+use actix::{Message, Recipient};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::time::{Instant, timeout_at};
+
+use crate::messages::LinkError;
+use crate::messages::together::{Answers, Together};
+
+/// Requests, each with its reply. Never empty.
+pub(super) type Wave<R, T, E> = Vec<(R, Result<T, E>)>;
+
+/// Requests that wait for a replica. Each appears in exactly one wave.
+pub(super) struct Waves<R, T, E> {
+    open: Vec<Option<R>>,
+    missing: usize,
+    replies: UnboundedReceiver<(usize, Result<T, E>)>,
+}
+
+impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
+    /// Sends the messages, each of which comes with the request that it serves.
+    pub(super) fn ask<M>(recipient: Option<&Recipient<Together<M>>>, messages: impl Iterator<Item = (M, R)>) -> Self
+    where
+        M: Message<Result = Result<T, E>> + Send + 'static,
+    {
+        let (requests, open): (Vec<M>, Vec<_>) = messages.map(|(message, request)| (message, Some(request))).unzip();
+        let (sender, replies) = unbounded_channel();
+        let answers = Answers::new(move |at, reply| drop(sender.send((at, reply))));
+        match recipient {
+            Some(recipient) => recipient.do_send(Together { requests, answers }),
+            None => (0..requests.len()).for_each(|at| answers.give(at, Err(LinkError::Unreachable.into()))),
+        }
+        Self { missing: open.len(), open, replies }
+    }
+
+    pub(super) fn are_over(&self) -> bool {
+        self.missing == 0
+    }
+
+    /// Waits for the next wave. Returns `None` once all requests have had their replies.
+    pub(super) async fn next(&mut self) -> Option<Wave<R, T, E>> {
+        while !self.are_over() {
+            let Some(first) = self.replies.recv().await else { return Some(self.fail_the_rest(&LinkError::Stopped)) };
+            let arrived = std::iter::once(first).chain(std::iter::from_fn(|| self.replies.try_recv().ok()));
+            let mut wave = Vec::with_capacity(self.missing);
+            wave.extend(arrived.filter_map(|(at, reply)| Some((self.open.get_mut(at)?.take()?, reply))));
+            self.missing -= wave.len();
+            if !wave.is_empty() {
+                return Some(wave);
+            }
+        }
+        None
+    }
+
+    /// Like [`next`](Self::next), but the remaining requests time out at the deadline.
+    pub(super) async fn next_before(&mut self, deadline: Instant) -> Option<Wave<R, T, E>> {
+        timeout_at(deadline, self.next()).await.unwrap_or_else(|_| Some(self.fail_the_rest(&LinkError::TimedOut)))
+    }
+
+    fn fail_the_rest(&mut self, error: &LinkError) -> Wave<R, T, E> {
+        self.missing = 0;
+        self.open.drain(..).flatten().map(|request| (request, Err(error.clone().into()))).collect()
+    }
+}

@@ -1,0 +1,207 @@
+//! Hands a shard's reads of the engine to the readers, and goes on with their results.
+//!
+//! ```text
+//!   handler ── read ──▶ a reader's thread ── result ──▶ Resume ──▶ the rest of the handler
+//! ```
+//!
+//! The shard handles other messages meanwhile, so a result may be out of date when it arrives. A
+//! query may return it all the same. Work that writes must leave the [`Overtaken`] keys alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use actix::{Handler, Message, Recipient, ResponseFuture};
+use tokio::time::Instant;
+
+use super::Node;
+use super::node_parts::StorageKey;
+use crate::messages::replica::ReadReplicaError;
+use crate::messages::together::Answers;
+use crate::messages::{LinkError, Overloaded, TraceId};
+use crate::storage::{Priority, Readers, Storage};
+
+/// Requests that need the disk are refused while those that wait for it take this much memory.
+const BACKLOG_MAX_BYTES: usize = 32 << 20;
+
+/// The memory that a waiting request is assumed to take without its item.
+pub(super) const REQUEST_BYTES: usize = 4 << 10;
+
+/// The rest of a handler, with the result of its read.
+type Continuation = Box<dyn FnOnce(&mut Node) + Send>;
+
+/// A shard's connection to the readers.
+pub(crate) struct ShardReaders {
+    pub(crate) readers: Arc<dyn Readers>,
+    /// The configured number of threads, for error messages.
+    pub(crate) threads: usize,
+    /// A query that has waited this long for a reader is dropped, because its client has given up.
+    pub(crate) request_timeout: Duration,
+    /// The shard itself.
+    pub(crate) shard: Recipient<Resume>,
+}
+
+/// Tells a shard that reads have finished.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct Resume;
+
+/// The finished reads of a shard. They share one message, and their writes share one batch.
+struct Inbox {
+    finished: Mutex<Vec<Continuation>>,
+    link: ShardReaders,
+}
+
+impl Inbox {
+    fn deliver(&self, continuation: Continuation) {
+        let mut finished = self.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        finished.push(continuation);
+        if finished.len() == 1 {
+            drop(finished);
+            self.link.shard.do_send(Resume);
+        }
+    }
+}
+
+/// The keys whose writes were committed while a read was under way.
+#[derive(Default)]
+pub(super) struct Overtaken(BTreeSet<StorageKey>);
+
+/// A shard's reads that are under way.
+#[derive(Default)]
+pub(super) struct DiskReads {
+    /// `None` if the engine is in memory. The shard then reads on its own thread.
+    inbox: Option<Arc<Inbox>>,
+    /// The memory of the requests that wait for the disk.
+    pub(super) backlog_bytes: usize,
+    /// What has overtaken each background read, by its number.
+    watched: BTreeMap<u64, Overtaken>,
+}
+
+impl DiskReads {
+    /// Records that a write of this key has been committed.
+    pub(super) fn overtake(&mut self, at: &StorageKey) {
+        for Overtaken(keys) in self.watched.values_mut() {
+            keys.insert(at.clone());
+        }
+    }
+
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.backlog_bytes >= BACKLOG_MAX_BYTES
+    }
+}
+
+pub(super) fn priority_of(trace: TraceId) -> Priority {
+    if trace == TraceId::BACKGROUND { Priority::Background } else { Priority::Request }
+}
+
+impl Node {
+    /// Makes the shard leave its reads of the engine to these readers.
+    pub(crate) fn with_readers(mut self, link: Option<ShardReaders>) -> Self {
+        self.disk_reads.inbox = link.map(|link| Arc::new(Inbox { finished: Mutex::default(), link }));
+        self
+    }
+
+    /// Fails if too many requests are waiting for the disk.
+    pub(super) fn check_backlog(&self) -> Result<(), ReadReplicaError> {
+        let Some(inbox) = self.disk_reads.inbox.as_ref().filter(|_| self.disk_reads.is_overloaded()) else {
+            return Ok(());
+        };
+        self.metrics.reads.refused.inc();
+        let (limit, max) = ("storage.reader_threads".to_owned(), inbox.link.threads as u64);
+        Err(LinkError::Overloaded(Overloaded { limit, max }).into())
+    }
+
+    /// Has a reader run `read`, and passes the result to `then` on the shard's thread.
+    pub(super) fn read_disk<T: Send + 'static>(
+        &mut self,
+        priority: Priority,
+        read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
+        then: impl FnOnce(&mut Self, T) + Send + 'static,
+    ) {
+        match priority {
+            Priority::Request => self.metrics.reads.for_requests.inc(),
+            Priority::Background => self.metrics.reads.in_background.inc(),
+        };
+        let Some(inbox) = &self.disk_reads.inbox else {
+            let found = read(self.storage.as_ref());
+            return then(self, found);
+        };
+        self.metrics.reads.waiting.inc();
+        let receiver = Arc::clone(inbox);
+        let deliver = move |found| receiver.deliver(Box::new(move |node| then(node, found)));
+        inbox.link.readers.read(priority, read, deliver);
+    }
+
+    /// Reads a page for a query or a scan, unless the disk is too far behind.
+    pub(super) fn read_page<T: Send + 'static>(
+        &mut self,
+        trace: TraceId,
+        read: impl FnOnce(&dyn Storage) -> Result<T, ReadReplicaError> + Send + 'static,
+        then: impl FnOnce(&mut Self, Result<T, ReadReplicaError>) + Send + 'static,
+    ) {
+        if let Err(overloaded) = self.check_backlog() {
+            return then(self, Err(overloaded));
+        }
+        let deadline = self.disk_reads.inbox.as_ref().map(|inbox| Instant::now() + inbox.link.request_timeout);
+        let read_in_time = move |storage: &dyn Storage| match deadline {
+            Some(deadline) if Instant::now() >= deadline => Err(LinkError::TimedOut.into()),
+            _ => read(storage),
+        };
+        self.disk_reads.backlog_bytes += REQUEST_BYTES;
+        self.read_disk(priority_of(trace), read_in_time, |node, page| {
+            node.disk_reads.backlog_bytes -= REQUEST_BYTES;
+            then(node, page);
+        });
+    }
+
+    /// Reads for work that no client waits for. The writes of `then` get a batch of their own,
+    /// because a full disk accepts deletes only without puts.
+    pub(super) fn read_in_background<T: Send + 'static>(
+        &mut self,
+        read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
+        then: impl FnOnce(&mut Self, T, &Overtaken) + Send + 'static,
+    ) {
+        let number = self.disk_reads.watched.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.disk_reads.watched.insert(number, Overtaken::default());
+        self.read_disk(Priority::Background, read, move |node, found| {
+            let overtaken = node.disk_reads.watched.remove(&number).unwrap_or_default();
+            node.send_off();
+            then(node, found, &overtaken);
+            node.send_off();
+        });
+    }
+
+    /// Whether a background read may have missed the latest write of this key.
+    pub(super) fn is_outdated(&self, at: &StorageKey, Overtaken(keys): &Overtaken) -> bool {
+        self.pending.contains(at) || keys.contains(at)
+    }
+}
+
+/// Where a handler sends its reply after a read.
+pub(super) struct Reply<T, E = ReadReplicaError>(Answers<Result<T, E>>);
+
+impl<T: Send + 'static, E: From<LinkError> + Send + 'static> Reply<T, E> {
+    /// Runs the beginning of a handler, and returns its eventual reply.
+    pub(super) fn of(begin: impl FnOnce(Self)) -> ResponseFuture<Result<T, E>> {
+        let (answers, answer) = Answers::to_one();
+        begin(Self(answers));
+        Box::pin(async move { answer.await.unwrap_or_else(|_| Err(LinkError::Stopped.into())) })
+    }
+
+    pub(super) fn send(&self, reply: Result<T, E>) {
+        self.0.give(0, reply);
+    }
+}
+
+impl Handler<Resume> for Node {
+    type Result = ();
+
+    fn handle(&mut self, _: Resume, _: &mut Self::Context) {
+        let Some(inbox) = &self.disk_reads.inbox else { return };
+        let finished = std::mem::take(&mut *inbox.finished.lock().unwrap_or_else(PoisonError::into_inner));
+        self.metrics.reads.waiting.dec_by(i64::try_from(finished.len()).unwrap_or(i64::MAX));
+        finished.into_iter().for_each(|continuation| continuation(self));
+        self.send_off();
+    }
+}

@@ -1,0 +1,111 @@
+//! Serves queries by index: it scans a range of entries, and reads the record of each.
+
+use std::ops::Bound;
+
+use actix::Handler;
+use bytes::Bytes;
+
+use super::indexes::ShardIndex;
+use super::{Node, unreadable};
+use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
+use crate::item::{IndexKeys, TableSchema};
+use crate::messages::index::{IndexSlice, ReadIndex, ReadIndexError};
+use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::messages::together::{Answers, Together};
+use crate::storage::{ScanRange, Space, Storage};
+use crate::wire::budget::PageBudget;
+
+/// How many entries are scanned at once. Each costs one read of a record.
+const ENTRIES_MAX: usize = 256;
+
+/// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
+const SLICE_MAX_BYTES: usize = 1024 * 1024;
+
+impl Node {
+    fn check_epochs(&self, read: &ReadIndex) -> Result<(), ReadIndexError> {
+        if self.ring.is_current(read.epoch) {
+            return Ok(());
+        }
+        let stale = read.partitions.iter().find_map(|partition| self.ring.refuses(partition, read.epoch));
+        stale.map_or(Ok(()), |stale| Err(stale.into()))
+    }
+
+    fn readable_index(&self, read: &ReadIndex) -> Result<ShardIndex, ReadIndexError> {
+        self.check_epochs(read)?;
+        read.partitions.iter().try_for_each(|partition| self.check_filled(partition))?;
+        let table = TableSchema::stored_id(&read.table).unwrap_or_default();
+        self.indexes.built(IndexOwner { table: table.0, index: read.index.0 }).cloned().ok_or(ReadIndexError::Building)
+    }
+
+    fn read_index(&mut self, read: ReadIndex, answers: Answers<Result<IndexSlice, ReadIndexError>>, at: usize) {
+        let index = match self.readable_index(&read) {
+            Ok(index) => index,
+            Err(refused) => return answers.give(at, Err(refused)),
+        };
+        let (trace, budget) = (read.trace, self.limits.page_budget().at_most(SLICE_MAX_BYTES));
+        let read = move |storage: &dyn Storage| Ok((read_slice(storage, &index, &read, budget)?, index, read));
+        self.read_page(trace, read, move |node, found| {
+            // The entries of a moved partition or a dropped index may have been deleted meanwhile.
+            let checked = found.map_err(ReadIndexError::from).and_then(|(slice, index, read)| {
+                node.check_epochs(&read)?;
+                node.indexes.still(&index).map(|_| slice).ok_or(ReadIndexError::Building)
+            });
+            answers.give(at, checked);
+        });
+    }
+}
+
+fn read_slice(
+    storage: &dyn Storage,
+    index: &ShardIndex,
+    read: &ReadIndex,
+    mut budget: PageBudget,
+) -> Result<IndexSlice, ReadReplicaError> {
+    let bound = |bound: &Bound<Bytes>| bound.as_ref().map(|place| index.owner.stored(place));
+    let (prefix, from, to) = (index.owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
+    let up = ScanRange::prefix(&prefix).between(from.as_ref().map(AsRef::as_ref), to.as_ref().map(AsRef::as_ref));
+    let range = if read.range.descends { up.descending() } else { up };
+    let page = storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
+    let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
+    for (entry, _) in page.entries {
+        if slice.found.len() >= read.limit as usize {
+            return Ok(ended_early(slice));
+        }
+        let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))
+        else {
+            continue;
+        };
+        let stored = storage.get(Space::Records, place.record(&read.table).as_bytes());
+        // Skip a damaged record. Anti-entropy finds it by comparing replicas.
+        let stored = stored.ok().flatten().and_then(|bytes| StoredRecord::from_bytes(&bytes));
+        let Some(stored) = stored.filter(|stored| belongs_at(&place, &index.keys, stored)) else { continue };
+        if !budget.admit_record(place.as_bytes(), &stored.siblings) {
+            return Ok(ended_early(slice));
+        }
+        slice.found.push((place, stored.siblings));
+    }
+    Ok(slice)
+}
+
+/// A write that was refused may have left an entry behind.
+fn belongs_at(place: &EntryPlace, keys: &IndexKeys, record: &StoredRecord) -> bool {
+    let mut values = record.siblings.versions().iter().filter_map(|version| version.value.as_ref());
+    values.any(|value| keys.is_key_of(place.index_key(), value))
+}
+
+/// Marks the slice as covering the index only up to its last record.
+fn ended_early(slice: IndexSlice) -> IndexSlice {
+    IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice }
+}
+
+fn place_bytes(entry: &Bytes) -> Bytes {
+    entry.slice(OWNER_BYTES.min(entry.len())..)
+}
+
+impl Handler<Together<ReadIndex>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, _: &mut Self::Context) {
+        requests.into_iter().enumerate().for_each(|(at, read)| self.read_index(read, answers.clone(), at));
+    }
+}

@@ -1,0 +1,150 @@
+//! Finds the record that a request needs: at once if it is in memory, and otherwise on the disk.
+//!
+//! While a record is being read, all requests for its key wait in one queue, so they keep their
+//! order and share the read. A write that is committed meanwhile replaces the read's result. So a
+//! request gets what it would get from an instant read at the moment when it goes on.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::disk_reads::{REQUEST_BYTES, priority_of};
+use super::node_parts::{Found, StorageKey, hint_parts};
+use super::{Node, unreadable};
+use crate::messages::TraceId;
+use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::storage::{Priority, Space, Storage};
+
+/// A record as a reader returns it.
+pub(super) type Loaded = Result<Option<StoredRecord>, ReadReplicaError>;
+
+/// The rest of a request, which takes the committed record.
+type Waiter = Box<dyn FnOnce(&mut Node, Found)>;
+
+/// How a request waits for the disk.
+#[derive(Clone, Copy)]
+pub(super) struct Demand {
+    priority: Priority,
+    /// The memory that the request takes meanwhile.
+    bytes: usize,
+    may_be_refused: bool,
+}
+
+impl Demand {
+    /// The demand of a message that carries an item of this size.
+    pub(super) fn of(trace: TraceId, payload_bytes: usize) -> Self {
+        Self { priority: priority_of(trace), bytes: REQUEST_BYTES + payload_bytes, may_be_refused: true }
+    }
+
+    /// The demand of work that the shard has accepted already.
+    pub(super) fn accepted(payload_bytes: usize) -> Self {
+        Self { priority: Priority::Request, bytes: REQUEST_BYTES + payload_bytes, may_be_refused: false }
+    }
+}
+
+/// The records that are being read.
+#[derive(Default)]
+pub(super) struct Lookups(BTreeMap<StorageKey, Lookup>);
+
+#[derive(Default)]
+struct Lookup {
+    waiters: Vec<Waiter>,
+    /// The memory of the waiters.
+    bytes: usize,
+    /// The last write that was committed during the read.
+    newer: Option<Found>,
+}
+
+impl Lookups {
+    pub(super) fn contains(&self, at: &StorageKey) -> bool {
+        self.0.contains_key(at)
+    }
+
+    /// Records that a write of this key has been committed.
+    pub(super) fn overtake(&mut self, at: &StorageKey, record: Option<&Rc<StoredRecord>>) {
+        if let Some(lookup) = self.0.get_mut(at) {
+            lookup.newer = Some(Ok(record.cloned()));
+        }
+    }
+}
+
+/// Reads and decodes a record. This may wait for the disk.
+pub(super) fn load(storage: &dyn Storage, at: &StorageKey) -> Loaded {
+    let bytes = storage.get(at.space, &at.key).map_err(unreadable)?;
+    bytes.map(|bytes| StoredRecord::from_bytes(&bytes).ok_or(ReadReplicaError::Corrupt)).transpose()
+}
+
+impl Node {
+    /// Calls `then` with the record as it will be once the pending writes are on disk.
+    pub(super) fn with_latest(
+        &mut self,
+        at: StorageKey,
+        demand: Demand,
+        then: impl FnOnce(&mut Self, Found) + 'static,
+    ) {
+        match self.pending.latest(&at).filter(|_| !self.lookups.contains(&at)) {
+            Some(pending) => then(self, Ok(pending)),
+            None => self.with_committed(at.clone(), demand, move |node, committed| {
+                // A refused request must not pass those that wait for its key.
+                let pending = node.pending.latest(&at).filter(|_| !matches!(committed, Err(ReadReplicaError::Link(_))));
+                then(node, pending.map_or(committed, Ok));
+            }),
+        }
+    }
+
+    /// Calls `then` with the record on disk.
+    pub(super) fn with_committed(
+        &mut self,
+        at: StorageKey,
+        demand: Demand,
+        then: impl FnOnce(&mut Self, Found) + 'static,
+    ) {
+        let is_first = !self.lookups.contains(&at);
+        if is_first && let Some(found) = self.in_memory(&at) {
+            return then(self, found);
+        }
+        if demand.may_be_refused
+            && let Err(overloaded) = self.check_backlog()
+        {
+            return then(self, Err(overloaded));
+        }
+        let lookup = self.lookups.0.entry(at.clone()).or_default();
+        lookup.waiters.push(Box::new(then));
+        lookup.bytes += demand.bytes;
+        self.disk_reads.backlog_bytes += demand.bytes;
+        if is_first {
+            let read = move |storage: &dyn Storage| (load(storage, &at), at);
+            self.read_disk(demand.priority, read, |node, (loaded, at)| node.looked_up(at, loaded));
+        }
+    }
+
+    fn in_memory(&mut self, at: &StorageKey) -> Option<Found> {
+        if let Some(record) = self.cache.get(at) {
+            self.metrics.reads.cache_hits.inc();
+            return Some(Ok(record));
+        }
+        // The ledger knows the keys of all hints.
+        let (target, key) = (at.space == Space::Hints).then(|| hint_parts(&at.key))??;
+        self.hints.waiting(&target).is_none_or(|waiting| !waiting.contains(&key)).then_some(Ok(None))
+    }
+
+    fn looked_up(&mut self, at: StorageKey, loaded: Loaded) {
+        let Some(Lookup { waiters, bytes, newer }) = self.lookups.0.remove(&at) else { return };
+        self.disk_reads.backlog_bytes -= bytes;
+        let found = newer.unwrap_or_else(|| self.noting_damage(&at, loaded).map(|record| record.map(Rc::new)));
+        if let Ok(record) = &found
+            && !self.pending.contains(&at)
+        {
+            self.cache.insert(at, record.clone());
+        }
+        waiters.into_iter().for_each(|waiter| waiter(self, found.clone()));
+    }
+
+    /// Passes a loaded record on. If it is corrupt, anti-entropy learns of that.
+    pub(super) fn noting_damage(&mut self, at: &StorageKey, loaded: Loaded) -> Loaded {
+        if matches!(loaded, Err(ReadReplicaError::Corrupt)) {
+            self.metrics.corrupt_records.inc();
+            self.trees.distrust(at);
+        }
+        loaded
+    }
+}

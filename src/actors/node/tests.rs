@@ -1,0 +1,278 @@
+//! Tests a shard whose reads and commits finish only when the test lets them.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use actix::{Actor, Addr, AsyncContext as _, Context, Handler, Message, System};
+use bytes::Bytes;
+use proptest::prelude::*;
+use tokio::sync::oneshot::Receiver;
+
+use super::lookups::load;
+use super::node_parts::StorageKey;
+use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
+use crate::dynamo::anti_entropy::merkle::Digest;
+use crate::dynamo::hints::hint::HintBounds;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::versions::siblings::{Change, Siblings};
+use crate::dynamo::versions::version::ReplicaId;
+use crate::item::Conflict;
+use crate::messages::garbage::{CollectTombstones, Tombstone};
+use crate::messages::hints::{CountHints, Hint, SettleHints, Settlement};
+use crate::messages::repair::AuditPartition;
+use crate::messages::replica::{CoordinateWrite, ReadReplica, ReadReplicaError, Slot};
+use crate::messages::storage::StorageFailed;
+use crate::messages::together::Together;
+use crate::messages::{LinkError, TraceId};
+use crate::metrics::Metrics;
+use crate::storage::{Batch, CommitOutcome, Committer, MemoryStorage, Persist, Priority, ReadJob, Readers, Storage};
+
+const PARTITION: PartitionId = PartitionId(0);
+
+/// Reads at once and delivers late, so that results are as old as they can be.
+struct HeldDisk {
+    storage: MemoryStorage,
+    results: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
+    batches: Mutex<Vec<(u64, Batch)>>,
+}
+
+impl Readers for HeldDisk {
+    fn submit(&self, _: Priority, job: ReadJob) {
+        self.results.lock().unwrap().push(job(&self.storage));
+    }
+}
+
+impl Committer for Arc<HeldDisk> {
+    fn submit(&self, ticket: u64, batch: Batch) {
+        self.batches.lock().unwrap().push((ticket, batch));
+    }
+
+    fn backlog_bytes(&self) -> usize {
+        0
+    }
+}
+
+struct NoFailure;
+
+impl Actor for NoFailure {
+    type Context = Context<Self>;
+}
+
+impl Handler<StorageFailed> for NoFailure {
+    type Result = ();
+
+    fn handle(&mut self, failed: StorageFailed, _: &mut Self::Context) {
+        panic!("{}", failed.reason);
+    }
+}
+
+struct Shard {
+    node: Addr<Node>,
+    disk: Arc<HeldDisk>,
+}
+
+impl Shard {
+    fn start(cache_bytes: u64) -> Self {
+        let disk =
+            Arc::new(HeldDisk { storage: MemoryStorage::new(), results: Mutex::default(), batches: Mutex::default() });
+        let node = Node::open(NodeParts {
+            local: NodeId::new("a").unwrap(),
+            shard: 0,
+            shards: 1,
+            replica: ReplicaId { directory: 1, epoch: 1 << 32 },
+            wall: Arc::new(|| 1_000_000),
+            storage: Arc::new(disk.storage.clone()),
+            committer: Box::new(Arc::clone(&disk)),
+            limits: NodeLimits {
+                siblings_warn: 25,
+                siblings_max: 100,
+                siblings_max_bytes: 8 << 20,
+                max_clock_skew_ms: 500,
+                hints: HintBounds { max_bytes: 1 << 20, max_age_ms: 1_000 },
+                cache_bytes,
+                expired_min_age_ms: 0,
+                keeps_trees: true,
+                change_log_bytes: 0,
+            },
+            indexes: Arc::default(),
+            metrics: Metrics::new(),
+            storage_failed: NoFailure.start().recipient(),
+        });
+        let context = Context::<Node>::new();
+        let (shard, request_timeout) = (context.address().recipient(), Duration::from_secs(60));
+        let readers = ShardReaders { readers: disk.clone(), threads: 8, request_timeout, shard };
+        Self { node: context.run(node.unwrap().with_readers(Some(readers))), disk }
+    }
+
+    /// Waits until the shard has handled all messages so far.
+    async fn catch_up(&self) {
+        self.node.send(CountHints).await.unwrap();
+    }
+
+    async fn ask<M: Message<Result: Send> + Send + 'static>(&self, request: M) -> Receiver<M::Result>
+    where
+        Node: Handler<Together<M>>,
+    {
+        let (alone, answer) = Together::alone(request);
+        self.node.send(alone).await.unwrap();
+        answer
+    }
+
+    async fn write(&self, number: u8, slot: Slot, value: Option<Bytes>) {
+        let (trace, key, change) = (TraceId(1), key(number), Change { value, expires_at_ms: None, tenure: 0 });
+        let (context, conflict, above, is_sequenced) = (None, Conflict::Lww, None, false);
+        drop(
+            self.ask(CoordinateWrite { trace, epoch: 0, key, slot, context, change, conflict, above, is_sequenced })
+                .await,
+        );
+    }
+
+    async fn read(&self, number: u8) -> Receiver<Result<Siblings, ReadReplicaError>> {
+        let (trace, key) = (TraceId(1), key(number));
+        self.ask(ReadReplica { trace, epoch: 0, key, slot: Slot::Own, binds: false, is_for_repair: false }).await
+    }
+
+    /// Finishes one of the reads. Returns `false` if there is none.
+    async fn deliver(&self, which: usize) -> bool {
+        let Some(which) = which.checked_rem(self.disk.results.lock().unwrap().len()) else { return false };
+        self.disk.results.lock().unwrap().remove(which)();
+        self.catch_up().await;
+        true
+    }
+
+    /// Commits the oldest batch. Returns `false` if there is none.
+    async fn commit(&self) -> bool {
+        let Some((ticket, batch)) = self.disk.batches.lock().unwrap().extract_if(.., |_| true).next() else {
+            return false;
+        };
+        let result = self.disk.storage.commit(&batch, Persist::Sync);
+        self.node.send(Committed(CommitOutcome { first: ticket, last: ticket, result })).await.unwrap();
+        true
+    }
+
+    async fn finish_all(&self) {
+        while self.commit().await || self.deliver(0).await {}
+    }
+
+    fn stored(&self, number: u8, slot: &Slot) -> Siblings {
+        let record = load(&self.disk.storage, &StorageKey::of(&key(number), slot)).unwrap();
+        record.map(|record| record.siblings).unwrap_or_default()
+    }
+}
+
+fn key(number: u8) -> RecordKey {
+    RecordKey::new(PARTITION, "kv", &[number])
+}
+
+fn value_of(siblings: &Siblings) -> Option<Bytes> {
+    siblings.versions().first()?.value.clone()
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Write(u8),
+    Read(u8),
+    Audit,
+    Deliver(usize),
+    Commit,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        2 => (0..3_u8).prop_map(Step::Write),
+        2 => (0..3_u8).prop_map(Step::Read),
+        1 => Just(Step::Audit),
+        3 => (0..12_usize).prop_map(Step::Deliver),
+        2 => Just(Step::Commit),
+    ];
+    prop::collection::vec(step, 0..100)
+}
+
+async fn play(steps: Vec<Step>, cache_bytes: u64) {
+    let shard = Shard::start(cache_bytes);
+    let (mut written, mut reads, mut audits) = ([const { None }; 3], Vec::new(), Vec::new());
+    for (count, step) in (0_u8..).zip(steps) {
+        match step {
+            Step::Write(number) => {
+                let value = written[usize::from(number)].insert(Bytes::from(vec![count]));
+                shard.write(number, Slot::Own, Some(value.clone())).await;
+            }
+            Step::Read(number) => reads.push((shard.stored(number, &Slot::Own), shard.read(number).await)),
+            Step::Audit => audits.push(shard.node.send(AuditPartition { partition: PARTITION, limit: 2 })),
+            Step::Deliver(which) => drop(shard.deliver(which).await),
+            Step::Commit => drop(shard.commit().await),
+        }
+        shard.catch_up().await;
+    }
+    shard.finish_all().await;
+    assert_eq!([0, 1, 2].map(|number| value_of(&shard.stored(number, &Slot::Own))), written);
+    for (committed_before, answer) in reads {
+        assert!(value_of(&answer.await.unwrap().unwrap()) >= value_of(&committed_before));
+    }
+    for audit in audits {
+        let finding = audit.await.unwrap().ok().and_then(|progress| progress.finding);
+        assert_eq!(finding.map_or(0, |finding| finding.corrected), 0);
+    }
+}
+
+proptest! {
+    #[test]
+    fn late_reads_reorder_no_write_and_miss_none(steps in steps(), has_cache: bool) {
+        System::new().block_on(play(steps, if has_cache { 1 << 20 } else { 0 }));
+    }
+}
+
+#[test]
+fn an_item_that_is_written_while_its_tombstone_is_read_stays() {
+    System::new().block_on(async {
+        let shard = Shard::start(1 << 20);
+        shard.write(0, Slot::Own, None).await;
+        shard.write(1, Slot::Own, None).await;
+        shard.finish_all().await;
+        let digest = |number| Digest::of_record(key(number).as_bytes(), &shard.stored(number, &Slot::Own));
+        let tombstones = [0, 1].map(|number| Tombstone { key: key(number), digest: digest(number) }).into();
+        let collected = shard.ask(CollectTombstones { partition: PARTITION, tombstones }).await;
+        shard.write(0, Slot::Own, Some("back".into())).await;
+        shard.finish_all().await;
+        assert_eq!(collected.await, Ok(Ok(1)));
+        assert_eq!(value_of(&shard.stored(0, &Slot::Own)), Some("back".into()));
+    });
+}
+
+#[test]
+fn a_hint_that_is_written_while_it_is_settled_stays() {
+    System::new().block_on(async {
+        let (shard, target) = (Shard::start(1 << 20), NodeId::new("b").unwrap());
+        let slot = Slot::HintFor(target.clone());
+        shard.write(0, slot.clone(), Some("delivered".into())).await;
+        shard.write(1, slot.clone(), Some("delivered".into())).await;
+        shard.finish_all().await;
+        let hints = [0, 1].map(|number| Hint { key: key(number), siblings: shard.stored(number, &slot), since_ms: 0 });
+        shard.node.do_send(SettleHints { target, hints: hints.into(), how: Settlement::Delivered });
+        shard.write(0, slot.clone(), Some("newer".into())).await;
+        shard.finish_all().await;
+        assert_eq!([0, 1].map(|number| value_of(&shard.stored(number, &slot))), [Some("newer".into()), None]);
+    });
+}
+
+#[test]
+fn a_full_backlog_refuses_only_what_needs_the_disk() {
+    System::new().block_on(async {
+        let (shard, large) = (Shard::start(1 << 20), Bytes::from(vec![0; 400_000]));
+        shard.write(0, Slot::Own, Some("cached".into())).await;
+        shard.finish_all().await;
+        for number in 1..200 {
+            shard.write(number, Slot::Own, Some(large.clone())).await;
+        }
+        assert!(shard.disk.results.lock().unwrap().len() < 100);
+        let refused = shard.read(200).await.try_recv().unwrap();
+        assert!(matches!(refused, Err(ReadReplicaError::Link(LinkError::Overloaded(_)))), "{refused:?}");
+        assert_eq!(value_of(&shard.read(0).await.try_recv().unwrap().unwrap()), Some("cached".into()));
+        shard.finish_all().await;
+        let accepted = shard.read(200).await;
+        shard.finish_all().await;
+        assert_eq!(accepted.await, Ok(Ok(Siblings::default())));
+    });
+}

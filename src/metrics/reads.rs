@@ -1,0 +1,42 @@
+//! Metrics of the record cache, and of the reads that go past it.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::registry::Registry;
+
+/// `status` warns while this many reads are waiting.
+const LONG_QUEUE: i64 = 1_000;
+
+/// The reads of this node's shards.
+#[derive(Clone, Default)]
+pub(crate) struct ReadMetrics {
+    pub(crate) cache_hits: Counter,
+    pub(crate) for_requests: Counter,
+    pub(crate) in_background: Counter,
+    pub(crate) refused: Counter,
+    pub(crate) waiting: Gauge,
+}
+
+impl ReadMetrics {
+    pub(super) fn new(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        let counters = [
+            ("record_cache_hits", "Records that were found in the record cache", &metrics.cache_hits),
+            ("disk_reads", "Records and pages that requests read from the storage engine", &metrics.for_requests),
+            ("disk_reads_background", "Records and pages that repair and upkeep read from it", &metrics.in_background),
+            ("disk_reads_refused", "Reads that were refused because too many were waiting", &metrics.refused),
+        ];
+        counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        let help = "Reads of the storage engine that are queued or running";
+        registry.register("disk_reads_waiting", help, metrics.waiting.clone());
+        metrics
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let waiting = self.waiting.get();
+        (waiting >= LONG_QUEUE).then(|| {
+            format!("{waiting} reads are waiting for the disk: add memory or nodes, or raise storage.reader_threads")
+        })
+    }
+}

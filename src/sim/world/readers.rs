@@ -1,0 +1,36 @@
+//! Slow reads of a simulated disk. Each sees the disk at some instant between its start and its
+//! end, so writes and other reads overtake it.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::time::sleep;
+
+use super::delay::Delay;
+use super::device::DiskFaults;
+use crate::storage::{Priority, ReadJob, Readers, Storage};
+
+/// The readers of one process.
+pub(super) struct SimulatedReaders {
+    pub(super) storage: Arc<dyn Storage>,
+    pub(super) faults: Arc<DiskFaults>,
+    pub(super) latency: Delay,
+    pub(super) rng: Mutex<StdRng>,
+}
+
+impl Readers for SimulatedReaders {
+    fn submit(&self, _: Priority, job: ReadJob) {
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        let total_ms = rng.random_range(self.latency.min_ms..=self.latency.max_ms) * self.faults.slowness();
+        let (before_ms, storage) = (rng.random_range(0..=total_ms), Arc::clone(&self.storage));
+        // The task belongs to the calling process, so it pauses and dies with it.
+        tokio::task::spawn_local(async move {
+            sleep(Duration::from_millis(before_ms)).await;
+            let deliver = job(storage.as_ref());
+            sleep(Duration::from_millis(total_ms - before_ms)).await;
+            deliver();
+        });
+    }
+}
