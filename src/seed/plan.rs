@@ -67,6 +67,7 @@ fn is_ignored(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.starts_with(['.', '~'])
         || name.ends_with('~')
+        || name.ends_with("zone.identifier")
         || name.rsplit('.').next() == Some("md")
         || ["readme", "readme.txt", "thumbs.db", "desktop.ini"].contains(&name.as_str())
 }
@@ -98,7 +99,8 @@ mod tests {
 
     #[test]
     fn only_notes_and_leftovers_are_ignored() {
-        let tables = of("a.table.json README.md .a.csv.swp a.csv~ ~$a.csv Thumbs.db ..data").unwrap();
+        let tables =
+            of("a.table.json README.md .a.csv.swp a.csv~ ~$a.csv Thumbs.db a.csv:Zone.Identifier ..data").unwrap();
         assert_eq!(tables, [TableFiles { definition: "a.table.json".to_owned(), items: Vec::new() }]);
         assert_eq!(of("README.md"), Err(PlanError::NoTables));
         assert_eq!(of("a.table.json a.csv.bak"), Err(PlanError::UnknownKind { name: "a.csv.bak".to_owned() }));
