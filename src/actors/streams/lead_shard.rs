@@ -91,7 +91,7 @@ pub(super) async fn lead_shard(
                 Err(Lost) => leading = None,
             }
         }
-        is_trimming = ticks && leading.as_ref().is_some_and(Leading::needs_trim);
+        is_trimming = ticks && !jobs.is_closed() && leading.as_ref().is_some_and(Leading::needs_trim);
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use futures_util::future::join_all;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::task::JoinHandle;
 
 pub(crate) use super::lead_shard::ShardContext;
 use super::lead_shard::{Job, lead_shard};
@@ -51,12 +52,15 @@ pub(crate) struct StreamWriter {
     peers: BTreeMap<NodeId, FeedRecipients>,
     /// The shards that this worker leads, by stream and number.
     led: BTreeMap<(TableId, u16), Led>,
+    /// The tasks of shards that it no longer leads. They still finish their jobs.
+    deposed: BTreeMap<(TableId, u16), JoinHandle<()>>,
 }
 
 /// A shard whose leader runs on this worker.
 struct Led {
     jobs: UnboundedSender<Job>,
     ending: Rc<Cell<Ending>>,
+    task: JoinHandle<()>,
 }
 
 /// How far the shard of a closed stream is with ending.
@@ -70,7 +74,8 @@ enum Ending {
 
 impl StreamWriter {
     pub(crate) fn new(cx: ShardContext, view: Arc<View>, worker: usize, workers: Vec<FeedRecipients>) -> Self {
-        Self { cx: Rc::new(cx), view, worker, workers, peers: BTreeMap::new(), led: BTreeMap::new() }
+        let (peers, led, deposed) = Default::default();
+        Self { cx: Rc::new(cx), view, worker, workers, peers, led, deposed }
     }
 
     fn recipients(&self, node: &NodeId, partition: PartitionId) -> Option<&FeedRecipients> {
@@ -82,24 +87,33 @@ impl StreamWriter {
 
     /// Starts the shards that the view gives to this worker, and stops the others.
     fn follow_view(&mut self) {
-        let mut before = std::mem::take(&mut self.led);
-        for (table, stream) in TableSchema::streams_among(&self.view.tables) {
-            for stored in (0..stream.settings.shards).map(|number| StoredShard::of(&self.view, table, number)) {
+        let (mut before, view) = (std::mem::take(&mut self.led), Arc::clone(&self.view));
+        for (table, stream) in TableSchema::streams_among(&view.tables) {
+            for stored in (0..stream.settings.shards).map(|number| StoredShard::of(&view, table, number)) {
                 let is_of_this_worker = stored.log.partition.shard_of(self.workers.len()) == self.worker;
-                if is_of_this_worker && stored.leader(&self.view) == Some(&self.view.local) {
+                if is_of_this_worker && stored.leader(&view) == Some(&view.local) {
                     let id = (table.id, stored.number);
                     let led = before.remove(&id).unwrap_or_else(|| self.lead(stored, stream.settings.shards));
                     self.led.insert(id, led);
                 }
             }
         }
+        self.deposed.retain(|_, task| !task.is_finished());
+        self.deposed.extend(before.into_iter().map(|(id, led)| (id, led.task)));
     }
 
-    fn lead(&self, stored: StoredShard, shards: u16) -> Led {
+    fn lead(&mut self, stored: StoredShard, shards: u16) -> Led {
         let ((jobs, received), ending) = (unbounded_channel(), Rc::new(Cell::new(Ending::Open)));
-        let ended = Rc::clone(&ending);
-        actix::spawn(lead_shard(Rc::clone(&self.cx), stored, shards, received, move || ended.set(Ending::Ended)));
-        Led { jobs, ending }
+        let (cx, ended) = (Rc::clone(&self.cx), Rc::clone(&ending));
+        let predecessor = self.deposed.remove(&(stored.stream(), stored.number));
+        let task = actix::spawn(async move {
+            // The ballot does not tell two tasks of one node apart.
+            if let Some(predecessor) = predecessor {
+                let _ = predecessor.await;
+            }
+            lead_shard(cx, stored, shards, received, move || ended.set(Ending::Ended)).await;
+        });
+        Led { jobs, ending, task }
     }
 
     fn deliver(&self, feed: FeedShard, answers: &Answers<Result<(), FeedError>>, at: usize) {
@@ -187,5 +201,99 @@ impl Handler<LinksChanged<FeedRecipients>> for StreamWriter {
 
     fn handle(&mut self, changed: LinksChanged<FeedRecipients>, _: &mut Self::Context) {
         self.peers = changed.0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use actix::actors::mocker::Mocker;
+    use actix::{Actor, Context, Handler, ResponseFuture, System};
+    use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+    use tokio::sync::oneshot;
+    use tokio::time::{pause, sleep};
+
+    use super::{FeedRecipients, ShardContext, StoredShard, StreamWriter, TICK};
+    use crate::actors::sequencer::leader_log::AttachLeader;
+    use crate::dynamo::node_id::NodeId;
+    use crate::dynamo::replicas::copies::Quorum;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::dynamo::streams::shard::Retention;
+    use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
+    use crate::messages::cluster::{View, ViewChanged};
+    use crate::messages::leaders::{LeadError, LeaderRead, ReadAsLeader};
+    use crate::metrics::Metrics;
+
+    /// A log that passes each request for its ballot to the test, which refuses by dropping it.
+    struct SlowLog(UnboundedSender<oneshot::Sender<LeaderRead>>);
+
+    impl Actor for SlowLog {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<ReadAsLeader> for SlowLog {
+        type Result = ResponseFuture<Result<LeaderRead, LeadError>>;
+
+        fn handle(&mut self, _: ReadAsLeader, _: &mut Self::Context) -> Self::Result {
+            let (request, reply) = oneshot::channel();
+            self.0.send(request).unwrap();
+            Box::pin(async move { reply.await.map_err(|_| LeadError::Retry) })
+        }
+    }
+
+    /// Returns the view of the node that leads a stream's only shard.
+    fn view_of_leader() -> View {
+        let members = ["a", "b"].map(|name| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 });
+        let settings = StreamSettings { view: StreamView::KeysOnly, shards: 1, created_ms: 1 };
+        let view = View {
+            local: members[0].id.clone(),
+            topology: Arc::new(Topology::settled(claim(None, &members, 8, 2).unwrap())),
+            members: Arc::default(),
+            quorum: Quorum::new(2, 2, 2).unwrap(),
+            sloppy: false,
+            reachable: members.iter().map(|member| member.id.clone()).collect(),
+            tables: Arc::new(vec![TableSchema::kv().for_its_stream(TableId(2), settings)]),
+        };
+        View { local: StoredShard::of(&view, &view.tables[0], 0).leader(&view).unwrap().clone(), ..view }
+    }
+
+    fn writer(log: SlowLog, view: &View) -> StreamWriter {
+        let other = Mocker::<()>::mock(Box::new(|_, _| panic!("nothing is written without a ballot"))).start();
+        let (propose, count) = (other.clone().recipient(), other.clone().recipient());
+        let cx = ShardContext {
+            logs: AttachLeader { read: log.start().recipient(), propose, count },
+            query: other.clone().recipient(),
+            change_tables: other.clone().recipient(),
+            retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },
+            request_timeout: Duration::from_secs(5),
+            wall: Arc::new(|| 0),
+            metrics: Metrics::new(),
+        };
+        let workers = vec![FeedRecipients { feed: other.clone().recipient(), drain: other.recipient() }];
+        StreamWriter::new(cx, Arc::new(view.clone()), 0, workers)
+    }
+
+    /// Two tasks with one ballot would give the same numbers to different records.
+    #[test]
+    fn a_node_that_leads_a_shard_again_waits_for_its_earlier_work() {
+        System::new().block_on(async {
+            pause();
+            let ((log, mut requests), mut view) = (unbounded_channel(), view_of_leader());
+            let writer = writer(SlowLog(log), &view).start();
+            let earlier = requests.recv().await.unwrap();
+            for is_sidelined in [true, false, true, false] {
+                assert!(Arc::make_mut(&mut view.topology).sideline(&view.local, is_sidelined));
+                writer.send(ViewChanged(Arc::new(view.clone()))).await.unwrap();
+            }
+            sleep(3 * TICK).await;
+            assert_eq!(requests.len(), 0, "a second task has asked for the ballot");
+            drop(earlier);
+            sleep(3 * TICK).await;
+            assert_eq!(requests.len(), 1);
+        });
     }
 }

@@ -19,7 +19,9 @@
 //!    all up to there. A block holds its records together with these positions, and is one entry of
 //!    the shard's log. So both are stored, or neither.
 //! 4. The shard's leader reads this state after it has committed an entry of its own, and writes
-//!    only under that ballot, one block at a time. So no number is skipped or used twice.
+//!    only under that ballot, one block at a time. A node that leads the shard again first waits
+//!    for its earlier work to end, because both would get the same ballot. So no number is skipped
+//!    or used twice.
 
 pub(crate) mod block;
 pub(crate) mod page;
