@@ -17,13 +17,15 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::codec::pick;
 use super::key::{KeyValue, MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
 use super::schema::TableSchema;
 use super::table_settings::IndexSchema;
 use super::transaction::Intent;
 use super::value::Item;
+
+/// Most encoded keys fit into this many bytes.
+const USUAL_KEY_BYTES: usize = 64;
 
 /// Identifies an index within its table by its keys. Two indexes with the same keys share one set
 /// of entries.
@@ -71,25 +73,25 @@ impl IndexKeys {
     /// valid key.
     #[must_use]
     pub fn of_item(&self, item: &Item) -> Option<Bytes> {
-        self.encode(item, |value, max_bytes| value.fits(max_bytes).then_some(value))
+        self.encode(|part, max_bytes| value_in(item, part).filter(|value| value.fits(max_bytes)))
     }
 
     /// Returns the key of the item's entry, or `None` if an attribute is missing or has the wrong
     /// type. The result equals [`of_item`](Self::of_item) whenever that returns a key.
     pub(crate) fn of_entry(&self, item: &Item) -> Option<Bytes> {
-        self.encode(item, |value, max_bytes| Some(clipped(value, max_bytes)))
+        self.encode(|part, max_bytes| Some(clipped(value_in(item, part)?, max_bytes)))
     }
 
     /// Whether an encoded item has a valid key in this index.
     pub(crate) fn has_valid_key(&self, item: &[u8]) -> bool {
-        self.picked(item).is_some_and(|item| self.of_item(&item).is_some())
+        self.with_limits()
+            .all(|(part, max_bytes)| value_in_encoded(item, part).is_some_and(|value| value.fits(max_bytes)))
     }
 
-    fn encode(&self, item: &Item, adjust: impl Fn(KeyValue, usize) -> Option<KeyValue>) -> Option<Bytes> {
-        let mut bytes = Vec::new();
-        for (attribute, max_bytes) in self.with_limits() {
-            let value = attribute.key_value(item.get(&attribute.name)?)?;
-            adjust(value, max_bytes)?.append_to(&mut bytes);
+    fn encode(&self, value_of: impl Fn(&KeyAttribute, usize) -> Option<KeyValue>) -> Option<Bytes> {
+        let mut bytes = Vec::with_capacity(USUAL_KEY_BYTES);
+        for (part, max_bytes) in self.with_limits() {
+            value_of(part, max_bytes)?.append_to(&mut bytes);
         }
         Some(bytes.into())
     }
@@ -114,14 +116,16 @@ impl IndexKeys {
     }
 
     fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
-        self.of_entry(&self.picked(item)?)
+        self.encode(|part, max_bytes| Some(clipped(value_in_encoded(item, part)?, max_bytes)))
     }
+}
 
-    /// Decodes only the key attributes of an item.
-    fn picked(&self, item: &[u8]) -> Option<Item> {
-        let names: BTreeSet<&str> = self.attributes().map(|part| part.name.as_str()).collect();
-        pick(item, &names).ok()
-    }
+fn value_in(item: &Item, part: &KeyAttribute) -> Option<KeyValue> {
+    part.key_value(item.get(&part.name)?)
+}
+
+fn value_in_encoded(item: &[u8], part: &KeyAttribute) -> Option<KeyValue> {
+    part.key_value(&Item::attribute_of_encoded(item, &part.name).ok()??)
 }
 
 /// Cuts a value just after the limit. It stays longer than every valid key, so it compares with

@@ -16,70 +16,20 @@
 //! count a few bytes more or less. The 100 bytes that the guide adds for billing are not part of an
 //! item's size.
 
-use super::codec::{CodecError, Compound, Listener, Scalar, walk};
 use super::number::Number;
 use super::value::{AttributeValue, Item};
 
 /// The overhead of a list or map, in bytes.
-const DOCUMENT_BYTES: usize = 3;
+pub(super) const DOCUMENT_BYTES: usize = 3;
 
 /// The overhead of each element of a list or map, in bytes.
-const ELEMENT_BYTES: usize = 1;
+pub(super) const ELEMENT_BYTES: usize = 1;
 
 impl Item {
     /// The size in bytes by DynamoDB's rules: names and values.
     #[must_use]
     pub fn size(&self) -> usize {
         self.iter().map(|(name, value)| name.len() + value.size()).sum()
-    }
-
-    /// Returns the [size](Self::size) of an encoded item, without building the item.
-    pub(crate) fn size_of_encoded(bytes: &[u8]) -> Result<usize, CodecError> {
-        let mut counter = SizeCounter { bytes: 0, depth: 0 };
-        walk(bytes, &mut counter).map(|()| counter.bytes)
-    }
-}
-
-/// Adds up the size of an item while `walk` decodes it.
-struct SizeCounter {
-    bytes: usize,
-    /// The number of lists, maps and sets that are open.
-    depth: usize,
-}
-
-impl SizeCounter {
-    fn begin_value(&mut self) {
-        self.bytes += if self.depth > 0 { ELEMENT_BYTES } else { 0 };
-    }
-}
-
-impl Listener for SizeCounter {
-    fn name(&mut self, name: &str) {
-        self.bytes += name.len();
-    }
-
-    fn scalar(&mut self, scalar: Scalar<'_>) {
-        self.begin_value();
-        self.member(scalar);
-    }
-
-    fn member(&mut self, member: Scalar<'_>) {
-        self.bytes += match member {
-            Scalar::S(text) => text.len(),
-            Scalar::N(number) => number.size(),
-            Scalar::B(bytes) => bytes.len(),
-            Scalar::Bool(_) | Scalar::Null => 1,
-        };
-    }
-
-    fn begin(&mut self, compound: Compound) {
-        self.begin_value();
-        self.bytes += if matches!(compound, Compound::List | Compound::Map) { DOCUMENT_BYTES } else { 0 };
-        self.depth += 1;
-    }
-
-    fn end(&mut self, _: Compound) {
-        self.depth -= 1;
     }
 }
 
@@ -119,7 +69,7 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::json;
 
-    use crate::item::{Item, arbitrary, item_from_dynamodb_json};
+    use crate::item::{arbitrary, item_from_dynamodb_json};
 
     #[test]
     fn counts_as_the_developer_guide_says() {
@@ -160,11 +110,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn an_encoded_item_has_the_size_of_the_item(item in arbitrary::item()) {
-            prop_assert_eq!(Item::size_of_encoded(&item.to_bytes()), Ok(item.size()));
-        }
-
         #[test]
         fn removing_an_attribute_takes_its_name_and_value(item in arbitrary::item()) {
             let mut rest = item.clone();

@@ -12,6 +12,7 @@
 //! collections. The order between different types is arbitrary.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -95,9 +96,9 @@ impl AttributeValue {
 /// A set of named attributes that a table stores under a key. It includes the key attributes.
 ///
 /// An item built in memory may break a limit; code that accepts one from outside calls
-/// [`Item::validate`].
+/// [`Item::validate`]. Clones share their attributes until one of them is changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Item(BTreeMap<String, AttributeValue>);
+pub struct Item(Arc<BTreeMap<String, AttributeValue>>);
 
 /// Why an item cannot be stored. Nothing was stored; change the item and send it again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -144,6 +145,10 @@ impl Item {
         Self::default()
     }
 
+    pub(super) fn from_map(attributes: BTreeMap<String, AttributeValue>) -> Self {
+        Self(Arc::new(attributes))
+    }
+
     /// The value of an attribute.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&AttributeValue> {
@@ -151,17 +156,17 @@ impl Item {
     }
 
     pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut AttributeValue> {
-        self.0.get_mut(name)
+        Arc::make_mut(&mut self.0).get_mut(name)
     }
 
     /// Sets an attribute and returns the value that it had.
     pub fn insert(&mut self, name: impl Into<String>, value: AttributeValue) -> Option<AttributeValue> {
-        self.0.insert(name.into(), value)
+        Arc::make_mut(&mut self.0).insert(name.into(), value)
     }
 
     /// Removes an attribute and returns the value that it had.
     pub fn remove(&mut self, name: &str) -> Option<AttributeValue> {
-        self.0.remove(name)
+        Arc::make_mut(&mut self.0).remove(name)
     }
 
     /// The attributes in the order of their names.
@@ -238,7 +243,7 @@ fn validate_value(value: &AttributeValue, path: &Path<'_>) -> Result<(), ItemErr
 
 impl<N: Into<String>> FromIterator<(N, AttributeValue)> for Item {
     fn from_iter<I: IntoIterator<Item = (N, AttributeValue)>>(attributes: I) -> Self {
-        Self(attributes.into_iter().map(|(name, value)| (name.into(), value)).collect())
+        Self::from_map(attributes.into_iter().map(|(name, value)| (name.into(), value)).collect())
     }
 }
 
@@ -247,7 +252,7 @@ impl IntoIterator for Item {
     type IntoIter = btree_map::IntoIter<String, AttributeValue>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.0.into_iter()
+        Arc::unwrap_or_clone(self.0).into_iter()
     }
 }
 

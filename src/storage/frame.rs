@@ -38,11 +38,15 @@ pub fn seal(space: Space, key: &[u8], payload: &[u8]) -> Bytes {
 
 /// Verifies a frame for this space and key, and returns its payload without a copy.
 pub fn open(space: Space, key: &[u8], frame: &Bytes) -> Result<Bytes, ReadError> {
+    payload(space, key, frame).map(|_| frame.slice(FRAME_BYTES..))
+}
+
+/// Like [`open`], for a borrowed frame.
+pub(super) fn payload<'a>(space: Space, key: &[u8], frame: &'a [u8]) -> Result<&'a [u8], ReadError> {
     let corrupt = || ReadError::corrupt(space, key);
-    let header = frame.first_chunk::<FRAME_BYTES>().ok_or_else(corrupt)?;
+    let (header, payload) = frame.split_first_chunk::<FRAME_BYTES>().ok_or_else(corrupt)?;
     let [format, stored @ ..] = *header;
-    let payload = frame.slice(FRAME_BYTES..);
-    let expected = checksum(format, space, key, &payload);
+    let expected = checksum(format, space, key, payload);
     if format != FORMAT || u32::from_le_bytes(stored) != expected {
         return Err(corrupt());
     }

@@ -221,12 +221,12 @@ pub(super) struct PageBuilder {
     page: ScanPage,
     limit: usize,
     bytes: usize,
-    last_key: Bytes,
+    is_last_corrupt: bool,
 }
 
 impl PageBuilder {
     pub(super) fn new(limit: usize) -> Self {
-        Self { page: ScanPage::default(), limit: limit.max(1), bytes: 0, last_key: Bytes::new() }
+        Self { page: ScanPage::default(), limit: limit.max(1), bytes: 0, is_last_corrupt: false }
     }
 
     /// Whether the page is full, so that the current entry belongs to the next page.
@@ -236,7 +236,7 @@ impl PageBuilder {
     }
 
     pub(super) fn record(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.last_key = key.clone();
+        self.is_last_corrupt = value.is_none();
         match value {
             Some(value) => {
                 self.bytes += key.len() + value.len();
@@ -246,8 +246,10 @@ impl PageBuilder {
         }
     }
 
-    pub(super) fn last_key(&self) -> &Bytes {
-        &self.last_key
+    pub(super) fn last_key(&self) -> Bytes {
+        let ScanPage { entries, corrupt, .. } = &self.page;
+        let last = if self.is_last_corrupt { corrupt.last() } else { entries.last().map(|(key, _)| key) };
+        last.cloned().unwrap_or_default()
     }
 
     /// The page, when the range holds nothing more.
@@ -257,7 +259,7 @@ impl PageBuilder {
 
     /// The page, when more follows.
     pub(super) fn finish_full(mut self) -> ScanPage {
-        self.page.resume_after = Some(self.last_key);
+        self.page.resume_after = Some(self.last_key());
         self.page
     }
 }

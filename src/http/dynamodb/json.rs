@@ -9,7 +9,7 @@
 //! for a string without escapes. Fields keep the order of the body. Among duplicate names, the last
 //! one wins.
 //!
-//! `serde_json` does the parsing: it checks UTF-8 and refuses more than 128 levels.
+//! `serde_json` does the parsing, and refuses more than 128 levels.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -35,7 +35,8 @@ impl<'a> Json<'a> {
     ///
     /// The body is not JSON, not UTF-8, or nested more than 128 levels deep.
     pub(super) fn parse(body: &'a [u8]) -> Result<Self, serde_json::Error> {
-        serde_json::from_slice(body)
+        // One check of the whole body is faster than one of each string.
+        serde_json::from_str(str::from_utf8(body).map_err(serde::de::Error::custom)?)
     }
 
     /// The value of a field of an object. A field that is null counts as absent.
@@ -139,7 +140,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
 /// Removes duplicate fields, keeping the last of each name. Preserves the order of the rest.
 fn unique(fields: &mut Vec<(Cow<'_, str>, Json<'_>)>) {
     /// Up to this many fields, pairwise comparison is cheaper than a set.
-    const FEW: usize = 8;
+    const FEW: usize = 16;
     let unique = match fields.len() {
         0..=FEW => fields.iter().enumerate().all(|(at, (name, _))| fields[..at].iter().all(|(other, _)| other != name)),
         many => {

@@ -193,17 +193,16 @@ impl Listener for JsonWriter {
     }
 
     fn scalar(&mut self, scalar: Scalar<'_>) {
-        let name = match scalar {
-            Scalar::S(_) => "S",
-            Scalar::N(_) => "N",
-            Scalar::B(_) => "B",
-            Scalar::Bool(_) => "BOOL",
-            Scalar::Null => "NULL",
-        };
-        self.object(|out| {
-            out.name(name);
-            out.scalar_content(scalar);
-        });
+        self.separate();
+        match scalar {
+            Scalar::S(_) => self.bytes.extend_from_slice(br#"{"S":"#),
+            Scalar::N(_) => self.bytes.extend_from_slice(br#"{"N":"#),
+            Scalar::B(_) => self.bytes.extend_from_slice(br#"{"B":"#),
+            Scalar::Bool(_) => self.bytes.extend_from_slice(br#"{"BOOL":"#),
+            Scalar::Null => self.bytes.extend_from_slice(br#"{"NULL":"#),
+        }
+        self.scalar_content(scalar);
+        self.bytes.push(b'}');
     }
 
     fn member(&mut self, member: Scalar<'_>) {
@@ -244,22 +243,25 @@ const STRIDE: usize = 32;
 
 /// Returns whether no byte needs escaping. The comparisons are branchless, so that the compiler can
 /// vectorize them. That makes long strings five times as fast as `serde_json::to_writer`.
-fn is_plain(bytes: &[u8]) -> bool {
-    !bytes.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == b'"') | (*byte == b'\\'))
+fn is_plain(stride: &[u8; STRIDE]) -> bool {
+    let needs_escape = |byte: u8| u8::from(byte < 0x20) | u8::from(byte == b'"') | u8::from(byte == b'\\');
+    stride.iter().fold(0, |found, byte| found | needs_escape(*byte)) == 0
+}
+
+fn first_to_escape(bytes: &[u8]) -> Option<usize> {
+    let (strides, _) = bytes.as_chunks();
+    let plain = STRIDE * strides.iter().take_while(|stride| is_plain(stride)).count();
+    bytes[plain..].iter().position(|byte| ESCAPED[usize::from(*byte)]).map(|at| plain + at)
 }
 
 fn escape(text: &str, out: &mut Vec<u8>) {
-    let bytes = text.as_bytes();
-    let mut written = 0;
-    for (number, stride) in bytes.chunks(STRIDE).enumerate().filter(|(_, stride)| !is_plain(stride)) {
-        for (at, byte) in stride.iter().enumerate().filter(|(_, byte)| ESCAPED[usize::from(**byte)]) {
-            let at = STRIDE * number + at;
-            out.extend_from_slice(&bytes[written..at]);
-            written = at + 1;
-            escape_byte(*byte, out);
-        }
+    let mut rest = text.as_bytes();
+    while let Some(at) = first_to_escape(rest) {
+        out.extend_from_slice(&rest[..at]);
+        escape_byte(rest[at], out);
+        rest = &rest[at + 1..];
     }
-    out.extend_from_slice(&bytes[written..]);
+    out.extend_from_slice(rest);
 }
 
 fn escape_byte(byte: u8, out: &mut Vec<u8>) {

@@ -31,12 +31,11 @@ use bytes::Bytes;
 use super::number::NumberBytesError;
 use super::value::{AttributeValue, Item, MAX_DEPTH};
 
-mod pick;
 mod reader;
+mod skim;
 mod value_serde;
 mod walk;
 
-pub(super) use pick::pick;
 use reader::Reader;
 pub use walk::{Compound, Listener, Scalar, walk};
 
@@ -121,14 +120,10 @@ impl Item {
     ///
     /// [`CodecError`] for any bytes that the encoder cannot produce.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
-        let mut reader = Reader::new(bytes);
-        match reader.byte()? {
-            VERSION => {}
-            found => return Err(CodecError::UnknownVersion { found }),
-        }
+        let mut reader = Reader::open(bytes)?;
         let entries = take_entries(&mut reader, 1)?;
         match reader.remaining() {
-            0 => Ok(entries.into_iter().collect()),
+            0 => Ok(Self::from_map(entries)),
             bytes => Err(CodecError::TrailingBytes { bytes }),
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::CodecError;
+use super::{CodecError, VERSION};
 use crate::item::number::Number;
 
 /// The unread bytes. The reader allocates nothing for a length or count before it has checked that
@@ -12,8 +12,13 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+    /// Checks the version of an encoded item or value, and returns a reader of the rest.
+    pub(super) fn open(bytes: &'a [u8]) -> Result<Self, CodecError> {
+        let mut reader = Self { rest: bytes };
+        match reader.byte()? {
+            VERSION => Ok(reader),
+            found => Err(CodecError::UnknownVersion { found }),
+        }
     }
 
     pub(super) fn remaining(&self) -> usize {
@@ -56,6 +61,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a byte string without copying it.
+    #[inline]
     pub(super) fn slice(&mut self) -> Result<&'a [u8], CodecError> {
         let length = self.varint()?;
         let (slice, rest) = self.rest.split_at_checked(length).ok_or(CodecError::Truncated)?;

@@ -30,11 +30,7 @@ impl AttributeValue {
     ///
     /// [`CodecError`] for any bytes that the encoder cannot produce.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
-        let mut reader = Reader::new(bytes);
-        match reader.byte()? {
-            VERSION => {}
-            found => return Err(CodecError::UnknownVersion { found }),
-        }
+        let mut reader = Reader::open(bytes)?;
         let value = take_value(&mut reader, 1)?;
         match reader.remaining() {
             0 => Ok(value),

@@ -10,9 +10,7 @@
 //! have emitted some events before it finds the error.
 
 use super::reader::Reader;
-use super::{
-    CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, VERSION,
-};
+use super::{CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE};
 use crate::item::number::Number;
 use crate::item::value::MAX_DEPTH;
 
@@ -70,11 +68,7 @@ pub trait Listener {
 ///
 /// [`CodecError`] for any bytes that the encoder cannot produce.
 pub fn walk(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
-    let mut reader = Reader::new(bytes);
-    match reader.byte()? {
-        VERSION => {}
-        found => return Err(CodecError::UnknownVersion { found }),
-    }
+    let mut reader = Reader::open(bytes)?;
     walk_entries(&mut reader, 1, listener)?;
     match reader.remaining() {
         0 => Ok(()),
@@ -95,11 +89,7 @@ fn walk_entries(reader: &mut Reader<'_>, level: usize, listener: &mut impl Liste
     Ok(())
 }
 
-pub(super) fn walk_value(
-    reader: &mut Reader<'_>,
-    level: usize,
-    listener: &mut impl Listener,
-) -> Result<(), CodecError> {
+fn walk_value(reader: &mut Reader<'_>, level: usize, listener: &mut impl Listener) -> Result<(), CodecError> {
     if level > MAX_DEPTH {
         return Err(CodecError::TooDeep);
     }

@@ -66,7 +66,8 @@ const WORDS: [&str; 26] = [
 pub(super) fn is_reserved(word: &str) -> bool {
     let letter = word.bytes().next().and_then(|first| first.to_ascii_uppercase().checked_sub(b'A'));
     let words = letter.and_then(|letter| WORDS.get(usize::from(letter)));
-    words.is_some_and(|words| words.split(' ').any(|reserved| reserved.eq_ignore_ascii_case(word)))
+    let mut reserved = words.into_iter().flat_map(|words| words.split_ascii_whitespace());
+    reserved.any(|reserved| reserved.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]

@@ -160,6 +160,9 @@ impl PartialOrd for Number {
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.exponent == 0 {
+            return fmt::Display::fmt(&self.coefficient, f);
+        }
         let digits = self.coefficient.unsigned_abs().to_string();
         let plain = match usize::try_from(self.exponent) {
             Ok(zeros) => format!("{digits}{}", "0".repeat(zeros)),

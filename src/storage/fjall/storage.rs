@@ -9,6 +9,7 @@
 //! It owns the files below its path. It does not decide who commits (`GroupCommit`), nor who may
 //! open the path (`DataDirectory`).
 
+use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
@@ -264,7 +265,7 @@ impl Storage for FjallStorage {
             .keyspace(space)
             .get(key)
             .map_err(|error| read_error(space, key, error))?
-            .map(|stored| frame::open(space, key, &to_bytes(stored)))
+            .map(|stored| open_value(space, key, stored))
             .transpose()
     }
 
@@ -382,7 +383,8 @@ fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
         if page.is_full() {
             return Ok(page.finish_full());
         }
-        let (key, value) = open_entry(space, entry, read).map_err(|error| read_error(space, page.last_key(), error))?;
+        let (key, value) =
+            open_entry(space, entry, read).map_err(|error| read_error(space, &page.last_key(), error))?;
         page.record(key, value);
     }
     Ok(page.finish())
@@ -391,26 +393,23 @@ fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
 /// Key and verified value of a scanned entry; no value when it is damaged.
 fn open_entry<E>(space: Space, entry: E, read: ReadEntry<E>) -> fjall::Result<(Bytes, Option<Bytes>)> {
     // The callback is the only way to get the key of an entry whose separated value is unreadable.
-    let seen = std::cell::RefCell::new(None);
+    let seen = Cell::new(None);
     let read = read(entry, &|key| {
-        *seen.borrow_mut() = Some(Bytes::copy_from_slice(key));
+        seen.set(Some(key.clone()));
         true
     });
-    let value = match (read, seen.into_inner()) {
-        (Ok((key, Some(stored))), _) => {
-            let key = Bytes::copy_from_slice(&key);
-            let value = frame::open(space, &key, &to_bytes(stored)).ok();
-            return Ok((key, value));
-        }
-        (Ok((key, None)), _) => (Bytes::copy_from_slice(&key), None),
+    let (key, stored) = match (read, seen.into_inner()) {
         (Err(error), Some(key)) if is_damage(&error) => (key, None),
-        (Err(error), _) => return Err(error),
+        (read, _) => read?,
     };
-    Ok(value)
+    Ok((Bytes::copy_from_slice(&key), stored.and_then(|stored| open_value(space, &key, stored).ok())))
 }
 
-fn to_bytes(stored: fjall::Slice) -> Bytes {
-    if stored.len() <= COPY_BYTES { Bytes::copy_from_slice(&stored) } else { Bytes::from_owner(stored) }
+fn open_value(space: Space, key: &[u8], stored: Slice) -> Result<Bytes, ReadError> {
+    match stored.len() {
+        ..=COPY_BYTES => frame::payload(space, key, &stored).map(Bytes::copy_from_slice),
+        _ => frame::open(space, key, &Bytes::from_owner(stored)),
+    }
 }
 
 fn probe_device(path: &Path) -> io::Result<SpaceReading> {

@@ -1,0 +1,92 @@
+//! Finds one attribute of an encoded item, or its size, without decoding the rest.
+//!
+//! Queries do this for every item. So the parts that are skipped are checked only for their
+//! lengths, and not for UTF-8 or for their order.
+
+use super::reader::Reader;
+use super::{
+    CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, take_value,
+};
+use crate::item::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
+use crate::item::value::{AttributeValue, Item, MAX_DEPTH};
+
+impl Item {
+    /// Returns the [size](Self::size) of an encoded item.
+    pub(crate) fn size_of_encoded(bytes: &[u8]) -> Result<usize, CodecError> {
+        skip_all(&mut Reader::open(bytes)?, |reader| skip_entry(reader, 1))
+    }
+
+    /// Decodes the attribute with this name, if the encoded item has one.
+    pub(crate) fn attribute_of_encoded(bytes: &[u8], name: &str) -> Result<Option<AttributeValue>, CodecError> {
+        let mut reader = Reader::open(bytes)?;
+        for _ in 0..reader.count()? {
+            if reader.slice()? == name.as_bytes() {
+                return take_value(&mut reader, 1).map(Some);
+            }
+            skip_value(&mut reader, 1)?;
+        }
+        Ok(None)
+    }
+}
+
+/// The size of what was skipped, by DynamoDB's rules.
+type Skipped = Result<usize, CodecError>;
+
+/// Skips a count and as many elements.
+fn skip_all(reader: &mut Reader<'_>, skip_one: impl Fn(&mut Reader<'_>) -> Skipped) -> Skipped {
+    (0..reader.count()?).map(|_| skip_one(reader)).sum()
+}
+
+fn skip_entry(reader: &mut Reader<'_>, level: usize) -> Skipped {
+    Ok(reader.slice()?.len() + skip_value(reader, level)?)
+}
+
+fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
+    if level > MAX_DEPTH {
+        return Err(CodecError::TooDeep);
+    }
+    Ok(match reader.byte()? {
+        TAG_S | TAG_B => reader.slice()?.len(),
+        TAG_N => reader.number()?.size(),
+        TAG_FALSE | TAG_TRUE | TAG_NULL => 1,
+        TAG_SS | TAG_BS => skip_all(reader, |reader| Ok(reader.slice()?.len()))?,
+        TAG_NS => skip_all(reader, |reader| Ok(reader.number()?.size()))?,
+        TAG_L => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_value(reader, level + 1)?))?,
+        TAG_M => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_entry(reader, level + 1)?))?,
+        tag => return Err(CodecError::UnknownTag { tag }),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use crate::item::{Item, arbitrary};
+
+    proptest! {
+        #[test]
+        fn an_encoded_item_has_the_size_of_the_item(item in arbitrary::item()) {
+            prop_assert_eq!(Item::size_of_encoded(&item.to_bytes()), Ok(item.size()));
+        }
+
+        #[test]
+        fn an_encoded_item_has_the_attributes_of_the_item(item in arbitrary::item(), other in "[a-d]{1,2}") {
+            let bytes = item.to_bytes();
+            for name in item.iter().map(|(name, _)| name).chain([&other]) {
+                prop_assert_eq!(Item::attribute_of_encoded(&bytes, name), Ok(item.get(name).cloned()));
+            }
+        }
+
+        #[test]
+        fn a_truncated_item_is_refused_or_yields_correct_attributes(item in arbitrary::item(), cut: prop::sample::Index) {
+            let bytes = item.to_bytes();
+            let truncated = &bytes[..cut.index(bytes.len())];
+            prop_assert!(Item::size_of_encoded(truncated).is_err());
+            for (name, value) in &item {
+                if let Ok(found) = Item::attribute_of_encoded(truncated, name) {
+                    prop_assert_eq!(found.as_ref(), Some(value));
+                }
+            }
+        }
+    }
+}
