@@ -137,6 +137,7 @@ def node_config(data_dir, number, ports, http_port):
 [node]
 name = "node-{number}"
 data_dir = "{data_dir}"
+workers = {1 if len(ports) == 3 else 0}
 [cluster]
 name = "compare"
 founders = [{founders}]

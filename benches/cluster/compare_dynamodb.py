@@ -124,7 +124,7 @@ def command_of(server, options, work, body_bytes):
             return [options.node, "--config", config]
         case "actix-web":
             listen = ["--listen", f"127.0.0.1:{port}"]
-            return [compare.BENCH, "constant-server", *listen, "--workers", max(1, os.cpu_count() // 2), "--body-bytes", body_bytes]
+            return [compare.BENCH, "constant-server", *listen, "--workers", os.cpu_count(), "--body-bytes", body_bytes]
         case "journal":
             # It answers a put as the API does, with {}.
             append = ["--body-bytes", 2, "--append-to", work / "journal"]

@@ -158,7 +158,7 @@ def arguments() -> Options:
     parser.add_argument("--rounds", type=int, default=3, help="how often to measure")
     parser.add_argument("--duration", type=float, default=5, help="seconds per measurement")
     parser.add_argument("--rate", type=float, help="the fixed rate (default: half of each workload's highest rate)")
-    parser.add_argument("--workers", type=int, default=1, help="worker threads of each node and the bare responder")
+    parser.add_argument("--workers", type=int, default=os.cpu_count(), help="threads of one node, or of all three")
     parser.add_argument("--connections", type=int, default=64, help="each has one operation in flight")
     parser.add_argument("--consistent", action="store_true", help="read with ConsistentRead")
     parser.add_argument("--attributes", type=int, default=10, help="over how many attributes 1 KiB is spread")
@@ -406,7 +406,7 @@ def cached_keys(node: Target, disk_rate: float) -> Lines:
 
 
 def three(options: Options) -> Lines:
-    settings = {"NODE__WORKERS": str(options.workers)}
+    settings = {"NODE__WORKERS": str(max(1, options.workers // len(NODES)))}
     with scratch(options) as work, Cluster(work, options.programs, options.base_port, **settings) as cluster:
         cluster.start_all()
         cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
@@ -437,7 +437,7 @@ def redis(options: Options) -> Lines:
 def render(options: Options, host: str, rounds: list[Round]) -> Iterator[str]:
     yield f"Measured on {datetime.datetime.now(datetime.UTC).date()} with {host}."
     yield f"The figures are medians of {options.rounds} round(s) of {options.duration:g} s per measurement,"
-    yield f"with {options.connections} connections and {options.workers} worker thread(s) per node."
+    yield f"with {options.connections} connections. A single node has {options.workers} worker thread(s)."
     yield f"The table in memory has {options.items:,} items of 1 KiB in {options.attributes} attribute(s)."
     if options.consistent:
         yield "Reads use `ConsistentRead`, except from the index."

@@ -52,11 +52,11 @@ declare_config! {
             unit "", within Rule::Integer { min: 1, max: 64 },
             choose "Leave it at 1 if the machines are alike. A node with 2 gets twice the partitions of a node with \
                 1.";
-        /// The number of worker threads. 0 means one for every 2 cores, and at least one.
+        /// The number of worker threads. 0 means one per core up to 8, or half the cores if that is
+        /// more.
         workers: usize = 0,
             unit "threads", within Rule::Integer { min: 0, max: WORKERS_MAX as i64 },
-            choose "Leave it at 0 on a dedicated machine, so that the storage engine gets the other cores. Use 1 if \
-                several nodes share a small machine.";
+            choose "Leave it at 0 on a dedicated machine. Use 1 if several nodes share a small machine.";
     }
 
     /// The cluster that this node belongs to.

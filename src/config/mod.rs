@@ -142,11 +142,13 @@ impl Config {
         }
     }
 
-    /// Worker threads on a machine of `cores`: `node.workers`, or one for every two cores and at
-    /// least one.
+    /// Worker threads on a machine of `cores`: `node.workers`, or one for each core.
+    ///
+    /// Every worker has a link to every peer, so a large machine gets one for every two cores.
     pub fn worker_threads(&self, cores: usize) -> usize {
+        const SMALL_MACHINE_CORES: usize = 8;
         match self.node.workers {
-            0 => (cores / 2).clamp(1, keys::WORKERS_MAX),
+            0 => cores.min(SMALL_MACHINE_CORES).max(cores / 2).clamp(1, keys::WORKERS_MAX),
             workers => workers,
         }
     }

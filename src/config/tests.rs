@@ -136,7 +136,7 @@ fn derived_values_follow_their_keys() {
     config.bridge.advertise = Some("db1:7400".to_owned());
     assert_eq!(config.advertise_address(), "db1:7400");
 
-    assert_eq!([0, 1, 2, 5, 8, 999].map(|cores| config.worker_threads(cores)), [1, 1, 1, 2, 4, 64]);
+    assert_eq!([0, 1, 2, 8, 12, 32, 999].map(|cores| config.worker_threads(cores)), [1, 1, 2, 8, 8, 16, 64]);
     config.node.workers = 3;
     assert_eq!(config.worker_threads(16), 3);
     assert_eq!(config.secret(), Ok(None));
