@@ -23,6 +23,12 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} is full, or soon will be"
           action: "free space or join a node (docs/members.md); writes resume once there is enough disk space"
+      - alert: SlipringDiskStalled
+        expr: slipring_disk_stalled_seconds > 30
+        labels: {severity: page}
+        annotations:
+          summary: "a read of the disk of {{ $labels.instance }} does not return"
+          action: "check the device; stop the node if the device does not recover, so that clients use the others"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m

@@ -312,6 +312,12 @@ declare_config! {
         peer_inflight: usize = 4096,
             unit "messages per link", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Raise it for high-latency links. Lower it to limit the memory that a slow peer ties up.";
+        /// The number of queries that one worker runs at a time over HTTP, and likewise of scans
+        /// and of batch gets. More wait for up to `request_timeout_ms`, and are then throttled.
+        large_reads: usize = 32,
+            unit "requests per worker", within Rule::Integer { min: 1, max: 1_000_000 },
+            choose "Each can take a few MiB, so lower it if memory is short. Raise it for small reads from distant \
+                replicas.";
         /// The number of concurrent long polls (`wait_ms`) in the KV API. More are refused as
         /// `overloaded`.
         long_polls: usize = 1024,

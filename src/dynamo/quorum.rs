@@ -269,9 +269,9 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
             .filter_map(|asked| if let ReplicaState::Answered(reply) = asked { Some(reply) } else { None })
     }
 
-    /// Makes a pending read need one more reply, if there is a replica left to ask.
+    /// Makes a pending read need one more reply, if enough replicas are left.
     pub(crate) fn need_another(&mut self) {
-        self.needed += usize::from(self.can_ask_another());
+        self.needed += usize::from(self.needed + self.failures().count() < self.asked.len());
     }
 
     fn judge(&mut self) {

@@ -18,6 +18,7 @@ pub mod gathering;
 mod hosts;
 pub mod item_counts;
 pub mod kv;
+pub mod large_reads;
 mod origins;
 mod pages;
 pub(crate) mod relay;

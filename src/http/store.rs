@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::gathering::Gathering;
 use super::item_counts::Census;
+use super::large_reads::LargeReads;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
@@ -71,6 +72,8 @@ pub struct Store {
     pub traces: Traces,
     /// The estimated item counts of tables.
     pub census: Census,
+    /// Bounds the memory of queries, scans and batch gets.
+    pub large_reads: LargeReads,
 }
 
 /// Generates trace ids. Each worker starts from a different number at each process start.

@@ -8,14 +8,16 @@ use super::registry::Registry;
 /// `status` warns while this many reads are waiting.
 const LONG_QUEUE: i64 = 1_000;
 
-/// The reads of this node's shards.
+/// The reads of this node.
 #[derive(Clone, Default)]
 pub(crate) struct ReadMetrics {
     pub(crate) cache_hits: Counter,
     pub(crate) for_requests: Counter,
     pub(crate) in_background: Counter,
     pub(crate) refused: Counter,
+    pub(crate) large_queued: Counter,
     pub(crate) waiting: Gauge,
+    pub(crate) stalled_s: Gauge,
 }
 
 impl ReadMetrics {
@@ -26,15 +28,21 @@ impl ReadMetrics {
             ("disk_reads", "Records and pages that requests read from the storage engine", &metrics.for_requests),
             ("disk_reads_background", "Records and pages that repair and upkeep read from it", &metrics.in_background),
             ("disk_reads_refused", "Reads that were refused because too many were waiting", &metrics.refused),
+            ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let help = "Reads of the storage engine that are queued or running";
         registry.register("disk_reads_waiting", help, metrics.waiting.clone());
+        let help = "How long a read of the disk has hung; 0 unless the disk counts as stalled";
+        registry.register("disk_stalled_seconds", help, metrics.stalled_s.clone());
         metrics
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
-        let waiting = self.waiting.get();
+        let (stalled_s, waiting) = (self.stalled_s.get(), self.waiting.get());
+        if stalled_s > 0 {
+            return Some(format!("a read of the disk has hung for {stalled_s} s: check the device, or stop this node"));
+        }
         (waiting >= LONG_QUEUE).then(|| {
             format!("{waiting} reads are waiting for the disk: add memory or nodes, or raise storage.reader_threads")
         })

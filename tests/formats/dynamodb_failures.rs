@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring::config::Config;
 use slipring::dynamo::node_id::NodeId;
 use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
@@ -20,6 +21,7 @@ use slipring::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 use slipring::http::census::Census;
 use slipring::http::dynamodb::{Api as _, ApiError, Caller, Operation, Request};
 use slipring::http::gathering::Gathering;
+use slipring::http::large_reads::LargeReads;
 use slipring::http::store::{Store, Traces};
 use slipring::item::{Conflict, KeyAttribute, KeyKind, TableId, TableName, TableSchema, TableSettings};
 use slipring::messages::Overloaded;
@@ -44,6 +46,7 @@ use slipring::messages::together::Together;
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use slipring::messages::transfer::{AskTransfers, Transfer};
 use slipring::metadata::CommandError;
+use slipring::metrics::Metrics;
 use tokio::sync::watch;
 
 /// How what is behind the API fails.
@@ -270,6 +273,7 @@ fn store(failure: Failure) -> Store {
         change_tables: behind.recipient(),
         views,
         wall: Arc::new(|| 1),
+        large_reads: LargeReads::new(&Config::default(), Metrics::new()),
         traces: Traces::from(1),
         census: Census::default(),
     }

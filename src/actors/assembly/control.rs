@@ -205,7 +205,8 @@ fn start_sideliner(
 ) -> Addr<Sideliner> {
     let sideliner =
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
-    let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled)).start();
+    let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled));
+    let sideliner = sideliner.with_readers(blueprint.readers.clone()).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
     // The log needs this too, because the silent peer may be its leader.
     detector.do_send(FollowSilence(log.clone().recipient()));

@@ -1,5 +1,6 @@
 //! Coordinates scans and queries, one partition at a time. It reads R replicas and merges their
-//! slices up to the last key that all of them cover.
+//! slices up to the last key that all of them cover. If one is silent for half of the remaining
+//! time, it asks another.
 
 use std::rc::Rc;
 
@@ -72,6 +73,7 @@ impl Gathered {
         trace: TraceId,
         records: &[(RecordKey, Siblings)],
     ) -> Result<usize, GetError> {
+        self.items.reserve(records.len());
         for (taken, (key, siblings)) in records.iter().enumerate() {
             let mut visible: Vec<Version> = siblings.visible(self.now_ms).cloned().collect();
             if holds_intent(&visible) {
@@ -144,10 +146,11 @@ pub(crate) async fn coordinate_query(
         return Err(GetError::InvalidKey { reason });
     }
     let mut gathered = Gathered::new(query.limit, budget, (cx.wall)());
-    let (mut range, mut next) = (query.range, None);
+    let (mut range, mut next, half_time) = (query.range, None, half_time(&cx));
     loop {
         let limit = gathered.room();
-        if limit == 0 {
+        // A page without items would look like the end of the range to a stream's leader.
+        if limit == 0 || (!gathered.items.is_empty() && Instant::now() >= half_time) {
             return Ok(QueryReply { items: gathered.items, next });
         }
         let partition = cx.view.ring().partition_of(&query.partition_key);
@@ -192,16 +195,23 @@ async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<R
     let (list, quorum) = cx.replicas_of(part.table, part.partition, part.terms);
     // A fallback holds only hints, so it cannot tell that a key is absent.
     let primaries = |replica: &Replica| matches!(replica.role, Role::Primary);
-    let order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
-    let mut tally = Tally::new(quorum.r(), order.len());
-    let mut replies = FuturesUnordered::new();
+    let mut order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
+    // A sidelined peer may have a stalled disk.
+    order.sort_by_key(|Replica { node, .. }| *node != cx.view.local && cx.view.topology.sidelined().contains(node));
+    let read = |at: usize| {
+        let recipient = cx.replicas.of(&order[at].node, part.partition).map(|r| &r.scan);
+        let message = part.message(cx.epoch());
+        async move { (at, ask(recipient, message).await) }
+    };
+    let (mut tally, mut replies) = (Tally::new(quorum.r(), order.len()), FuturesUnordered::new());
     while tally.verdict() == Verdict::Pending {
-        while let Some(at) = tally.ask() {
-            let recipient = cx.replicas.of(&order[at].node, part.partition).map(|r| &r.scan);
-            let message = part.message(cx.epoch());
-            replies.push(async move { (at, ask(recipient, message).await) });
-        }
-        let Ok(Some((at, outcome))) = timeout_at(cx.deadline, replies.next()).await else { break };
+        replies.extend(std::iter::from_fn(|| tally.ask()).map(read));
+        let patience = if tally.can_ask_another() { half_time(cx) } else { cx.deadline };
+        let Ok(Some((at, outcome))) = timeout_at(patience, replies.next()).await else {
+            let Some(spare) = tally.ask_another() else { break };
+            replies.push(read(spare));
+            continue;
+        };
         if outcome.as_ref().is_ok_and(|slice| slice.has_gaps) {
             tally.need_another();
         }
@@ -223,8 +233,9 @@ fn merged(tally: Tally, part: &PartitionRead<'_>) -> (Vec<(RecordKey, Siblings)>
     let PartitionRead { range, conflict, .. } = part;
     let covered = tally.answers().filter_map(|(_, slice)| slice.covers_up_to.clone());
     let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));
-    let mut records = Vec::new();
-    tally.into_answers().for_each(|mut slice| records.append(&mut slice.records));
+    let mut slices = tally.into_answers().map(|slice| slice.records);
+    let mut records = slices.next().unwrap_or_default();
+    records.extend(slices.flatten());
     records.retain(|(key, _)| covers_up_to.as_ref().is_none_or(|last| range.reaches(key, last)));
     records.sort_by(|(one, _), (other, _)| if range.descends { other.cmp(one) } else { one.cmp(other) });
     records.dedup_by(|(key, copy), (kept_key, kept)| {

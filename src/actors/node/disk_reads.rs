@@ -27,6 +27,9 @@ const BACKLOG_MAX_BYTES: usize = 32 << 20;
 /// The memory that a waiting request is assumed to take without its item.
 pub(super) const REQUEST_BYTES: usize = 4 << 10;
 
+/// A page is cut short after this fraction of the request timeout.
+const PAGES_PER_TIMEOUT: u32 = 8;
+
 /// The rest of a handler, with the result of its read.
 type Continuation = Box<dyn FnOnce(&mut Node) + Send>;
 
@@ -133,20 +136,21 @@ impl Node {
         inbox.link.readers.read(priority, read, deliver);
     }
 
-    /// Reads a page for a query or a scan, unless the disk is too far behind.
+    /// Reads a page for a query or a scan, unless the disk is too far behind. `read` is told when
+    /// it should return what it has.
     pub(super) fn read_page<T: Send + 'static>(
         &mut self,
         trace: TraceId,
-        read: impl FnOnce(&dyn Storage) -> Result<T, ReadReplicaError> + Send + 'static,
+        read: impl FnOnce(&dyn Storage, Option<Instant>) -> Result<T, ReadReplicaError> + Send + 'static,
         then: impl FnOnce(&mut Self, Result<T, ReadReplicaError>) + Send + 'static,
     ) {
         if let Err(overloaded) = self.check_backlog() {
             return then(self, Err(overloaded));
         }
-        let deadline = self.disk_reads.inbox.as_ref().map(|inbox| Instant::now() + inbox.link.request_timeout);
-        let read_in_time = move |storage: &dyn Storage| match deadline {
-            Some(deadline) if Instant::now() >= deadline => Err(LinkError::TimedOut.into()),
-            _ => read(storage),
+        let (asked, timeout) = (Instant::now(), self.disk_reads.inbox.as_ref().map(|inbox| inbox.link.request_timeout));
+        let read_in_time = move |storage: &dyn Storage| match timeout {
+            Some(timeout) if asked.elapsed() >= timeout => Err(LinkError::TimedOut.into()),
+            _ => read(storage, timeout.map(|timeout| Instant::now() + timeout / PAGES_PER_TIMEOUT)),
         };
         self.disk_reads.backlog_bytes += REQUEST_BYTES;
         self.read_disk(priority_of(trace), read_in_time, |node, page| {

@@ -4,8 +4,10 @@ use std::ops::Bound;
 
 use actix::Handler;
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
+use super::slices::is_due;
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
 use crate::item::{IndexKeys, TableSchema};
@@ -43,7 +45,8 @@ impl Node {
             Err(refused) => return answers.give(at, Err(refused)),
         };
         let (trace, budget) = (read.trace, self.limits.page_budget().at_most(SLICE_MAX_BYTES));
-        let read = move |storage: &dyn Storage| Ok((read_slice(storage, &index, &read, budget)?, index, read));
+        let read =
+            move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &index, &read, budget, due_at)?, index, read));
         self.read_page(trace, read, move |node, found| {
             // The entries of a moved partition or a dropped index may have been deleted meanwhile.
             let checked = found.map_err(ReadIndexError::from).and_then(|(slice, index, read)| {
@@ -60,6 +63,7 @@ fn read_slice(
     index: &ShardIndex,
     read: &ReadIndex,
     mut budget: PageBudget,
+    due_at: Option<Instant>,
 ) -> Result<IndexSlice, ReadReplicaError> {
     let bound = |bound: &Bound<Bytes>| bound.as_ref().map(|place| index.owner.stored(place));
     let (prefix, from, to) = (index.owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
@@ -68,7 +72,7 @@ fn read_slice(
     let page = storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
     let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
     for (entry, _) in page.entries {
-        if slice.found.len() >= read.limit as usize {
+        if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
             return Ok(ended_early(slice));
         }
         let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))

@@ -23,6 +23,7 @@ mod reads;
 mod repair;
 mod ring;
 mod sequencer_ceiling;
+mod slices;
 mod standstill;
 mod sweep;
 #[cfg(test)]

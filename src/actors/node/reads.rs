@@ -2,28 +2,19 @@
 //! the log that they could miss.
 
 use actix::Handler;
-use bytes::Bytes;
 
+use super::Node;
 use super::logs::Patience;
 use super::lookups::Demand;
 use super::node_parts::{Found, Record, StorageKey};
-use super::{Node, unreadable};
-use crate::dynamo::record_key::RecordKey;
+use super::slices::{Scanned, read_slice};
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice, StoredRecord};
+use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
 use crate::messages::together::{Answers, Together};
-use crate::storage::{ScanRange, Space, Storage};
-use crate::wire::budget::PageBudget;
+use crate::storage::Storage;
 
 type ReadAnswers<T> = Answers<Result<T, ReadReplicaError>>;
-
-/// A slice of records, and the number of damaged ones that it leaves out. The other replicas of the
-/// read quorum supply those.
-struct Scanned {
-    slice: ScanSlice,
-    damaged: usize,
-}
 
 impl Node {
     /// Fails if a request's ring epoch is stale.
@@ -75,7 +66,7 @@ impl Node {
             return answers.give(at, Err(refused));
         }
         let (trace, partition, budget) = (scan.trace, scan.partition, self.limits.page_budget());
-        let read = move |storage: &dyn Storage| Ok((read_slice(storage, &scan, budget)?, scan));
+        let read = move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &scan, budget, due_at)?, scan));
         self.read_page(trace, read, move |node, read| {
             let slice = read.and_then(|(Scanned { slice, damaged }, scan)| {
                 node.note_damaged(partition, damaged);
@@ -86,25 +77,6 @@ impl Node {
             answers.give(at, slice);
         });
     }
-}
-
-fn read_slice(storage: &dyn Storage, scan: &ScanReplica, mut budget: PageBudget) -> Result<Scanned, ReadReplicaError> {
-    let stored = scan.range.in_storage(scan.partition, &scan.table);
-    let up = ScanRange::prefix(&stored.prefix)
-        .between(stored.from.as_ref().map(AsRef::as_ref), stored.to.as_ref().map(AsRef::as_ref));
-    let range = if scan.range.descends { up.descending() } else { up };
-    let mut page = storage.scan(Space::Records, range, scan.limit as usize).map_err(unreadable)?;
-    if let Some(fitting) = page.entries.iter().position(|(key, value)| !budget.admit(key.len() + value.len())) {
-        page.entries.truncate(fitting);
-        page.resume_after = page.entries.last().map(|(key, _)| key.clone());
-    }
-    let record = |(key, value): (Bytes, Bytes)| {
-        Some((RecordKey::try_from(key).ok()?, StoredRecord::from_bytes(&value)?.siblings))
-    };
-    let mut records = Vec::with_capacity(page.entries.len());
-    records.extend(page.entries.into_iter().filter_map(record));
-    let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
-    Ok(Scanned { slice: ScanSlice { records, covers_up_to, has_gaps: false }, damaged: page.corrupt.len() })
 }
 
 fn siblings_of(record: Record) -> Siblings {

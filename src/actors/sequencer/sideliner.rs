@@ -32,13 +32,16 @@ use crate::messages::ring::ChangeRing;
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
-use crate::storage::Storage;
+use crate::storage::{Readers, Storage};
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often the free disk space is checked.
+/// How often the disk is checked.
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A disk counts as stalled while a read has taken this long.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// The longest that a stopping node waits for others to take over.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
@@ -59,6 +62,9 @@ pub struct Sideliner {
     /// Tells whether the disk is full.
     storage: Option<Arc<dyn Storage>>,
     is_full: bool,
+    /// Tell whether the disk is stalled.
+    readers: Option<Arc<dyn Readers>>,
+    is_stalled: bool,
     unfilled: Arc<Unfilled>,
     /// Tell whether they keep hints for this node.
     peers: BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>,
@@ -88,6 +94,8 @@ impl Sideliner {
             handing_over: None,
             storage: None,
             is_full: false,
+            readers: None,
+            is_stalled: false,
             unfilled: Arc::default(),
             peers: BTreeMap::new(),
             metadata,
@@ -99,6 +107,24 @@ impl Sideliner {
     /// Makes the node resign while this storage is full, or lacks the logs of a lost disk.
     pub(crate) fn with_storage(self, storage: Arc<dyn Storage>, unfilled: Arc<Unfilled>) -> Self {
         Self { storage: Some(storage), unfilled, ..self }
+    }
+
+    /// Makes the node resign while these readers hang, because a leader reads before it writes.
+    pub(crate) fn with_readers(self, readers: Option<Arc<dyn Readers>>) -> Self {
+        Self { readers, ..self }
+    }
+
+    fn check_disk(&mut self) {
+        let storage = self.storage.as_ref().filter(|_| self.view.has_leader_tables());
+        self.is_full = storage.is_some_and(|storage| storage.usage().refuses_puts);
+        let longest = self.readers.as_ref().and_then(|readers| readers.longest_read());
+        let stalled = longest.filter(|longest| *longest >= STALLED_AFTER);
+        self.metrics.reads.stalled_s.set(stalled.unwrap_or_default().as_secs().cast_signed());
+        match (std::mem::replace(&mut self.is_stalled, stalled.is_some()), stalled) {
+            (false, Some(waited)) => warn!(?waited, "the disk is stalled: a read has not returned"),
+            (true, None) => info!("the disk answers reads again"),
+            _ => {}
+        }
     }
 
     /// Returns the nodes that count as up. Without leader tables, that includes the silent ones.
@@ -127,7 +153,8 @@ impl Sideliner {
         }
         let is_held = |partition| topology.holds(local, partition, topology.ring().n());
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
-        let is_fit = !self.is_full && !lacks_logs && !is_cut_off(topology, local, &self.answering());
+        let is_fit =
+            !self.is_full && !self.is_stalled && !lacks_logs && !is_cut_off(topology, local, &self.answering());
         // No other node can lead a partition that has one replica.
         let is_needed = topology.sidelined().contains(local)
             && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
@@ -205,7 +232,9 @@ async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
         RingChange::Sideline { node, .. } | RingChange::SidelineAt { node, .. } => {
             info!(%node, "a sequencer is reachable again and takes back its partitions");
         }
-        _ => info!("this node resigns as a leader: it is stopping, its disk is full or new, or it lacks a majority"),
+        _ => {
+            info!("this node resigns as a leader: it is stopping, lacks a majority, or has a full, new or stalled disk")
+        }
     }
     // The mailbox is closed only when the process is ending.
     if let Ok(Err(error)) = log.send(ChangeRing { change }).await {
@@ -219,10 +248,7 @@ impl Actor for Sideliner {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         ctx.run_interval(LOOK_INTERVAL, Self::look);
-        ctx.run_interval(DISK_INTERVAL, |sideliner, _| {
-            let storage = sideliner.storage.as_ref().filter(|_| sideliner.view.has_leader_tables());
-            sideliner.is_full = storage.is_some_and(|storage| storage.usage().refuses_puts);
-        });
+        ctx.run_interval(DISK_INTERVAL, |sideliner, _| sideliner.check_disk());
     }
 }
 

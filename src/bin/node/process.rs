@@ -32,6 +32,7 @@ use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
 use slipring::http::dynamodb::signature::AccessKey;
 use slipring::http::gathering::Gathering;
+use slipring::http::large_reads::LargeReads;
 use slipring::http::store::{Store, Traces};
 use slipring::http::{self, Admission, Health, Hosts, Origins, Worker};
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
@@ -522,6 +523,7 @@ fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
         change_tables: clients.change_tables,
         views,
         wall: Arc::clone(&blueprint.wall),
+        large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
         traces: Traces::from(rng().random()),
         census: census.clone(),
     }

@@ -9,6 +9,7 @@ use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use tokio::sync::watch;
 
+use crate::config::Config;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::Member;
@@ -21,6 +22,7 @@ use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 use crate::http::Door;
 use crate::http::gathering::Gathering;
 use crate::http::item_counts::Census;
+use crate::http::large_reads::LargeReads;
 use crate::http::store::{Store, Traces};
 use crate::item::{Conflict, Item, Key, KeyAttribute, KeyKind, TableName, TableSchema};
 use crate::messages::admin::AdminError;
@@ -42,6 +44,7 @@ use crate::messages::streams::{
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
 use crate::messages::transfer::{AskTransfers, Transfer};
+use crate::metrics::Metrics;
 
 /// The replica's records, and the requests that it has received.
 #[derive(Default)]
@@ -103,6 +106,7 @@ pub(super) fn open() -> (Shared, Door) {
         change_tables: replica.recipient(),
         views: watch::Sender::new(view).subscribe(),
         wall: Arc::new(|| 0),
+        large_reads: LargeReads::new(&Config::default(), Metrics::new()),
         traces: Traces::from(1),
         census: Census::default(),
     });

@@ -29,6 +29,7 @@ use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
 use crate::dynamo::versions::context::Context;
+use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
 use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Modification, Step, TableId, TableSchema};
 use crate::messages::TraceId;
@@ -236,6 +237,7 @@ impl KvRequest<'_> {
             r: asked.r,
             timeout_ms: asked.basics.timeout_ms,
         };
+        let _turn = self.store.large_reads.admit(LargeRead::Query).await?;
         let reply = self.store.query.send(query).await.map_err(|_| KvError::NotServing)??;
         let items = reply.items.iter().map(|versions| asked.basics.form.siblings(versions));
         let items = items.collect::<Result<Vec<_>, _>>()?;

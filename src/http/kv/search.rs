@@ -7,6 +7,7 @@ use super::failure::KvError;
 use super::parameters::SearchParameters;
 use super::{cursor, document};
 use crate::dynamo::versions::siblings::Version;
+use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
 use crate::item::expression::{Access, Condition};
 use crate::item::{Item, Key, TableSchema};
@@ -52,6 +53,8 @@ pub(super) async fn page(
         let place = cursor::from_text(&scope, asked.descends, text).and_then(|place| SearchCursor::read(&place, view));
         place.ok_or(KvError::InvalidCursor)?.go_on(&mut search)?;
     }
+    let kind = if *search.access() == Access::Scan { LargeRead::Scan } else { LargeRead::Query };
+    let _turn = store.large_reads.admit(kind).await?;
     let partition_of = |key: &Key| view.ring().partition_of(&key.partition_bytes());
     let (mut items, mut read, limit) = (Vec::new(), 0, asked.limit as usize);
     let next = 'pages: loop {

@@ -18,6 +18,7 @@ use crate::http::dynamodb::requests::PutItem;
 use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
 use crate::http::gathering::Gathering;
 use crate::http::item_counts::Census;
+use crate::http::large_reads::LargeReads;
 use crate::http::store::{Store, Traces};
 use crate::item::TableId;
 use crate::messages::TraceId;
@@ -115,6 +116,7 @@ pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64)
         change_tables: clients.change_tables,
         views,
         wall: Arc::clone(&blueprint.wall),
+        large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
         traces: Traces::from(first_trace),
         census: Census::default(),
     }

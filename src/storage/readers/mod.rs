@@ -3,6 +3,8 @@
 pub(super) mod pool;
 mod queue;
 
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 
 use super::Storage;
@@ -24,6 +26,11 @@ pub type ReadJob = Box<dyn FnOnce(&dyn Storage) -> Box<dyn FnOnce() + Send> + Se
 pub trait Readers: Send + Sync {
     /// Queues a read, and returns at once. Reads finish in any order.
     fn submit(&self, priority: Priority, job: ReadJob);
+
+    /// Returns how long the oldest running read of a request has taken so far, if that is known.
+    fn longest_read(&self) -> Option<Duration> {
+        None
+    }
 }
 
 impl dyn Readers {

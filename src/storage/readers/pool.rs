@@ -7,6 +7,7 @@
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use tracing::warn;
 
@@ -32,14 +33,16 @@ struct State {
     spare: Vec<usize>,
     /// The thread that has been woken and has not looked at the queue yet.
     waking: Option<usize>,
+    /// When each thread began its current read, if that is for a request.
+    began: Vec<Option<Instant>>,
     is_closed: bool,
 }
 
 impl ReaderPool {
     /// Starts a pool of at most `threads` threads.
     pub fn start(storage: Arc<dyn Storage>, threads: usize) -> io::Result<Self> {
-        let (queue, spare) = (ReadQueue::new(), (1..threads).collect());
-        let state = Mutex::new(State { queue, idle: Vec::new(), spare, waking: Some(0), is_closed: false });
+        let (queue, spare, began) = (ReadQueue::new(), (1..threads).collect(), vec![None; threads.max(1)]);
+        let state = Mutex::new(State { queue, idle: Vec::new(), spare, waking: Some(0), began, is_closed: false });
         let alarms = (0..threads.max(1)).map(|_| Condvar::new()).collect();
         let shared = Arc::new(Shared { storage, state, alarms });
         shared.spawn(0)?;
@@ -52,6 +55,10 @@ impl Readers for ReaderPool {
         let mut state = self.0.lock();
         state.queue.push(priority, job);
         self.0.wake_another(state);
+    }
+
+    fn longest_read(&self) -> Option<Duration> {
+        self.0.lock().began.iter().flatten().min().map(Instant::elapsed)
     }
 }
 
@@ -94,10 +101,12 @@ impl Shared {
         loop {
             state.waking = None;
             while let Some((priority, job)) = state.queue.start() {
+                state.began[number] = (priority == Priority::Request).then(Instant::now);
                 self.wake_another(state);
                 let deliver = job(self.storage.as_ref());
                 deliver();
                 state = self.lock();
+                state.began[number] = None;
                 state.queue.finish(priority);
             }
             if state.is_closed {

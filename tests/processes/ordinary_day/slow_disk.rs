@@ -1,12 +1,13 @@
 //! A node whose data is larger than its caches, on a disk that takes 5 ms for each read and then
 //! stalls. A preloaded library slows the reads.
 
+use std::path::{Path, PathBuf};
 use std::thread;
 
 use serde_json::{Value, json};
 
 use super::preload::compiled;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, Node, ask};
 use crate::dynamodb::{Connection, create_table, item};
 
 const TABLE: &str = "documents";
@@ -27,39 +28,48 @@ fn document(id: &str, text: &str) -> Value {
     json!({"id": {"S": id}, "text": {"S": text}})
 }
 
-#[test]
-fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (library, stalled) = (compiled(folder.path(), include_str!("slow_disk.c")), folder.path().join("stalled"));
-    let settings = [
-        ("node.workers", "1"),
-        ("storage.cache_bytes", "1048576"),
-        ("storage.engine_cache_bytes", "1048576"),
-        ("limits.request_timeout_ms", "30000"),
-    ];
-    let mut cluster = Cluster::prepare(1, &settings);
+/// Starts and fills a cluster whose first node has the slow disk. The disk stalls while the
+/// returned file exists.
+fn filled(folder: &Path, nodes: usize, items: usize, settings: &[(&str, &str)]) -> (Cluster, PathBuf) {
+    let (library, stalled) = (compiled(folder, include_str!("slow_disk.c")), folder.join("stalled"));
+    let small = [("node.workers", "1"), ("storage.cache_bytes", "1048576"), ("storage.engine_cache_bytes", "1048576")];
+    let mut cluster = Cluster::prepare(nodes, &[&small, settings].concat());
     cluster.nodes[0]
         .environment
         .extend([("LD_PRELOAD".to_owned(), library), ("DISK_STALLED".to_owned(), stalled.clone())]);
     cluster.start_all();
     let (node, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
     create_table(&node.http, TABLE);
-    for number in 0..ITEMS {
+    for number in 0..items {
         call(node, "PutItem", json!({"Item": document(&number.to_string(), &text)}));
     }
+    (cluster, stalled)
+}
+
+#[test]
+fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let settings = [("limits.large_reads", "1"), ("limits.request_timeout_ms", "30000")];
+    let (cluster, stalled) = filled(folder.path(), 1, ITEMS, &settings);
+    let (node, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
     call(node, "PutItem", json!({"Item": document("hot", "old")}));
 
     std::fs::write(&stalled, "").expect("a file");
     let reads_before = node.metric_sum("slipring_disk_reads_total");
     thread::scope(|scope| {
         let put = json!({"Item": document("21", "short"), "ReturnValues": "ALL_OLD"});
-        let query = json!({"KeyConditionExpression": "id = :id", "ExpressionAttributeValues": {":id": {"S": "22"}}});
+        let query = || json!({"KeyConditionExpression": "id = :id", "ExpressionAttributeValues": {":id": {"S": "22"}}});
         let cold = [
             scope.spawn(|| item(&node.http, TABLE, "20")),
             scope.spawn(|| call(node, "PutItem", put)["Attributes"].take()),
-            scope.spawn(|| call(node, "Query", query)["Items"][0].take()),
+            scope.spawn(move || call(node, "Query", query())["Items"][0].take()),
         ];
         node.wait_until("reads all three", || node.metric_sum("slipring_disk_reads_total") >= reads_before + 3.0);
+        let batch = || ("BatchGetItem", json!({"RequestItems": {TABLE: {"Keys": [{"id": {"S": "23"}}]}}}));
+        for (operation, body) in [("Query", query()), ("Scan", json!({})), ("Scan", json!({})), batch(), batch()] {
+            scope.spawn(move || call(node, operation, body));
+        }
+        node.wait_until("queues one of each kind", || node.metric_sum("slipring_large_reads_queued_total") >= 3.0);
         for round in 0..20 {
             let hot = document("hot", &round.to_string());
             call(node, "PutItem", json!({"Item": hot}));
@@ -70,4 +80,29 @@ fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
         let found = cold.map(|request| request.join().expect("an answer"));
         assert!(found == ["20", "21", "22"].map(|id| document(id, &text)), "an item from the disk is wrong");
     });
+}
+
+#[test]
+fn a_cluster_goes_on_without_a_node_whose_disk_stalls() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (cluster, stalled) = filled(folder.path(), 3, ITEMS / 2, &[("limits.request_timeout_ms", "8000")]);
+    let (sick, healthy) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let leads = || sick.metric_sum("slipring_leader_partitions") > 0.0;
+    sick.wait_until("leads", leads);
+
+    std::fs::write(&stalled, "").expect("a file");
+    let query = json!({"KeyConditionExpression": "id = :id", "ExpressionAttributeValues": {":id": {"S": "20"}}});
+    assert_eq!(call(sick, "Query", query)["Count"], 1, "another replica answers");
+    sick.wait_until("resigns", || !leads());
+    assert!(ask(sick, &["status"]).to_string().contains("a read of the disk has hung"));
+    assert_eq!(call(healthy, "Scan", json!({"Limit": 3}))["Count"], 3);
+    for number in 0..20 {
+        call(healthy, "PutItem", json!({"Item": document(&number.to_string(), "short")}));
+    }
+    call(healthy, "DeleteTable", json!({}));
+    sick.wait_until("drops the table", || !call(sick, "ListTables", json!({})).to_string().contains(TABLE));
+    create_table(&sick.http, TABLE);
+
+    std::fs::remove_file(&stalled).expect("the file");
+    sick.wait_until("leads again", leads);
 }

@@ -67,12 +67,17 @@ pub(super) fn write(id: LogId, changes: &Changes, batch: &mut Batch) {
     changes.removed.iter().for_each(|index| batch.delete(Space::Meta, entry_key(id, *index)));
 }
 
-/// Deletes all of a log, including the parts that are still on their way to the disk.
-pub(super) fn delete(storage: &dyn Storage, id: LogId, log: &PartitionLog, batch: &mut Batch) {
+/// Deletes a log whose stored entries are among these.
+pub(super) fn delete(id: LogId, indexes: impl Iterator<Item = u64>, batch: &mut Batch) {
+    let keys = indexes.map(|index| entry_key(id, index)).chain([key(id, &[HEAD]), key(id, &[PROMISE])]);
+    keys.for_each(|key| batch.delete(Space::Meta, key));
+}
+
+/// Deletes all of a damaged log, including the parts that are still on their way to the disk.
+pub(super) fn delete_damaged(storage: &dyn Storage, id: LogId, log: &PartitionLog, batch: &mut Batch) {
     // Whatever an unreadable block hides is found again at the next start.
     let _ = visit(storage, &key(id, &[]), |key, _| batch.delete(Space::Meta, key));
-    let known = log.saved_indexes().map(|index| entry_key(id, index)).chain([key(id, &[HEAD]), key(id, &[PROMISE])]);
-    known.for_each(|key| batch.delete(Space::Meta, key));
+    delete(id, log.saved_indexes(), batch);
 }
 
 /// Loads the logs of the partitions for which `owns` holds. A damaged log is `None`.
@@ -143,7 +148,7 @@ impl Parts {
 
 #[cfg(test)]
 mod tests {
-    use super::{HEAD, PROMISE, delete, entry_key, key, load, load_all, write};
+    use super::{HEAD, PROMISE, delete_damaged, entry_key, key, load, load_all, write};
     use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, PartitionLog};
     use crate::dynamo::record_key::RecordKey;
     use crate::dynamo::ring::PartitionId;
@@ -226,7 +231,7 @@ mod tests {
     fn a_damaged_log_is_deleted_with_all_its_parts() {
         let ((storage, _), mut batch) = (stored(), Batch::default());
         assert!(storage.corrupt(Space::Meta, &entry_key(ID, 3)));
-        delete(&storage, ID, &PartitionLog::default(), &mut batch);
+        delete_damaged(&storage, ID, &PartitionLog::default(), &mut batch);
         storage.commit(&batch, Persist::Sync).unwrap();
         assert_eq!(load_all(&storage, |_| true).unwrap().map(|(id, _)| id).collect::<Vec<_>>(), [OTHER]);
     }

@@ -40,11 +40,18 @@ struct Flushed {
     last: Position,
     applied: Position,
     replies: Vec<Reply>,
+    /// The indexes of the entries that the batch deletes.
+    removed: Vec<u64>,
     /// Whether the batch stores a write that was not on this disk in any form.
     has_new_writes: bool,
 }
 
 impl Flush {
+    /// Returns the indexes of a log's entries that stay on the disk if it refuses this batch.
+    pub(super) fn removed(&self, id: LogId) -> impl Iterator<Item = u64> {
+        self.logs.iter().filter(move |flushed| flushed.id == id).flat_map(|flushed| flushed.removed.iter().copied())
+    }
+
     /// Ignores the outcome for a log that has been deleted. Returns the replies that waited for it.
     pub(super) fn forget(&mut self, id: LogId) -> Vec<Reply> {
         self.logs.extract_if(.., |flushed| flushed.id == id).flat_map(|flushed| flushed.replies).collect()
@@ -102,7 +109,7 @@ impl Node {
             return None;
         }
         if *is_damaged {
-            disk::delete(self.storage.as_ref(), id, state, &mut self.gathered);
+            disk::delete_damaged(self.storage.as_ref(), id, state, &mut self.gathered);
         }
         let mut followers = Vec::new();
         if let Role::Leader(leader) = role {
@@ -123,8 +130,8 @@ impl Node {
         *awaits_disk = applied.index < state.committed();
         // The last reply waits for the rest, because it tells the leader how far they are applied.
         let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk))).collect();
-        let flushed = Flushed { id, promised, last, applied, replies, has_new_writes };
         disk::write(id, &changes, &mut self.gathered);
+        let flushed = Flushed { id, promised, last, applied, replies, removed: changes.removed, has_new_writes };
         writes.into_iter().for_each(|(key, siblings, committed)| self.apply_write(&key, &siblings, committed));
         followers.into_iter().for_each(|(follower, stored)| self.keep_hints(follower, stored, &trimmed));
         Some(flushed)

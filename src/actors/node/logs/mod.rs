@@ -272,7 +272,12 @@ impl Node {
 
     fn delete_log(&mut self, id: LogId) {
         let Some(log) = self.logs.all.remove(&id) else { return };
-        disk::delete(self.storage.as_ref(), id, &log.state, &mut self.gathered);
+        if log.is_damaged {
+            disk::delete_damaged(self.storage.as_ref(), id, &log.state, &mut self.gathered);
+        } else {
+            let in_flight = self.logs.flush.iter().flat_map(|flush| flush.removed(id));
+            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut self.gathered);
+        }
         self.pending.add(disk::any_key(), None);
         // A stopping node waits until it has answered every request.
         let replies = self.logs.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies);

@@ -9,12 +9,13 @@ use super::capacity::Cost;
 use super::collections::Collections;
 use super::items::Returned;
 use super::table::Table;
-use super::{Store, capacity, expressions, legacy};
+use super::{Store, capacity, expressions, failures, legacy};
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
 use crate::http::dynamodb::shapes::table_of;
+use crate::http::large_reads::LargeRead;
 use crate::item::expression::Projection;
 use crate::item::{Action, Item, Key};
 
@@ -73,6 +74,7 @@ impl Store {
             let keys = asked.keys.iter().map(|key| table.key(key)).collect::<Result<Vec<_>, _>>()?;
             readings.push(TableReads { name, asked, projection, table, keys });
         }
+        let _turn = self.large_reads.admit(LargeRead::BatchGet).await.map_err(failures::of_get)?;
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
         for reading in &readings {

@@ -14,6 +14,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{Query, Scan, Select, StartKey};
+use crate::http::large_reads::LargeRead;
 use crate::item::expression::{
     Condition, ExpressionKind, KeyCondition, KeyTerms, SortTest, check_old_query_filter, check_query_filter,
 };
@@ -64,6 +65,7 @@ impl Store {
         ];
         check_select(query.select, shown, query.index_name.is_some()).map_err(ApiError::in_envelope)?;
         let table = self.table(&query.table_name).await?;
+        let _turn = self.large_reads.admit(LargeRead::Query).await.map_err(failures::of_get)?;
         if let Some(name) = &query.index_name {
             let index = IndexView::find(&table, name, query.select, query.consistent_read)?;
             let forward = query.scan_index_forward.unwrap_or(true);
@@ -135,6 +137,7 @@ impl Store {
         check_select(scan.select, shown, scan.index_name.is_some())?;
         let segment = Segment::of(scan.segment, scan.total_segments)?;
         let table = self.table(&scan.table_name).await?;
+        let _turn = self.large_reads.admit(LargeRead::Scan).await.map_err(failures::of_get)?;
         let index = scan.index_name.as_ref();
         let index = index.map(|name| IndexView::find(&table, name, scan.select, scan.consistent_read)).transpose()?;
         index.as_ref().map_or(Ok(()), |index| index.check_projection(projection.as_ref()))?;

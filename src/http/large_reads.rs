@@ -1,0 +1,77 @@
+//! Limits how many queries, scans and batch gets a worker runs at once.
+//!
+//! Each of them can take megabytes until its reply is written, whereas one that waits for its turn
+//! takes almost nothing.
+
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+use crate::config::Config;
+use crate::messages::Overloaded;
+use crate::messages::client::GetError;
+use crate::metrics::Metrics;
+
+/// Each kind has its own queue, so that a parallel scan does not hold up an application's queries.
+#[derive(Clone, Copy)]
+pub(super) enum LargeRead {
+    Query,
+    Scan,
+    BatchGet,
+}
+
+/// The queues of one worker.
+pub struct LargeReads {
+    queues: [Semaphore; 3],
+    running_max: usize,
+    wait_max: Duration,
+    metrics: Metrics,
+}
+
+impl LargeReads {
+    /// Creates queues that enforce `limits.large_reads`.
+    pub fn new(config: &Config, metrics: Metrics) -> Self {
+        let (running_max, wait_max) =
+            (config.limits.large_reads, Duration::from_millis(config.limits.request_timeout_ms));
+        Self { queues: std::array::from_fn(|_| Semaphore::new(running_max)), running_max, wait_max, metrics }
+    }
+
+    /// Waits for a turn, which lasts until the permit is dropped.
+    pub(super) async fn admit(&self, kind: LargeRead) -> Result<SemaphorePermit<'_>, GetError> {
+        let queue = &self.queues[kind as usize];
+        if let Ok(permit) = queue.try_acquire() {
+            return Ok(permit);
+        }
+        self.metrics.reads.large_queued.inc();
+        timeout(self.wait_max, queue.acquire()).await.ok().and_then(Result::ok).ok_or_else(|| {
+            self.metrics.shed.inc();
+            Overloaded { limit: "limits.large_reads".to_owned(), max: self.running_max as u64 }.into()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures_util::future::join_all;
+    use tokio::time::{Instant, sleep};
+
+    use super::{Config, LargeRead, LargeReads, Metrics};
+
+    #[tokio::test(start_paused = true)]
+    async fn reads_of_one_kind_take_turns_until_their_timeout() {
+        let mut config = Config::default();
+        (config.limits.large_reads, config.limits.request_timeout_ms) = (2, 1_500);
+        let (reads, start) = (LargeReads::new(&config, Metrics::new()), Instant::now());
+        let read_for_a_second = async |kind| {
+            let _turn = reads.admit(kind).await.map_err(|refused| refused.to_string())?;
+            sleep(Duration::from_secs(1)).await;
+            Ok(start.elapsed().as_secs())
+        };
+        let kinds = [LargeRead::Scan; 5].into_iter().chain([LargeRead::Query, LargeRead::BatchGet]);
+        let refused = Err("overloaded: limits.large_reads = 2 is reached".to_owned());
+        assert_eq!(join_all(kinds.map(read_for_a_second)).await, [Ok(1), Ok(1), Ok(2), Ok(2), refused, Ok(1), Ok(1)]);
+    }
+}
