@@ -475,6 +475,28 @@ fn a_replica_beyond_the_n_of_the_cluster_catches_up_after_its_hints_have_expired
     });
 }
 
+/// The run ends with a check that no disk holds an entry.
+#[test]
+fn a_log_is_deleted_although_the_disk_is_full() {
+    holds(&plan(3), async |scene: &mut Scene| {
+        let [leader, second, last] = replicas(scene).await;
+        count_up(scene, leader, KEY, 1..=3).await;
+        scene.part(&[last], &[leader, second]);
+        scene.settle().await;
+        scene.fill_disk(last, true);
+        let change = TableChange::Drop { table: TableName::new(TABLE).expect("a name") };
+        scene
+            .client("operator", leader)
+            .ask(&ChangeTables { change })
+            .await
+            .expect("it is sent")
+            .expect("it is agreed on");
+        scene.heal();
+        scene.settle().await;
+        scene.fill_disk(last, false);
+    });
+}
+
 /// A request without a reply would keep its node from stopping.
 #[actix::test]
 async fn a_step_is_answered_although_its_table_is_dropped_meanwhile() {

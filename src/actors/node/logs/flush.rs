@@ -22,6 +22,7 @@ use crate::messages::TraceId;
 use crate::messages::leaders::LeadError;
 use crate::messages::replica::{Slot, StorageRefusal, StoredRecord, WriteReplica};
 use crate::messages::storage::StorageFailed;
+use crate::storage::Batch;
 
 /// After a full disk has refused a batch, new writes are turned away for this long. The batches
 /// without them may use the reserve, so that the entries in flight still become readable.
@@ -31,6 +32,7 @@ const FULL_DISK_PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct Flush {
     ticket: u64,
     logs: Vec<Flushed>,
+    deletions: Vec<(LogId, Batch)>,
 }
 
 /// One log as it will be on disk.
@@ -64,12 +66,15 @@ impl Node {
         usize::try_from(self.limits.siblings_max_bytes / 2).unwrap_or(usize::MAX)
     }
 
-    /// Submits the unsaved logs, unless the previous batch is still being written.
+    /// Submits the unsaved and the deleted logs, unless the previous batch is still being written.
     pub(super) fn flush_logs(&mut self) {
-        if self.logs.flush.is_some() || self.logs.unsaved.is_empty() {
+        let deletes = !self.logs.deletions.is_empty() && self.logs.check_room().is_ok();
+        if self.logs.flush.is_some() || (self.logs.unsaved.is_empty() && !deletes) {
             return;
         }
         self.send_off();
+        let deletions = std::mem::take(&mut self.logs.deletions);
+        deletions.iter().for_each(|(_, deletion)| self.gathered.append(deletion.clone()));
         let unsaved = std::mem::take(&mut self.logs.unsaved);
         let logs: Vec<Flushed> = unsaved.into_iter().filter_map(|id| self.gather_log(id)).collect();
         if self.gathered.is_empty() {
@@ -78,7 +83,7 @@ impl Node {
         if !logs.iter().any(|flushed| flushed.has_new_writes) {
             self.gathered.allow_reserve();
         }
-        self.logs.flush = Some(Flush { ticket: self.pending.add(disk::any_key(), None), logs });
+        self.logs.flush = Some(Flush { ticket: self.pending.add(disk::any_key(), None), logs, deletions });
         self.send_off();
     }
 
@@ -182,6 +187,11 @@ impl Node {
         let Some(flush) = self.logs.flush.take_if(|flush| flush.ticket <= last) else { return };
         if let Some(refusal @ StorageRefusal::DiskFull { .. }) = refused {
             self.logs.full_disk = Some((refusal.clone(), Instant::now() + FULL_DISK_PAUSE));
+        }
+        if refused.is_some() {
+            // A new log in a refused batch goes back to what the disk holds, which is the old one.
+            let stays_deleted = |(id, _): &(LogId, Batch)| flush.logs.iter().all(|flushed| flushed.id != *id);
+            self.logs.deletions.extend(flush.deletions.into_iter().filter(stays_deleted));
         }
         for flushed in flush.logs {
             match refused {

@@ -50,7 +50,7 @@ use crate::messages::replica::{StorageRefusal, StoredRecord};
 use crate::messages::streams::FeedShard;
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
-use crate::storage::{ReadError, Space, Storage};
+use crate::storage::{Batch, ReadError, Space, Storage};
 
 /// The pace of retries and of news that no request waits for.
 const TICK: Duration = Duration::from_millis(50);
@@ -71,6 +71,8 @@ pub(super) struct Logs {
     active: BTreeSet<LogId>,
     /// The logs that go into the next batch.
     unsaved: BTreeSet<LogId>,
+    /// The deletions of logs that go into the next batch, ahead of any new log with the same id.
+    deletions: Vec<(LogId, Batch)>,
     /// The batch that the disk is writing. There is only one at a time, so that a refused batch
     /// leaves no hole in a log.
     flush: Option<Flush>,
@@ -214,9 +216,8 @@ impl Logs {
     }
 
     fn keep_ticking(&mut self) {
-        let Some(address) = self.address.clone().filter(|_| !self.is_ticking && !self.active.is_empty()) else {
-            return;
-        };
+        let has_work = !self.active.is_empty() || !self.deletions.is_empty();
+        let Some(address) = self.address.clone().filter(|_| has_work && !self.is_ticking) else { return };
         self.is_ticking = true;
         actix::spawn(async move {
             sleep(TICK).await;
@@ -272,13 +273,15 @@ impl Node {
 
     fn delete_log(&mut self, id: LogId) {
         let Some(log) = self.logs.all.remove(&id) else { return };
+        let mut deletion = Batch::default();
         if log.is_damaged {
-            disk::delete_damaged(self.storage.as_ref(), id, &log.state, &mut self.gathered);
+            disk::delete_damaged(self.storage.as_ref(), id, &log.state, &mut deletion);
         } else {
             let in_flight = self.logs.flush.iter().flat_map(|flush| flush.removed(id));
-            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut self.gathered);
+            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
         }
-        self.pending.add(disk::any_key(), None);
+        self.logs.deletions.push((id, deletion));
+        self.logs.advance_soon();
         // A stopping node waits until it has answered every request.
         let replies = self.logs.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies);
         replies.for_each(|reply| reply(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() })));
@@ -366,6 +369,9 @@ impl Handler<LogTick> for Node {
     fn handle(&mut self, _: LogTick, _: &mut Self::Context) {
         self.logs.is_ticking = false;
         std::mem::take(&mut self.logs.active).into_iter().for_each(|id| self.tick_log(id));
+        if !self.logs.deletions.is_empty() {
+            self.logs.advance_soon();
+        }
         self.logs.keep_ticking();
     }
 }
