@@ -98,7 +98,7 @@ impl Store {
         loop {
             let message = client::Query {
                 trace: self.traces.next(),
-                table: query.table_name.clone(),
+                table: table.binding(),
                 partition_key: partition_key.clone(),
                 range: range.clone(),
                 limit: page.room(),
@@ -158,7 +158,7 @@ impl Store {
         loop {
             let message = client::Scan {
                 trace: self.traces.next(),
-                table: scan.table_name.clone(),
+                table: table.binding(),
                 cursor: Some(cursor.clone()),
                 until: Some(until),
                 limit: page.room(),
@@ -186,7 +186,7 @@ impl Store {
         loop {
             let message = QueryIndex {
                 trace: self.traces.next(),
-                table: page.table.name.to_string(),
+                table: page.table.binding(),
                 index: index.schema.name.clone(),
                 partitions,
                 range: range.clone(),

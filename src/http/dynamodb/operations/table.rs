@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::http::dynamodb::error::ApiError;
 use crate::item::expression::{Update, UpdateStyle};
 use crate::item::{
-    AttributeValue, Conflict, IndexKeyError, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue, TableSchema,
+    AttributeValue, Conflict, IndexKeyError, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue, TableBinding,
+    TableSchema,
 };
 use crate::messages::cluster::View;
 
@@ -42,6 +43,12 @@ impl Table {
         let at = at.ok().filter(|at| view.tables[*at].stream().is_none()).ok_or_else(ApiError::table_not_found)?;
         refuse_siblings(&view.tables[at])?;
         Ok(Self { view, at })
+    }
+
+    /// Names this table in the reads for one page, so that none reaches a later table of that name.
+    /// While it is being restored, the name is refused.
+    pub(super) fn binding(&self) -> String {
+        TableBinding { restore_run: None, ..TableBinding::of(self) }.to_string()
     }
 
     /// Returns R for a read. A consistent read asks enough replicas to overlap every acknowledged
