@@ -6,9 +6,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use slipring::client::Client;
 use slipring::dynamo::key_range::KeyRange;
-use slipring::item::{AttributeValue, Item, TableName, TableSchema};
+use slipring::item::{
+    AttributeValue, Billing, IndexSchema, Item, KeyAttribute, KeyKind, Projected, TableName, TableSchema,
+};
 use slipring::messages::TraceId;
 use slipring::messages::client::{Get, Put, Query};
+use slipring::messages::index::QueryIndex;
 use slipring::messages::metadata::ChangeTables;
 use slipring::metadata::TableChange;
 use slipring::sim::{Delay, Plan, Scene, play};
@@ -103,6 +106,37 @@ fn a_query_of_one_follower_asks_another_if_it_meets_a_damaged_record() {
         let partition_key = TableSchema::kv().key_from_text("rotten", None).expect("a key").partition_bytes();
         let (table, range) = (LEADER_TABLE.to_owned(), KeyRange::prefix(partition_key.clone()));
         let query = Query { trace: TraceId(1), table, partition_key, range, limit: 10, r: Some(1), timeout_ms: None };
+        assert_eq!(client.request(&query).await.expect("it is read").items.len(), 1);
+    });
+}
+
+#[test]
+fn a_query_by_index_asks_another_replica_if_it_meets_a_damaged_record() {
+    holds(3, async |scene| {
+        let mut schema =
+            TableSchema { name: TableName::new("indexed").expect("a name"), ..TableSchema::kv() }.with_leader();
+        let (table, index) = (schema.name.to_string(), "by-shelf".to_owned());
+        schema.settings.attributes.push(KeyAttribute { name: "shelf".to_owned(), kind: KeyKind::S });
+        schema.settings.global_indexes.push(IndexSchema {
+            name: index.clone(),
+            partition_key: "shelf".to_owned(),
+            sort_key: None,
+            projection: Projected::All,
+            billing: Billing::PayPerRequest,
+        });
+        let mut visitor = scene.client("reader", 0);
+        let client = visitor.connection().await.expect("a connection");
+        let create = ChangeTables { change: TableChange::Create(schema) };
+        scene.client("operator", 0).ask(&create).await.expect("it is sent").expect("it is agreed on");
+        let item =
+            Item::from_iter(["key", "shelf"].map(|name| (name.to_owned(), AttributeValue::S("rotten".to_owned()))));
+        let (trace, item) = (TraceId(1), item.to_bytes());
+        let put = Put { trace, table: table.clone(), item, context: None, ttl_ms: None, w: None, timeout_ms: None };
+        client.request(&put).await.expect("it is written");
+        scene.settle().await;
+        assert_eq!(scene.damage_records(0), 1);
+        let range = KeyRange::default();
+        let query = QueryIndex { trace, table, index, partitions: None, range, limit: 10, r: None, timeout_ms: None };
         assert_eq!(client.request(&query).await.expect("it is read").items.len(), 1);
     });
 }

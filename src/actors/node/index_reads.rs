@@ -7,12 +7,15 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
+use super::lookups::load;
+use super::node_parts::StorageKey;
 use super::slices::is_due;
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
+use crate::dynamo::ring::PartitionId;
 use crate::item::{IndexKeys, TableSchema};
 use crate::messages::index::{IndexSlice, ReadIndex, ReadIndexError};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::messages::together::{Answers, Together};
 use crate::storage::{ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
@@ -22,6 +25,12 @@ const ENTRIES_MAX: usize = 256;
 
 /// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
 const SLICE_MAX_BYTES: usize = 1024 * 1024;
+
+/// A slice never leaves out a damaged record, because it may be the only one that is asked for.
+enum Sliced {
+    Whole(IndexSlice),
+    Damaged(PartitionId),
+}
 
 impl Node {
     fn check_epochs(&self, read: &ReadIndex) -> Result<(), ReadIndexError> {
@@ -49,9 +58,16 @@ impl Node {
             move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &index, &read, budget, due_at)?, index, read));
         self.read_page(trace, read, move |node, found| {
             // The entries of a moved partition or a dropped index may have been deleted meanwhile.
-            let checked = found.map_err(ReadIndexError::from).and_then(|(slice, index, read)| {
+            let checked = found.map_err(ReadIndexError::from).and_then(|(sliced, index, read)| {
                 node.check_epochs(&read)?;
-                node.indexes.still(&index).map(|_| slice).ok_or(ReadIndexError::Building)
+                node.indexes.still(&index).ok_or(ReadIndexError::Building)?;
+                match sliced {
+                    Sliced::Whole(slice) => Ok(slice),
+                    Sliced::Damaged(partition) => {
+                        node.note_damaged(partition, 1);
+                        Err(ReadReplicaError::Corrupt.into())
+                    }
+                }
             });
             answers.give(at, checked);
         });
@@ -64,7 +80,7 @@ fn read_slice(
     read: &ReadIndex,
     mut budget: PageBudget,
     due_at: Option<Instant>,
-) -> Result<IndexSlice, ReadReplicaError> {
+) -> Result<Sliced, ReadReplicaError> {
     let bound = |bound: &Bound<Bytes>| bound.as_ref().map(|place| index.owner.stored(place));
     let (prefix, from, to) = (index.owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
     let up = ScanRange::prefix(&prefix).between(from.as_ref().map(AsRef::as_ref), to.as_ref().map(AsRef::as_ref));
@@ -79,16 +95,17 @@ fn read_slice(
         else {
             continue;
         };
-        let stored = storage.get(Space::Records, place.record(&read.table).as_bytes());
-        // Skip a damaged record. Anti-entropy finds it by comparing replicas.
-        let stored = stored.ok().flatten().and_then(|bytes| StoredRecord::from_bytes(&bytes));
+        let stored = match load(storage, &StorageKey::of(&place.record(&read.table), &Slot::Own)) {
+            Err(ReadReplicaError::Corrupt) => return Ok(Sliced::Damaged(place.partition())),
+            loaded => loaded?,
+        };
         let Some(stored) = stored.filter(|stored| belongs_at(&place, &index.keys, stored)) else { continue };
         if !budget.admit_record(place.as_bytes(), &stored.siblings) {
             return Ok(ended_early(slice));
         }
         slice.found.push((place, stored.siblings));
     }
-    Ok(slice)
+    Ok(Sliced::Whole(slice))
 }
 
 /// A write that was refused may have left an entry behind.
@@ -98,8 +115,8 @@ fn belongs_at(place: &EntryPlace, keys: &IndexKeys, record: &StoredRecord) -> bo
 }
 
 /// Marks the slice as covering the index only up to its last record.
-fn ended_early(slice: IndexSlice) -> IndexSlice {
-    IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice }
+fn ended_early(slice: IndexSlice) -> Sliced {
+    Sliced::Whole(IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice })
 }
 
 fn place_bytes(entry: &Bytes) -> Bytes {
