@@ -27,8 +27,8 @@ groups:
         expr: slipring_disk_stalled_seconds > 30
         labels: {severity: page}
         annotations:
-          summary: "a read of the disk of {{ $labels.instance }} does not return"
-          action: "check the device; stop the node if the device does not recover, so that clients use the others"
+          summary: "the disk of {{ $labels.instance }} does not answer"
+          action: "check the device, and stop the node if the device does not recover"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m
@@ -70,6 +70,12 @@ groups:
         annotations:
           summary: "records on the disk of {{ $labels.instance }} are damaged"
           action: "they are repaired from the other replicas; the disk is failing, replace it"
+      - alert: SlipringDiskFails
+        expr: increase(slipring_disk_reads_failed_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} fails reads"
+          action: "the log of the node has the error; check the device"
       - alert: SlipringBackupsFail
         expr: slipring_backups_failing == 1
         for: 15m

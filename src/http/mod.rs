@@ -41,7 +41,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::actors::statement_relay::AttachEvaluator;
 use crate::messages::Overloaded;
 use crate::messages::statement::{RunStatement, StatementFailure, StatementPage};
-use crate::metrics::{Metrics, StatementMetrics};
+use crate::metrics::{Metrics, ReadMetrics, StatementMetrics};
 use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Operation, Reply, Request};
@@ -74,6 +74,8 @@ pub struct Health {
     waiting_for: Arc<Mutex<Option<String>>>,
     stopping: Arc<AtomicBool>,
     asked: Arc<Mutex<Option<Instant>>>,
+    /// Tells whether the disk is stalled.
+    reads: ReadMetrics,
 }
 
 impl Health {
@@ -108,6 +110,7 @@ impl Health {
     pub(crate) fn held_up(&self) -> Option<String> {
         match self.stopping.load(Ordering::Relaxed) {
             true => Some("it is stopping".to_owned()),
+            false if self.reads.is_disk_stalled() => Some("its disk is stalled".to_owned()),
             false => self.waiting_for(),
         }
     }
@@ -279,6 +282,7 @@ pub fn serve(
     admission: Admission,
     started: UnboundedSender<Worker>,
 ) -> std::io::Result<Server> {
+    let health = Health { reads: metrics.reads.clone(), ..health };
     server::start(listener, workers, &Site { health, metrics, admission, client_timeout: CLIENT_TIMEOUT }, &started)
 }
 
@@ -322,6 +326,9 @@ async fn show_health(health: web::Data<Health>) -> HttpResponse {
     *health.asked.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     if health.stopping.load(Ordering::Relaxed) {
         return HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "stopping" }));
+    }
+    if health.reads.is_disk_stalled() {
+        return HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "disk_stalled" }));
     }
     match health.waiting_for() {
         None => HttpResponse::Ok().json(serde_json::json!({ "status": "ready" })),

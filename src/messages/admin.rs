@@ -35,6 +35,9 @@ pub enum AdminError {
 /// from all members, because one node may do that work for the whole cluster.
 pub const BACKUP_WARNING: &str = "backups on ";
 
+/// The prefix of the warnings about a disk that hangs or fails.
+pub(crate) const DISK_WARNING: &str = "the disk of this node";
+
 /// The prefix of the warnings about a certificate. The name of its node follows.
 pub(crate) const TLS_WARNING: &str = "TLS on ";
 

@@ -4,6 +4,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
+use crate::messages::admin::DISK_WARNING;
 
 /// `status` warns while this many reads are waiting.
 const LONG_QUEUE: i64 = 1_000;
@@ -15,6 +16,7 @@ pub(crate) struct ReadMetrics {
     pub(crate) for_requests: Counter,
     pub(crate) in_background: Counter,
     pub(crate) refused: Counter,
+    pub(crate) failed: Counter,
     pub(crate) large_queued: Counter,
     pub(crate) waiting: Gauge,
     pub(crate) stalled_s: Gauge,
@@ -28,20 +30,28 @@ impl ReadMetrics {
             ("disk_reads", "Records and pages that requests read from the storage engine", &metrics.for_requests),
             ("disk_reads_background", "Records and pages that repair and upkeep read from it", &metrics.in_background),
             ("disk_reads_refused", "Reads that were refused because too many were waiting", &metrics.refused),
+            ("disk_reads_failed", "Reads for which the device returned an error", &metrics.failed),
             ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let help = "Reads of the storage engine that are queued or running";
         registry.register("disk_reads_waiting", help, metrics.waiting.clone());
-        let help = "How long a read of the disk has hung; 0 unless the disk counts as stalled";
+        let help = "How long a read or a write of the disk has hung; 0 unless the disk counts as stalled";
         registry.register("disk_stalled_seconds", help, metrics.stalled_s.clone());
         metrics
     }
 
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        self.stalled_s.get() > 0
+    }
+
     pub(crate) fn warning(&self) -> Option<String> {
-        let (stalled_s, waiting) = (self.stalled_s.get(), self.waiting.get());
+        let (stalled_s, failed, waiting) = (self.stalled_s.get(), self.failed.get(), self.waiting.get());
         if stalled_s > 0 {
-            return Some(format!("a read of the disk has hung for {stalled_s} s: check the device, or stop this node"));
+            return Some(format!("{DISK_WARNING} has hung for {stalled_s} s: check the device, or stop this node"));
+        }
+        if failed > 0 {
+            return Some(format!("{DISK_WARNING} has failed {failed} read(s) since the start: check the device"));
         }
         (waiting >= LONG_QUEUE).then(|| {
             format!("{waiting} reads are waiting for the disk: add memory or nodes, or raise storage.reader_threads")

@@ -14,7 +14,7 @@
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -73,6 +73,11 @@ pub trait Committer: Send {
 pub trait CommitterSource: Send + Sync {
     /// A new submitter, whose outcomes go to `sink`.
     fn committer(&self, sink: OutcomeSink) -> Box<dyn Committer>;
+
+    /// Returns how long the running commit or sync has taken so far, if that is known.
+    fn current_write(&self) -> Option<Duration> {
+        None
+    }
 }
 
 /// The commit thread. Dropping it without [`shutdown`](Self::shutdown) also drains and joins.
@@ -80,6 +85,24 @@ pub struct GroupCommit {
     requests: Sender<Request>,
     thread: Option<JoinHandle<()>>,
     failure: Arc<OnceLock<CommitError>>,
+    stopwatch: Stopwatch,
+}
+
+/// Lets other threads see how long the commit thread has been waiting for the disk.
+#[derive(Clone, Default)]
+struct Stopwatch(Arc<Mutex<Option<Instant>>>);
+
+impl Stopwatch {
+    fn time<T>(&self, write: impl FnOnce() -> T) -> T {
+        *self.began() = Some(Instant::now());
+        let result = write();
+        *self.began() = None;
+        result
+    }
+
+    fn began(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 enum Request {
@@ -132,7 +155,7 @@ impl GroupCommit {
     /// Starts the thread. It is the only one that may write to `storage` from now on.
     pub fn start(storage: Arc<dyn Storage>, durability: Durability) -> std::io::Result<Self> {
         let (requests, queue) = mpsc::channel();
-        let failure = Arc::new(OnceLock::new());
+        let (failure, stopwatch) = (Arc::new(OnceLock::new()), Stopwatch::default());
         let mut thread = CommitThread {
             storage,
             durability,
@@ -140,9 +163,10 @@ impl GroupCommit {
             unsynced_since: None,
             disk_is_full: false,
             failure: Arc::clone(&failure),
+            stopwatch: stopwatch.clone(),
         };
         let handle = std::thread::Builder::new().name("commit".to_owned()).spawn(move || thread.run())?;
-        Ok(Self { requests, thread: Some(handle), failure })
+        Ok(Self { requests, thread: Some(handle), failure, stopwatch })
     }
 
     /// Returns why the thread takes no more commits, if a commit or a periodic sync has failed and
@@ -175,6 +199,10 @@ impl CommitterSource for GroupCommit {
             requests: self.requests.clone(),
             submitter: Arc::new(Submitter { sink: Mutex::new(sink), backlog_bytes: AtomicUsize::new(0) }),
         })
+    }
+
+    fn current_write(&self) -> Option<Duration> {
+        self.stopwatch.began().map(|began| began.elapsed())
     }
 }
 
@@ -260,6 +288,7 @@ struct CommitThread {
     /// grouped with puts, because they would be refused together.
     disk_is_full: bool,
     failure: Arc<OnceLock<CommitError>>,
+    stopwatch: Stopwatch,
 }
 
 impl CommitThread {
@@ -329,7 +358,7 @@ impl CommitThread {
             // Not tried, so nothing of it is applied.
             Err(CommitError::ReadOnly)
         } else {
-            self.storage.commit(&group.batch, self.persist(&group.batch))
+            self.stopwatch.time(|| self.storage.commit(&group.batch, self.persist(&group.batch)))
         };
         if !group.batch.may_use_reserve() {
             self.disk_is_full = matches!(result, Err(CommitError::DiskFull { .. }));
@@ -366,7 +395,7 @@ impl CommitThread {
         let is_due = self.unsynced_since.is_some_and(|since| since.elapsed() >= interval);
         if is_due {
             self.unsynced_since = None;
-            if let Err(error) = self.storage.sync() {
+            if let Err(error) = self.stopwatch.time(|| self.storage.sync()) {
                 self.note_failure(&error);
             }
         }

@@ -35,6 +35,7 @@ use crate::actors::membership::ring_manager::RingManager;
 use crate::actors::metadata_log::log_on_disk::LogWritten;
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
+use crate::actors::sequencer::disk_watch::DiskWatch;
 use crate::actors::sequencer::sideliner::Sideliner;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use crate::config::Durability;
@@ -206,7 +207,8 @@ fn start_sideliner(
     let sideliner =
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
     let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled));
-    let sideliner = sideliner.with_readers(blueprint.readers.clone()).start();
+    let disk = DiskWatch::new(blueprint.readers.clone(), Arc::clone(&blueprint.commit), blueprint.metrics.clone());
+    let sideliner = sideliner.with_disk_watch(disk).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
     // The log needs this too, because the silent peer may be its leader.
     detector.do_send(FollowSilence(log.clone().recipient()));

@@ -100,11 +100,13 @@ pub(crate) fn newest<'a>(failures: impl Iterator<Item = &'a ReadReplicaError>) -
 }
 
 /// Orders the replicas for a read. This node comes first because reading it costs no message. The
-/// others follow, the fastest expected one first.
+/// others follow, the fastest expected one first. A node whose disk is stalled comes last.
 pub(crate) fn read_order(cx: &Coordination, list: &PreferenceList, needed: usize) -> Vec<Replica> {
     let mut order = nearest_first(cx, list);
     let here = usize::from(order.first().is_some_and(|first| first.node == cx.view.local));
-    cx.routing.arrange(&mut order[here..], needed.saturating_sub(here));
+    let passed_over = if cx.metrics.reads.is_disk_stalled() { here } else { 0 };
+    cx.routing.arrange(&mut order[here..], (needed + passed_over).saturating_sub(here));
+    order.rotate_left(passed_over);
     order
 }
 

@@ -27,7 +27,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::client::{GetError, GetReply};
+use crate::messages::client::{FailureReason, GetError, GetReply, ReplicaFailure};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use crate::messages::together::Answers;
 
@@ -119,15 +119,24 @@ pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, 
     }
     let local = Some(&cx.replicas.local_shard(partition).read);
     let mut waves = Waves::ask(local, reads.into_iter().map(|one| (read_replica(&cx, &order[0], &one.read), one)));
-    while let Some(wave) = waves.next_before(cx.deadline).await {
+    while let Some(mut wave) = waves.next_before(cx.deadline).await {
+        for (one, _) in wave.extract_if(.., |(_, own)| own.is_err() && Instant::now() >= cx.deadline) {
+            answers.give(one.place, Err(too_late_here(&cx, &one)));
+        }
         if is_one_enough {
             answer_from_here(&cx, wave, &answers);
-            continue;
+        } else if !wave.is_empty() {
+            let open = wave.into_iter().map(|(one, own)| Some(OpenRead::new(one, order.len(), Some(own)))).collect();
+            let (cx, order, answers) = (Rc::clone(&cx), order.clone(), answers.clone());
+            actix::spawn(QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run());
         }
-        let open = wave.into_iter().map(|(one, own)| Some(OpenRead::new(one, order.len(), Some(own)))).collect();
-        let (cx, order, answers) = (Rc::clone(&cx), order.clone(), answers.clone());
-        actix::spawn(QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run());
     }
+}
+
+/// The error of a read that has spent all its time on the local copy.
+fn too_late_here(cx: &Coordination, one: &PlacedRead) -> GetError {
+    let failures = vec![ReplicaFailure { node: cx.view.local.clone(), reason: FailureReason::NoAnswer }];
+    GetError::QuorumNotReached { needed: u32::try_from(one.needed).unwrap_or(u32::MAX), got: 0, failures }
 }
 
 /// Serves reads with R = 1 from the local copies, without any network message.

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::coordinate_get::newest;
 use super::coordination::{Coordination, Terms, ask};
 use super::leader_tables::await_leader;
-use super::replicas::{nearest_first, resolved};
+use super::replicas::{may_be_stalled, nearest_first, resolved};
 use super::settle_intents::{holds_intent, settle};
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::quorum::{ReadTally, Verdict};
@@ -196,8 +196,7 @@ async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<R
     // A fallback holds only hints, so it cannot tell that a key is absent.
     let primaries = |replica: &Replica| matches!(replica.role, Role::Primary);
     let mut order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
-    // A sidelined peer may have a stalled disk.
-    order.sort_by_key(|Replica { node, .. }| *node != cx.view.local && cx.view.topology.sidelined().contains(node));
+    order.sort_by_key(|replica| may_be_stalled(cx, &replica.node));
     let read = |at: usize| {
         let recipient = cx.replicas.of(&order[at].node, part.partition).map(|r| &r.scan);
         let message = part.message(cx.epoch());

@@ -1,6 +1,7 @@
 //! Shared by reads and writes of a key: the order in which replicas are asked, and their slots.
 
 use super::coordination::{Coordination, Terms};
+use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::siblings::Siblings;
@@ -34,6 +35,14 @@ pub(crate) fn nearest<'a>(cx: &'a Coordination, list: &'a PreferenceList) -> imp
 
 pub(crate) fn nearest_first(cx: &Coordination, list: &PreferenceList) -> Vec<Replica> {
     nearest(cx, list).cloned().collect()
+}
+
+/// Whether a node's disk may hang. Of a peer, this node knows only that it is sidelined.
+pub(crate) fn may_be_stalled(cx: &Coordination, node: &NodeId) -> bool {
+    match *node == cx.view.local {
+        true => cx.metrics.reads.is_disk_stalled(),
+        false => cx.view.topology.sidelined().contains(node),
+    }
 }
 
 /// Returns where a replica stores the key: as its own record, or as a hint for another node.

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use actix::{Handler, Message, Recipient, ResponseFuture};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::Node;
 use super::node_parts::StorageKey;
@@ -38,7 +39,7 @@ pub(crate) struct ShardReaders {
     pub(crate) readers: Arc<dyn Readers>,
     /// The configured number of threads, for error messages.
     pub(crate) threads: usize,
-    /// A query that has waited this long for a reader is dropped, because its client has given up.
+    /// A read that has waited this long for a reader is dropped, because its client has given up.
     pub(crate) request_timeout: Duration,
     /// The shard itself.
     pub(crate) shard: Recipient<Resume>,
@@ -91,6 +92,11 @@ impl DiskReads {
 
     pub(super) fn is_overloaded(&self) -> bool {
         self.backlog_bytes >= BACKLOG_MAX_BYTES
+    }
+
+    /// Returns how long a request may wait for a reader, if there are readers.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        self.inbox.as_ref().map(|inbox| inbox.link.request_timeout)
     }
 }
 
@@ -147,7 +153,7 @@ impl Node {
         if let Err(overloaded) = self.check_backlog() {
             return then(self, Err(overloaded));
         }
-        let (asked, timeout) = (Instant::now(), self.disk_reads.inbox.as_ref().map(|inbox| inbox.link.request_timeout));
+        let (asked, timeout) = (Instant::now(), self.disk_reads.patience());
         let read_in_time = move |storage: &dyn Storage| match timeout {
             Some(timeout) if asked.elapsed() >= timeout => Err(LinkError::TimedOut.into()),
             _ => read(storage, timeout.map(|timeout| Instant::now() + timeout / PAGES_PER_TIMEOUT)),
@@ -155,8 +161,19 @@ impl Node {
         self.disk_reads.backlog_bytes += REQUEST_BYTES;
         self.read_disk(priority_of(trace), read_in_time, |node, page| {
             node.disk_reads.backlog_bytes -= REQUEST_BYTES;
+            node.note_failure(&page);
             then(node, page);
         });
+    }
+
+    /// Counts a read that the device has failed. Ever fewer of them are logged.
+    pub(super) fn note_failure<T>(&self, read: &Result<T, ReadReplicaError>) {
+        if let Err(ReadReplicaError::Unreadable { reason }) = read {
+            let so_far = self.metrics.reads.failed.inc() + 1;
+            if so_far.is_power_of_two() {
+                warn!(reason, so_far, "a read of the disk has failed");
+            }
+        }
     }
 
     /// Reads for work that no client waits for. The writes of `then` get a batch of their own,

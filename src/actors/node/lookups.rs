@@ -7,11 +7,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use tokio::time::Instant;
+
 use super::disk_reads::{REQUEST_BYTES, priority_of};
 use super::node_parts::{Found, StorageKey, hint_parts};
+use super::slices::is_due;
 use super::{Node, unreadable};
-use crate::messages::TraceId;
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
+use crate::messages::{LinkError, TraceId};
 use crate::storage::{Priority, Space, Storage};
 
 /// A record as a reader returns it.
@@ -57,6 +60,10 @@ struct Lookup {
 impl Lookups {
     pub(super) fn contains(&self, at: &StorageKey) -> bool {
         self.0.contains_key(at)
+    }
+
+    fn is_shared(&self, at: &StorageKey) -> bool {
+        self.0.get(at).is_some_and(|lookup| lookup.waiters.len() > 1)
     }
 
     /// Records that a write of this key has been committed.
@@ -112,9 +119,20 @@ impl Node {
         lookup.bytes += demand.bytes;
         self.disk_reads.backlog_bytes += demand.bytes;
         if is_first {
-            let read = move |storage: &dyn Storage| (load(storage, &at), at);
-            self.read_disk(demand.priority, read, |node, (loaded, at)| node.looked_up(at, loaded));
+            let may_expire = demand.may_be_refused && demand.priority == Priority::Request;
+            let expires_at = self.disk_reads.patience().filter(|_| may_expire).map(|time| Instant::now() + time);
+            self.look_up(at, demand.priority, expires_at);
         }
+    }
+
+    /// Spares the disk a read whose only request has expired while it waited for a reader.
+    fn look_up(&mut self, at: StorageKey, priority: Priority, expires_at: Option<Instant>) {
+        let read = move |storage: &dyn Storage| ((!is_due(expires_at)).then(|| load(storage, &at)), at);
+        self.read_disk(priority, read, move |node, (loaded, at)| match loaded {
+            Some(loaded) => node.looked_up(at, loaded),
+            None if node.lookups.is_shared(&at) => node.look_up(at, priority, None),
+            None => node.looked_up(at, Err(LinkError::TimedOut.into())),
+        });
     }
 
     fn in_memory(&mut self, at: &StorageKey) -> Option<Found> {
@@ -141,6 +159,7 @@ impl Node {
 
     /// Passes a loaded record on. If it is corrupt, anti-entropy learns of that.
     pub(super) fn noting_damage(&mut self, at: &StorageKey, loaded: Loaded) -> Loaded {
+        self.note_failure(&loaded);
         if matches!(loaded, Err(ReadReplicaError::Corrupt)) {
             self.metrics.corrupt_records.inc();
             self.trees.distrust(at);

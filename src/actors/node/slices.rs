@@ -22,7 +22,7 @@ pub(super) struct Scanned {
     pub(super) damaged: usize,
 }
 
-/// Whether a slice that is due at this instant should end now.
+/// Whether this instant has come.
 pub(super) fn is_due(due_at: Option<Instant>) -> bool {
     due_at.is_some_and(|due_at| Instant::now() >= due_at)
 }

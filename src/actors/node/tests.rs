@@ -75,6 +75,10 @@ struct Shard {
 
 impl Shard {
     fn start(cache_bytes: u64) -> Self {
+        Self::with_timeout(cache_bytes, Duration::from_secs(60))
+    }
+
+    fn with_timeout(cache_bytes: u64, request_timeout: Duration) -> Self {
         let disk =
             Arc::new(HeldDisk { storage: MemoryStorage::new(), results: Mutex::default(), batches: Mutex::default() });
         let node = Node::open(NodeParts {
@@ -101,7 +105,7 @@ impl Shard {
             storage_failed: NoFailure.start().recipient(),
         });
         let context = Context::<Node>::new();
-        let (shard, request_timeout) = (context.address().recipient(), Duration::from_secs(60));
+        let shard = context.address().recipient();
         let readers = ShardReaders { readers: disk.clone(), threads: 8, request_timeout, shard };
         Self { node: context.run(node.unwrap().with_readers(Some(readers))), disk }
     }
@@ -254,6 +258,17 @@ fn a_hint_that_is_written_while_it_is_settled_stays() {
         shard.write(0, slot.clone(), Some("newer".into())).await;
         shard.finish_all().await;
         assert_eq!([0, 1].map(|number| value_of(&shard.stored(number, &slot))), [Some("newer".into()), None]);
+    });
+}
+
+#[test]
+fn a_read_that_has_waited_too_long_is_dropped_unless_another_request_shares_it() {
+    System::new().block_on(async {
+        let shard = Shard::with_timeout(1 << 20, Duration::ZERO);
+        let (alone, first, second) = (shard.read(0).await, shard.read(1).await, shard.read(1).await);
+        shard.finish_all().await;
+        assert_eq!(alone.await, Ok(Err(LinkError::TimedOut.into())));
+        assert_eq!((first.await, second.await), (Ok(Ok(Siblings::default())), Ok(Ok(Siblings::default()))));
     });
 }
 

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use super::disk_watch::DiskWatch;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::unfilled::Unfilled;
@@ -32,16 +33,13 @@ use crate::messages::ring::ChangeRing;
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
-use crate::storage::{Readers, Storage};
+use crate::storage::Storage;
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often the disk is checked.
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A disk counts as stalled while a read has taken this long.
-const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// The longest that a stopping node waits for others to take over.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
@@ -62,9 +60,9 @@ pub struct Sideliner {
     /// Tells whether the disk is full.
     storage: Option<Arc<dyn Storage>>,
     is_full: bool,
-    /// Tell whether the disk is stalled.
-    readers: Option<Arc<dyn Readers>>,
-    is_stalled: bool,
+    disk: Option<DiskWatch>,
+    /// Whether the disk hangs or fails.
+    is_faulty: bool,
     unfilled: Arc<Unfilled>,
     /// Tell whether they keep hints for this node.
     peers: BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>,
@@ -94,8 +92,8 @@ impl Sideliner {
             handing_over: None,
             storage: None,
             is_full: false,
-            readers: None,
-            is_stalled: false,
+            disk: None,
+            is_faulty: false,
             unfilled: Arc::default(),
             peers: BTreeMap::new(),
             metadata,
@@ -109,22 +107,15 @@ impl Sideliner {
         Self { storage: Some(storage), unfilled, ..self }
     }
 
-    /// Makes the node resign while these readers hang, because a leader reads before it writes.
-    pub(crate) fn with_readers(self, readers: Option<Arc<dyn Readers>>) -> Self {
-        Self { readers, ..self }
+    /// Makes the node resign while its disk hangs or fails.
+    pub(crate) fn with_disk_watch(self, disk: DiskWatch) -> Self {
+        Self { disk: Some(disk), ..self }
     }
 
     fn check_disk(&mut self) {
         let storage = self.storage.as_ref().filter(|_| self.view.has_leader_tables());
         self.is_full = storage.is_some_and(|storage| storage.usage().refuses_puts);
-        let longest = self.readers.as_ref().and_then(|readers| readers.longest_read());
-        let stalled = longest.filter(|longest| *longest >= STALLED_AFTER);
-        self.metrics.reads.stalled_s.set(stalled.unwrap_or_default().as_secs().cast_signed());
-        match (std::mem::replace(&mut self.is_stalled, stalled.is_some()), stalled) {
-            (false, Some(waited)) => warn!(?waited, "the disk is stalled: a read has not returned"),
-            (true, None) => info!("the disk answers reads again"),
-            _ => {}
-        }
+        self.is_faulty = self.disk.as_mut().is_some_and(DiskWatch::finds_trouble);
     }
 
     /// Returns the nodes that count as up. Without leader tables, that includes the silent ones.
@@ -153,8 +144,7 @@ impl Sideliner {
         }
         let is_held = |partition| topology.holds(local, partition, topology.ring().n());
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
-        let is_fit =
-            !self.is_full && !self.is_stalled && !lacks_logs && !is_cut_off(topology, local, &self.answering());
+        let is_fit = !self.is_full && !self.is_faulty && !lacks_logs && !is_cut_off(topology, local, &self.answering());
         // No other node can lead a partition that has one replica.
         let is_needed = topology.sidelined().contains(local)
             && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
@@ -233,7 +223,7 @@ async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
             info!(%node, "a sequencer is reachable again and takes back its partitions");
         }
         _ => {
-            info!("this node resigns as a leader: it is stopping, lacks a majority, or has a full, new or stalled disk")
+            info!("this node resigns as a leader: it is stopping, lacks a majority, or has a full, new or faulty disk")
         }
     }
     // The mailbox is closed only when the process is ending.

@@ -10,7 +10,7 @@ use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
 use crate::admin::mode::Mode;
 use crate::item::TableSchema;
-use crate::messages::admin::{BACKUP_WARNING, Status, TLS_WARNING};
+use crate::messages::admin::{BACKUP_WARNING, DISK_WARNING, Status, TLS_WARNING};
 use crate::messages::hints::HintsPending;
 
 /// A one-screen summary of a node and its cluster.
@@ -132,11 +132,15 @@ impl StatusView {
         } else if self.read_only {
             troubles.push("writes are refused, the disk is full".to_owned());
         }
-        if self.warnings.iter().any(|warning| warning.starts_with(BACKUP_WARNING)) {
-            troubles.push("backups need attention".to_owned());
-        }
-        if self.warnings.iter().any(|warning| warning.starts_with(TLS_WARNING)) {
-            troubles.push("certificates need attention".to_owned());
+        let summaries = [
+            (DISK_WARNING, "the disk needs attention"),
+            (BACKUP_WARNING, "backups need attention"),
+            (TLS_WARNING, "certificates need attention"),
+        ];
+        for (beginning, summary) in summaries {
+            if self.warnings.iter().any(|warning| warning.starts_with(beginning)) {
+                troubles.push(summary.to_owned());
+            }
         }
         match self.members {
             _ if !troubles.is_empty() => alarming(&troubles.join("; "), true),

@@ -312,6 +312,7 @@ pub enum WorkloadName {
 /// A workload on a server of the DynamoDB API.
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("gets", |gets| gets.hide(true)), mut_arg("shape", |shape| shape.hide(true)))]
+#[command(mut_arg("keys", |keys| keys.help("How many items. It must be a multiple of 2000")))]
 pub struct Workload {
     /// The workload to run.
     #[arg(value_enum, required_unless_present = "load")]

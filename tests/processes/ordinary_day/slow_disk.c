@@ -1,14 +1,38 @@
-/* Slows every positioned read of a process by 5 ms. While the file that DISK_STALLED names exists,
- * no such read ends. */
+/* Slows every positioned read of a process by 5 ms. Further faults last while a file exists, which
+ * the variable of that fault names. */
 #define _GNU_SOURCE
+#include <errno.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+static int is_on(const char *fault) {
+    const char *file = getenv(fault);
+    return file && access(file, F_OK) == 0;
+}
+
+/* A node ends if the threads of its storage engine cannot read, so those are spared. */
+static int is_reader(void) {
+    char name[16];
+    return prctl(PR_GET_NAME, name) == 0 && strcmp(name, "reader") == 0;
+}
+
 ssize_t pread64(int file, void *buffer, size_t count, off64_t offset) {
-    const char *stalled = getenv("DISK_STALLED");
     do {
         usleep(5000);
-    } while (stalled && access(stalled, F_OK) == 0);
+    } while (is_on("READS_HANG"));
+    if (is_on("READS_FAIL") && is_reader()) {
+        errno = EIO;
+        return -1;
+    }
     return syscall(SYS_pread64, file, buffer, count, offset);
+}
+
+int fdatasync(int file) {
+    while (is_on("SYNCS_HANG")) {
+        usleep(5000);
+    }
+    return syscall(SYS_fdatasync, file);
 }

@@ -1,5 +1,5 @@
 //! A node whose data is larger than its caches, on a disk that takes 5 ms for each read and then
-//! stalls. A preloaded library slows the reads.
+//! hangs or fails. A preloaded library injects these faults.
 
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -7,7 +7,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use super::preload::compiled;
-use crate::cluster::{Cluster, Node, ask};
+use crate::cluster::{Cluster, Node, ask, http_get};
 use crate::dynamodb::{Connection, create_table, item};
 
 const TABLE: &str = "documents";
@@ -28,29 +28,40 @@ fn document(id: &str, text: &str) -> Value {
     json!({"id": {"S": id}, "text": {"S": text}})
 }
 
-/// Starts and fills a cluster whose first node has the slow disk. The disk stalls while the
-/// returned file exists.
-fn filled(folder: &Path, nodes: usize, items: usize, settings: &[(&str, &str)]) -> (Cluster, PathBuf) {
-    let (library, stalled) = (compiled(folder, include_str!("slow_disk.c")), folder.join("stalled"));
+/// Starts and fills a cluster whose first node has the slow disk. The disk has the fault while
+/// the returned file exists.
+fn filled(folder: &Path, fault: &str, nodes: usize, items: usize, settings: &[(&str, &str)]) -> (Cluster, PathBuf) {
+    let (library, switch) = (compiled(folder, include_str!("slow_disk.c")), folder.join("fault"));
     let small = [("node.workers", "1"), ("storage.cache_bytes", "1048576"), ("storage.engine_cache_bytes", "1048576")];
     let mut cluster = Cluster::prepare(nodes, &[&small, settings].concat());
-    cluster.nodes[0]
-        .environment
-        .extend([("LD_PRELOAD".to_owned(), library), ("DISK_STALLED".to_owned(), stalled.clone())]);
+    cluster.nodes[0].environment.extend([("LD_PRELOAD".to_owned(), library), (fault.to_owned(), switch.clone())]);
     cluster.start_all();
     let (node, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
     create_table(&node.http, TABLE);
     for number in 0..items {
         call(node, "PutItem", json!({"Item": document(&number.to_string(), &text)}));
     }
-    (cluster, stalled)
+    (cluster, switch)
+}
+
+fn add_index(node: &Node) {
+    ask(node, &["index", "create", TABLE, "by-shelf", "--key", "shelf"]);
+    node.wait_until("builds the index", || !ask(node, &["index", "list", TABLE]).to_string().contains("building"));
+}
+
+fn leads(node: &Node) -> bool {
+    node.metric_sum("slipring_leader_partitions") > 0.0
+}
+
+fn health(node: &Node) -> u16 {
+    http_get(&node.http, "/health").expect("an answer").0
 }
 
 #[test]
 fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let settings = [("limits.large_reads", "1"), ("limits.request_timeout_ms", "30000")];
-    let (cluster, stalled) = filled(folder.path(), 1, ITEMS, &settings);
+    let (cluster, stalled) = filled(folder.path(), "READS_HANG", 1, ITEMS, &settings);
     let (node, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
     call(node, "PutItem", json!({"Item": document("hot", "old")}));
 
@@ -85,16 +96,18 @@ fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
 #[test]
 fn a_cluster_goes_on_without_a_node_whose_disk_stalls() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (cluster, stalled) = filled(folder.path(), 3, ITEMS / 2, &[("limits.request_timeout_ms", "8000")]);
+    let (cluster, stalled) =
+        filled(folder.path(), "READS_HANG", 3, ITEMS / 2, &[("limits.request_timeout_ms", "8000")]);
     let (sick, healthy) = (&cluster.nodes[0], &cluster.nodes[1]);
-    let leads = || sick.metric_sum("slipring_leader_partitions") > 0.0;
-    sick.wait_until("leads", leads);
+    sick.wait_until("leads", || leads(sick));
 
     std::fs::write(&stalled, "").expect("a file");
     let query = json!({"KeyConditionExpression": "id = :id", "ExpressionAttributeValues": {":id": {"S": "20"}}});
     assert_eq!(call(sick, "Query", query)["Count"], 1, "another replica answers");
-    sick.wait_until("resigns", || !leads());
-    assert!(ask(sick, &["status"]).to_string().contains("a read of the disk has hung"));
+    sick.wait_until("resigns", || !leads(sick));
+    assert!(ask(sick, &["status"]).to_string().contains("the disk of this node has hung"));
+    assert_eq!((health(sick), health(healthy)), (503, 200));
+    assert_eq!(item(&sick.http, TABLE, "21")["id"]["S"], "21", "other replicas answer");
     assert_eq!(call(healthy, "Scan", json!({"Limit": 3}))["Count"], 3);
     for number in 0..20 {
         call(healthy, "PutItem", json!({"Item": document(&number.to_string(), "short")}));
@@ -104,5 +117,75 @@ fn a_cluster_goes_on_without_a_node_whose_disk_stalls() {
     create_table(&sick.http, TABLE);
 
     std::fs::remove_file(&stalled).expect("the file");
-    sick.wait_until("leads again", leads);
+    sick.wait_until("leads again", || leads(sick));
+    assert_eq!(health(sick), 200);
+}
+
+#[test]
+fn a_cluster_goes_on_without_a_node_whose_syncs_hang() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (cluster, stalled) = filled(folder.path(), "SYNCS_HANG", 3, 0, &[]);
+    let (sick, healthy) = (&cluster.nodes[0], &cluster.nodes[1]);
+    // With an index, a write needs the leader's own disk.
+    add_index(sick);
+    sick.wait_until("leads", || leads(sick));
+
+    std::fs::write(&stalled, "").expect("a file");
+    let is_written = |number: usize| {
+        let put = json!({"TableName": TABLE, "Item": document(&number.to_string(), "short")});
+        let answer = Connection::open(&healthy.http).and_then(|mut connection| connection.ask("PutItem", &put));
+        answer.expect("the node answers").is_done()
+    };
+    healthy.wait_until("takes writes of all partitions", || (0..50).all(is_written));
+    assert_eq!((health(sick), health(healthy)), (503, 200));
+
+    std::fs::remove_file(&stalled).expect("the file");
+    sick.wait_until("is healthy again", || health(sick) == 200);
+    assert_eq!(item(&sick.http, TABLE, "49"), document("49", "short"));
+}
+
+#[test]
+fn a_query_by_index_omits_no_item_that_a_disk_fails_to_read() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (cluster, failing) = filled(folder.path(), "READS_FAIL", 3, 0, &[]);
+    let (sick, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
+    add_index(sick);
+    for number in 0..ITEMS / 2 {
+        let mut document = document(&number.to_string(), &text);
+        document["shelf"] = json!({"S": (number / 3).to_string()});
+        call(sick, "PutItem", json!({"Item": document}));
+    }
+    sick.wait_until("leads", || leads(sick));
+
+    std::fs::write(&failing, "").expect("a file");
+    let query = json!({"IndexName": "by-shelf", "KeyConditionExpression": "shelf = :shelf", "Select": "COUNT",
+        "ExpressionAttributeValues": {":shelf": {"S": "7"}}});
+    sick.wait_until("resigns", || {
+        assert_eq!(call(sick, "Query", query.clone())["Count"], 3);
+        !leads(sick)
+    });
+    assert!(sick.metric_sum("slipring_disk_reads_failed_total") > 0.0);
+    assert!(ask(sick, &["status"]).to_string().contains("the disk of this node has failed"));
+}
+
+#[test]
+fn a_scan_that_waits_for_the_disk_does_not_go_on_in_a_new_table_of_that_name() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let settings = [("limits.large_reads", "1"), ("limits.request_timeout_ms", "30000")];
+    let (cluster, stalled) = filled(folder.path(), "READS_HANG", 1, ITEMS / 2, &settings);
+    let node = &cluster.nodes[0];
+    let scan = || Connection::open(&node.http)?.ask("Scan", &json!({"TableName": TABLE}));
+
+    std::fs::write(&stalled, "").expect("a file");
+    thread::scope(|scope| {
+        let scans = [scope.spawn(scan), scope.spawn(scan)];
+        node.wait_until("queues a scan", || node.metric_sum("slipring_large_reads_queued_total") > 0.0);
+        call(node, "DeleteTable", json!({}));
+        create_table(&node.http, TABLE);
+        call(node, "PutItem", json!({"Item": document("newcomer", "short")}));
+        std::fs::remove_file(&stalled).expect("the file");
+        for answer in scans.map(|scan| scan.join().expect("a result").expect("an answer")) {
+            assert!(!String::from_utf8_lossy(&answer.body).contains("newcomer"));
+        }
+    });
 }
