@@ -149,12 +149,13 @@ fn a_query_by_index_omits_no_item_that_a_disk_fails_to_read() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (cluster, failing) = filled(folder.path(), "READS_FAIL", 3, 0, &[]);
     let (sick, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
-    add_index(sick);
     for number in 0..ITEMS / 2 {
         let mut document = document(&number.to_string(), &text);
         document["shelf"] = json!({"S": (number / 3).to_string()});
         call(sick, "PutItem", json!({"Item": document}));
     }
+    // The entries of a new index are in memory, so only the reads of the items fail.
+    add_index(sick);
     sick.wait_until("leads", || leads(sick));
 
     std::fs::write(&failing, "").expect("a file");
