@@ -158,7 +158,7 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     sleep(QUIET).await;
     disk_checker.check(&cluster);
-    disk_checker.expect_no_hints(&cluster);
+    disk_checker.expect_no_hints(&cluster).await;
     compare(plan, &cluster, &mut disk_checker, &stage, &mut rng).await;
     indexes::check(&cluster, &stage, &mut rng).await;
     cluster.end().await;

@@ -12,6 +12,9 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use super::indexes;
 use crate::dynamo::tombstones::collection::dead_since_ms;
@@ -25,6 +28,9 @@ use crate::sim::world::defect::Defect;
 use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
 use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _};
+
+/// A healthy cluster delivers a new hint within this time.
+const HINT_DELIVERY: Duration = Duration::from_secs(10);
 
 /// How many bytes per shard the hints may exceed their limit by, because a stored hint is larger
 /// than its payload.
@@ -175,14 +181,26 @@ impl DiskChecker {
     }
 
     /// Checks that all hints have been delivered. Call it once the healed cluster has been idle.
-    pub fn expect_no_hints(&mut self, cluster: &Cluster) {
-        for at in cluster.roster().serving() {
-            for (target, bytes) in hints(cluster, at) {
-                let what = format!("n{at} still keeps {bytes} bytes of hints for {target}");
-                self.history.borrow_mut().report(None, None, what);
-            }
+    ///
+    /// An idle cluster still trims its streams, and a late message then makes a new hint. So only
+    /// hints that stay are reported.
+    pub async fn expect_no_hints(&mut self, cluster: &Cluster) {
+        let first = kept_hints(cluster);
+        if !first.is_empty() {
+            sleep(HINT_DELIVERY).await;
+            first
+                .intersection(&kept_hints(cluster))
+                .for_each(|what| self.history.borrow_mut().report(None, None, what.clone()));
         }
     }
+}
+
+fn kept_hints(cluster: &Cluster) -> BTreeSet<String> {
+    let of_node = |at| {
+        let page = cluster.disk(at).storage.scan(Space::Hints, ScanRange::all(), usize::MAX).unwrap_or_default();
+        page.entries.into_iter().map(move |(key, _)| format!("n{at} still keeps the hint {}", key.escape_ascii()))
+    };
+    cluster.roster().serving().into_iter().flat_map(of_node).collect()
 }
 
 /// Describes a write that was lost or resurrected between `before` and `after`, if there is one.
