@@ -1,5 +1,5 @@
 //! The data directory of each released version opens whole: three nodes of a playground, and what
-//! its tables exported then. Its backups and archives verify and restore.
+//! its tables exported then. Its backups and archives verify and restore, and its streams continue.
 //!
 //! The nodes know each other by the playground's ports. So each test runs in a network of its own,
 //! where it may.
@@ -10,10 +10,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE, holds_within};
+use crate::cluster::{PATIENCE, holds_within, wait_until};
+use crate::dynamodb::Connection;
 use crate::machine;
 
 /// The exit code of a command that succeeded in part.
@@ -41,22 +42,83 @@ fn released_indexes_backups_and_archives_still_work() {
         {
             let _playground = release.start();
             release.assert_whole();
-            release.assert_indexes_are_right("orders");
+            release.assert_indexes_are_right("orders", &["by-city", "by-total"]);
             assert_eq!(release.ask(&["describe", "orders"])["ttl_attribute"], "until");
 
-            assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], serde_json::json!([]));
+            assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
             release.ask(&["backup", "restore", "released", "--table", "kv=kv-copy", "--table", "orders=copy"]);
             release.assert_holds("kv-copy", "kv");
             release.assert_holds("copy", "orders");
-            release.assert_indexes_are_right("copy");
+            release.assert_indexes_are_right("copy", &["by-city", "by-total"]);
 
-            assert_eq!(release.ask(&["archive", "verify", "orders"])[0]["problems"], serde_json::json!([]));
+            assert_eq!(release.ask(&["archive", "verify", "orders"])[0]["problems"], json!([]));
             release.ask(&["restore", "orders", "--at", "2026-12-26T16:57:30Z", "--as", "earlier"]);
             release.assert_holds("earlier", "orders");
         }
         let _playground = release.start();
         release.assert_whole();
     });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn released_leader_logs_and_streams_still_work() {
+    /// 2027-01-05T00:00:00Z, a week after the directory was written.
+    const LATER_S: i64 = 1_799_107_200;
+    in_own_network("released_leader_logs_and_streams_still_work", || {
+        let mut release = Release::unpack("240831e");
+        // The longest retention is a year, so the clock is set as well.
+        release.set_clock(LATER_S);
+        release.environment.push(("SLIPRING__STREAMS__RETENTION_S", "31536000".into()));
+        let stream: Value = serde_json::from_str(include_str!("../../released/240831e-stream.json")).expect("JSON");
+        let released_records = stream["records"].as_array().expect("a list of records");
+        {
+            let _playground = release.start();
+            release.assert_whole();
+            release.assert_indexes_are_right("orders", &["by-city"]);
+            assert_eq!(&read_stream(&stream), released_records);
+
+            assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
+            release.ask(&["backup", "restore", "released", "--table", "orders=copy"]);
+            release.assert_holds("copy", "orders");
+        }
+        let _playground = release.start();
+        release.assert_whole();
+
+        let item = json!({"id": {"S": "new"}, "n": {"N": "1"}});
+        call("PutItem", &json!({"TableName": "orders", "Item": item}));
+        wait_until("the stream has the new record", || read_stream(&stream).len() > released_records.len());
+        let mut records = read_stream(&stream);
+        let newest = records.pop().expect("the new record");
+        assert_eq!(newest["dynamodb"]["NewImage"], item);
+        assert_eq!(&records, released_records);
+    });
+}
+
+/// Calls the DynamoDB API of the playground's first node, and expects success.
+#[cfg(target_os = "linux")]
+fn call(operation: &str, parameters: &Value) -> Value {
+    let mut connection = Connection::open("127.0.0.1:8000").expect("the node listens");
+    let answer = connection.ask(operation, parameters).expect("the node answers");
+    assert!(answer.is_done(), "{operation}: {}", answer.json());
+    answer.json()
+}
+
+/// Returns all records of the shard that `stream` names.
+#[cfg(target_os = "linux")]
+fn read_stream(stream: &Value) -> Vec<Value> {
+    let start = json!({"StreamArn": stream["arn"], "ShardId": stream["shard"], "ShardIteratorType": "TRIM_HORIZON"});
+    let mut iterator = call("GetShardIterator", &start)["ShardIterator"].take();
+    let mut records = Vec::new();
+    loop {
+        let mut page = call("GetRecords", &json!({"ShardIterator": iterator}));
+        let found = page["Records"].as_array_mut().expect("a list of records");
+        if found.is_empty() {
+            return records;
+        }
+        records.append(found);
+        iterator = page["NextShardIterator"].take();
+    }
 }
 
 /// Runs the named test again in a network namespace, where it calls `story`. On a machine without
@@ -176,12 +238,12 @@ impl Release {
         assert_eq!(exported, lines, "{table}");
     }
 
-    /// Both indexes of `orders` have an entry for each item on each of the three nodes.
+    /// These indexes of `orders` have an entry for each item on each of the three nodes.
     #[cfg(target_os = "linux")]
-    fn assert_indexes_are_right(&self, table: &str) {
+    fn assert_indexes_are_right(&self, table: &str, indexes: &[&str]) {
         let is_active = |index: &Value| index["state"] == "active";
         self.wait_for(&["index", "list", table], |list| list.as_array().is_some_and(|list| list.iter().all(is_active)));
-        for index in ["by-city", "by-total"] {
+        for index in indexes {
             let entries = 3 * self.expected["orders"].len();
             self.wait_for(&["index", "verify", table, index], |found| {
                 found["wrong"] == 0 && found["entries"] == entries
