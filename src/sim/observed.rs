@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::world::cluster::{Cluster, SimError, fork_rng};
@@ -23,6 +22,7 @@ use crate::messages::metadata::{
     ChangeError, ChangeTables, DescribeMetadata, MetadataStatus, RecoverError, RecoverMetadata, Recovery,
 };
 use crate::metadata::TableChange;
+use crate::sim::world::virtual_time::in_virtual_time;
 use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;
 
@@ -56,14 +56,13 @@ pub struct ObservedCluster {
 /// Starts a cluster in virtual time and runs the test in it. An error means that the setup failed,
 /// not that the database did.
 pub fn observe<T>(seed: u64, cast: &Cast, story: impl AsyncFnOnce(&mut ObservedCluster) -> T) -> Result<T, SimError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, async {
+    in_virtual_time(Box::pin(async {
         let mut cluster = ObservedCluster::open(seed, cast)?;
         let told = story(&mut cluster).await;
         let all: Vec<usize> = (0..cast.nodes).collect();
         cluster.cluster.crash(&all, false).await;
         Ok(told)
-    })
+    }))?
 }
 
 impl ObservedCluster {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::task::{JoinHandle, LocalSet};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::checkers::disk_checker::{self, DiskChecker};
@@ -37,6 +37,7 @@ use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::sim::world::virtual_time::in_virtual_time;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);
@@ -96,8 +97,7 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
 /// Runs a plan. The seed decides everything that the plan leaves open. An error means that the
 /// setup failed, not that the database did.
 pub fn run_plan(seed: u64, plan: &Plan) -> Result<Report, SimError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, simulate(seed, plan))
+    in_virtual_time(Box::pin(simulate(seed, plan)))?
 }
 
 async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {

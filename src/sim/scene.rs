@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::task::{JoinHandle, LocalSet};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::checkers::disk_checker::DiskChecker;
@@ -24,6 +24,7 @@ use super::world::trace::{Line, Trace};
 use crate::client::{CallError, Client};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
+use crate::sim::world::virtual_time::in_virtual_time;
 use crate::wire::operation::BridgeRequest;
 
 /// The time for nodes to notice a cut, or to reconnect and deliver hints after it is healed.
@@ -57,13 +58,12 @@ pub struct Ending {
 /// Runs a script on a connected cluster. Then heals all faults, reads from all replicas, and
 /// compares them. An error means that the setup failed, not that the database did.
 pub fn play(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending, SimError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, async {
+    in_virtual_time(Box::pin(async {
         let mut scene = Scene::set(plan)?;
         scene.settle().await;
         script(&mut scene).await;
         Ok(scene.end().await)
-    })
+    }))?
 }
 
 impl Scene {

@@ -17,7 +17,11 @@ impl Blocking {
     /// Runs `work`. Returns `None` if it panicked.
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {
-            Self::Threads => tokio::task::spawn_blocking(work).await.ok(),
+            Self::Threads => {
+                // With a box, tokio's code for a task is compiled for each result, not each caller.
+                let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
+                tokio::task::spawn_blocking(work).await.ok()
+            }
             Self::AtOnce => Some(work()),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
+use futures_util::future::LocalBoxFuture;
 use tracing::warn;
 
 use crate::actors::coordinator::write_gate::WriteGate;
@@ -121,13 +122,18 @@ impl<'a> Requests<'a> {
     }
 }
 
+/// Takes a box, because tokio's code for a task would otherwise be compiled for each operation.
+fn spawn_boxed(task: LocalBoxFuture<'static, ()>) {
+    actix::spawn(task);
+}
+
 struct Each<M: BridgeRequest>(Recipient<M>);
 
 impl<M: BridgeRequest> Route for Each<M> {
     fn pass_on(&self, frames: &[&Frame], _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for frame in frames {
             let message: M = frame.decode()?;
-            actix::spawn(answer(self.0.send(message), outbox.clone(), frame.id));
+            spawn_boxed(Box::pin(answer(self.0.send(message), outbox.clone(), frame.id)));
         }
         Ok(())
     }
@@ -177,10 +183,10 @@ impl<M: BridgeRequest> Route for Several<M> {
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());
-                actix::spawn(async move {
+                spawn_boxed(Box::pin(async move {
                     gate.pass().await;
                     deliver(&receiver, requests, &outbox);
-                });
+                }));
             } else {
                 deliver(receiver, requests, outbox);
             }

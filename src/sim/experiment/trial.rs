@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
-use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::copies::{Convergence, Disks};
@@ -26,6 +25,7 @@ use crate::calendar::millis;
 use crate::metrics::Metrics;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::network::Network;
+use crate::sim::world::virtual_time::in_virtual_time;
 
 /// Faults go on for at most this time after the last request.
 const AFTERMATH_MAX: Duration = Duration::from_secs(30);
@@ -34,8 +34,7 @@ const AFTERMATH_MAX: Duration = Duration::from_secs(30);
 const LAST_REPLIES: Duration = Duration::from_millis(200);
 
 pub(super) fn run_case(seed: u64, case: &Case, progress: &Arc<Progress>) -> Result<Trial, SimError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    LocalSet::new().block_on(&runtime, measure(seed, case, progress))
+    in_virtual_time(Box::pin(measure(seed, case, progress)))?
 }
 
 async fn measure(seed: u64, case: &Case, progress: &Arc<Progress>) -> Result<Trial, SimError> {

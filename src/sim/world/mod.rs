@@ -19,4 +19,5 @@ pub(super) mod stream;
 pub(super) mod swarm;
 pub(super) mod trace;
 pub(super) mod trees;
+pub(crate) mod virtual_time;
 pub(super) mod wiretap;

@@ -127,6 +127,15 @@ struct Record {
 #[derive(Default)]
 pub struct Records(Vec<Record>);
 
+/// Returns the frame that is recorded under this name, after checking its header.
+fn recorded_frame(name: &str, kind: FrameKind, operation: Operation) -> Option<Frame> {
+    let mut recorded = BytesMut::from(&read_record(name)?[..]);
+    let frame = Frame::take(&mut recorded, FRAME_MAX_BYTES).expect("a frame").expect("a whole frame");
+    assert_eq!((frame.kind, frame.operation, frame.id), (kind, operation.number(), FRAME_ID), "{name}: header");
+    assert!(recorded.is_empty(), "{name}: bytes after the frame");
+    Some(frame)
+}
+
 impl Records {
     /// One operation: its request, an answer, and at least one error.
     fn operation<M>(&mut self, request: &M, answer: &M::Reply, errors: &[M::Error])
@@ -183,14 +192,10 @@ impl Records {
     {
         let mut bytes = BytesMut::new();
         encode(&mut bytes, kind, operation.number(), FRAME_ID, value, FRAME_MAX_BYTES).expect("it fits");
-        if let Some(recorded) = read_record(&name) {
-            let mut recorded = BytesMut::from(&recorded[..]);
-            let frame = Frame::take(&mut recorded, FRAME_MAX_BYTES).expect("a frame").expect("a whole frame");
-            assert_eq!((frame.kind, frame.operation, frame.id), (kind, operation.number(), FRAME_ID), "{name}: header");
+        if let Some(frame) = recorded_frame(&name, kind, operation) {
             let read =
                 frame.decode::<T>().unwrap_or_else(|error| panic!("{name}: recorded and not understood: {error}"));
             assert_eq!(read, *value, "{name}: the recorded bytes have another meaning now");
-            assert!(recorded.is_empty(), "{name}: bytes after the frame");
         }
         self.0.push(Record { name, bytes: bytes.to_vec() });
     }
