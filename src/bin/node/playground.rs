@@ -27,6 +27,8 @@ const NODES_DEFAULT: u16 = 3;
 /// Holds the number of nodes that founded the cluster. Later nodes have to be joined.
 const FOUNDERS_FILE: &str = "founders";
 
+const IS_DEVELOPMENT_BUILD: bool = cfg!(debug_assertions);
+
 /// Turns the simulator on, unless the playground's own environment says otherwise.
 const SIMULATIONS: &str = "SLIPRING__CONSOLE__SIMULATIONS";
 
@@ -343,8 +345,12 @@ fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
         let note = if *is_waiting { "   waits to be joined" } else { "" };
         let _ = writeln!(text, "  {name}   bridge {own}   http://{http}   pid {pid}{note}");
     }
+    if IS_DEVELOPMENT_BUILD {
+        text += "\nthis development build is slower than a release; to measure speed, use cargo run --release\n";
+    }
     let _ = writeln!(text, "\nopen an admin session:  slipring-admin --connect {first}");
-    let _ = writeln!(text, "  (from a checkout:     cargo run --release --bin slipring-admin -- --connect {first})");
+    let cargo = if IS_DEVELOPMENT_BUILD { "cargo run" } else { "cargo run --release" };
+    let _ = writeln!(text, "  (from a checkout:     {cargo} --bin slipring-admin -- --connect {first})");
     if let Some(last) = members().next_back() {
         let _ = writeln!(text, "kill a node:            kill -9 {}", last.child.id());
     }

@@ -79,15 +79,13 @@ fn run_opening_examples(prerequisite: Needs, prepare: impl Fn(&mut Terminal)) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// Runs the README's first command, which starts the playground, and then the chosen other ones.
-/// The programs of this build stand in for `cargo run`.
-fn run_readme(is_chosen: impl Fn(&Step) -> bool) {
-    let readme = read("README.md").replace("cargo run --release --bin slipring-admin --", "slipring-admin");
-    let mut steps = steps(&readme);
+/// Runs the README's first command, which starts the playground, and passes the other ones to
+/// `follow`. The node of this build stands in for `cargo run`.
+fn run_readme(follow: impl FnOnce(&mut Terminal, &[Step]) -> Result<(), String>) {
+    let mut steps = steps(&read("README.md"));
     let start = steps.remove(0);
-    let arguments = start.command.strip_prefix("cargo run --release -- playground ").expect("a playground");
-    steps.retain(is_chosen);
-    assert!(!steps.is_empty(), "the README has lost its commands");
+    let arguments = start.command.strip_prefix("cargo run -- playground ").expect("a playground");
+    assert!(needs(&steps) == Needs::AwsCli, "the README has lost its example");
 
     let _share = machine::share();
     let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(3));
@@ -96,7 +94,8 @@ fn run_readme(is_chosen: impl Fn(&Step) -> bool) {
     let mut terminal = nodes.terminal();
     let greeting = playground.said().replace(&folder.path().display().to_string(), "./slipring-data/playground");
     assert!(start.matches(&terminal.as_documented(&greeting)), "{start:#?}\nprinted\n{greeting}");
-    terminal.follow(&steps).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(greeting.contains("slower than a release"), cfg!(debug_assertions), "{greeting}");
+    follow(&mut terminal, &steps).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -114,18 +113,13 @@ fn opening_examples_print_what_their_pages_show() {
 }
 
 #[test]
-fn the_readme_starts_a_cluster_and_creates_a_table() {
-    run_readme(|step| !step.command.contains("curl "));
+fn the_readme_starts_a_cluster_that_can_create_a_table() {
+    let create = steps("    $ slipring-admin create todo --key id --mode leader\n    ...");
+    run_readme(|terminal, _| terminal.follow(&create));
 }
 
 mod needs_curl {
-    use super::{Needs, run_opening_examples, run_readme};
-
-    #[test]
-    #[ignore = "needs curl"]
-    fn every_command_of_the_readme_prints_what_it_shows() {
-        run_readme(|_| true);
-    }
+    use super::{Needs, run_opening_examples};
 
     #[test]
     #[ignore = "needs curl"]
@@ -135,8 +129,18 @@ mod needs_curl {
 }
 
 mod needs_python {
-    use super::{Needs, run_opening_examples};
+    use super::{Needs, run_opening_examples, run_readme};
     use crate::python::Environment;
+
+    #[test]
+    #[ignore = "needs Python"]
+    fn every_command_of_the_readme_prints_what_it_shows() {
+        let python = Environment::with_requirements().python();
+        run_readme(|terminal, steps| {
+            terminal.add_to_path(python.parent().expect("a folder"));
+            terminal.follow(steps)
+        });
+    }
 
     #[test]
     #[ignore = "needs Python"]
