@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::membership::StagedChange;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema};
@@ -174,4 +175,7 @@ pub enum Command {
     ChangeTables(TableChange),
     /// The members or the owners change.
     ChangeRing(RingChange),
+    /// Records that all members have this feature level. It is void if a node outside `members`
+    /// has joined or is staged to.
+    RaiseFeatureLevel { level: FeatureLevel, members: Vec<NodeId> },
 }

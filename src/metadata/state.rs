@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
@@ -44,6 +45,8 @@ pub struct Metadata {
     pub(super) next_table: u32,
     /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
     recent: VecDeque<(u64, Result<u64, CommandError>)>,
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
+    feature_level: FeatureLevel,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -91,7 +94,24 @@ impl Metadata {
             tables: vec![TableSchema::kv()],
             next_table: TableId::BUILT_IN.0 + 1,
             recent: VecDeque::new(),
+            feature_level: FeatureLevel::BASE,
         }
+    }
+
+    /// Sets the level of a new cluster whose founders are known to have it.
+    pub(crate) fn with_feature_level(self, feature_level: FeatureLevel) -> Self {
+        Self { feature_level, ..self }
+    }
+
+    /// Returns the recorded feature level. Versions before 0.4.0 record none.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        self.feature_level
+    }
+
+    /// Returns the members, and the nodes that are staged to join.
+    pub(crate) fn members_and_newcomers(&self) -> impl Iterator<Item = &NodeId> {
+        let newcomers = self.staged.iter().filter_map(StagedChange::newcomer);
+        self.members.keys().chain(newcomers.map(|newcomer| &newcomer.known.member.id))
     }
 
     /// Whether nothing has been decided since the cluster was founded.
@@ -188,6 +208,7 @@ impl Metadata {
     fn change(&mut self, command: &Command) -> Result<(), CommandError> {
         let changed = match command {
             Command::Enrol { node, log_id } => self.enrol(node, *log_id)?,
+            Command::RaiseFeatureLevel { level, members } => self.raise_feature_level(*level, members),
             Command::ChangeTables(change) => self.change_tables(change)?,
             Command::ChangeRing(RingChange::Dismiss { node }) => self.dismiss(node)?,
             Command::ChangeRing(RingChange::Readdress { node, address }) => self.readdress(node, address)?,
@@ -238,6 +259,14 @@ impl Metadata {
             self.set_topology(topology);
         }
         changed
+    }
+
+    fn raise_feature_level(&mut self, level: FeatureLevel, members: &[NodeId]) -> bool {
+        let rises = level > self.feature_level && self.members_and_newcomers().all(|node| members.contains(node));
+        if rises {
+            self.feature_level = level;
+        }
+        rises
     }
 
     fn enrol(&mut self, node: &NodeId, log_id: u64) -> Result<bool, CommandError> {

@@ -9,6 +9,7 @@ use super::{
     Alteration, Command, CommandError, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange, StageReport,
     StagedChange, TABLES_MAX, TableChange,
 };
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::load::placement::objection;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
@@ -628,4 +629,16 @@ fn a_table_is_not_created_without_the_stream_that_it_asks_for() {
     let create = TableChange::CreateWithStream(table("orders").with_leader(), StreamSettings { shards: 17, ..STREAM });
     assert!(matches!(metadata.apply(1, &Command::ChangeTables(create)), Err(CommandError::Stream { .. })));
     assert_eq!(metadata.tables(), [TableSchema::kv()]);
+}
+
+#[test]
+fn raising_the_feature_level_is_void_if_another_node_is_staged_meanwhile() {
+    let mut metadata = founded_by(&["a"]);
+    let raise = Command::RaiseFeatureLevel { level: FeatureLevel::CURRENT, members: vec![node("a")] };
+    metadata.apply(1, &Command::ChangeRing(RingChange::Stage(StagedChange::Join(enrolled("b", 2))))).unwrap();
+    metadata.apply(2, &raise).unwrap();
+    assert_eq!(metadata.feature_level(), FeatureLevel::BASE);
+    metadata.apply(3, &Command::ChangeRing(RingChange::Abort)).unwrap();
+    metadata.apply(4, &raise).unwrap();
+    assert_eq!(metadata.feature_level(), FeatureLevel::CURRENT);
 }

@@ -29,6 +29,7 @@ use uuid::Uuid;
 
 use super::transport::{ByteStream, send};
 use crate::dynamo::failure_detection::lives::Claim;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{FoundedCluster, MemberAddress};
 
@@ -206,6 +207,9 @@ pub enum Refusal {
     /// The connection is not encrypted.
     #[error("the node requires TLS (tls.bridge)")]
     TlsRequired,
+    /// The node's version is too old for the cluster.
+    #[error("`{node}` has feature level {level}, and the cluster needs {required}: upgrade that node")]
+    UpgradeNeeded { node: NodeId, level: FeatureLevel, required: FeatureLevel },
 }
 
 /// Why the handshake failed.

@@ -56,6 +56,7 @@ mod replicas {
 /// Nodes that join, leave and are replaced; tables.
 mod membership {
     mod another_address;
+    mod feature_level;
     mod former_members;
     mod members;
     mod rebalance;

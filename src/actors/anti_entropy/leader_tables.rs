@@ -13,6 +13,7 @@ use super::exchange_range::{fetch_partition, fetch_record};
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::anti_entropy::refill::sources;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
@@ -108,7 +109,7 @@ async fn copy_logs(
     partition: PartitionId,
     best: &mut BTreeMap<LogId, LogCopy>,
 ) -> Result<(), LogError> {
-    if !state.logs.borrow().register.knows_leader_tables(source) {
+    if state.logs.borrow().register.level_of(source) < Some(FeatureLevel::LEADER_TABLES) {
         return Ok(());
     }
     let (peer, mut after) = (state.logs.borrow().peers.get(source).cloned(), None);

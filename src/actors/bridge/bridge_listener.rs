@@ -33,7 +33,7 @@ use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeL
 use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept, accept_as};
+use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_batches};
 use crate::wire::transport::{Acceptor, ByteStream};
 
@@ -356,8 +356,9 @@ pub async fn answer_while_founding(
         };
         let (local, secret, nonce) = (local.clone(), secret.cloned(), nonces.next());
         actix::spawn(async move {
-            let meet =
-                accept(stream.as_mut(), secret.as_ref(), |hello| admit(&local, None, &BTreeMap::new(), hello, nonce));
+            let welcome = |hello: &Hello| admit(&local, None, &BTreeMap::new(), hello, nonce);
+            let claim = Claim::of_this_version();
+            let meet = accept_as(stream.as_mut(), secret.as_ref(), Some(&claim), welcome, |_, _| Ok(()));
             match timeout(HANDSHAKE_TIMEOUT, meet).await {
                 Ok(Ok(_)) | Ok(Err(HandshakeError::Io(_))) | Err(_) => {}
                 Ok(Err(error)) => {

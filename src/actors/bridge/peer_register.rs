@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::calendar::millis;
 use crate::dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::lives::RunsTwice;
 use crate::wire::frame::{Frame, FrameKind};
@@ -48,8 +49,10 @@ struct State {
     /// The data directories of the members that have dialled, with the number of their connections.
     directories: BTreeMap<NodeId, (u64, usize)>,
     lives: Lives,
-    /// The nodes whose latest process has stated that it knows leader tables.
-    with_leader_tables: BTreeSet<NodeId>,
+    /// The feature level that the latest process of each node has announced.
+    levels: BTreeMap<NodeId, FeatureLevel>,
+    /// The cluster's feature level. Processes below it are refused.
+    required_level: FeatureLevel,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
     /// How many pings each node has sent over the links that it has dialled.
@@ -144,7 +147,7 @@ impl PeerRegister {
             port: own.port,
             held_ms,
             link: u32::try_from(link).unwrap_or(u32::MAX),
-            knows_leader_tables: true,
+            ..Claim::of_this_version()
         })
     }
 
@@ -164,6 +167,10 @@ impl PeerRegister {
     ) -> Result<Entry, Refusal> {
         let (now, mut state) = (self.now(), self.state());
         let (generation, link) = (knock.claim.generation, (dialled == Dialled::There).then_some(knock.claim.link));
+        let level = knock.claim.feature_level();
+        if level < state.required_level {
+            return Err(Refusal::UpgradeNeeded { node: node.clone(), level, required: state.required_level });
+        }
         if let Some(other) = state.twin_of(node, generation, link, now) {
             return Err(Refusal::RunsTwice { node: node.clone(), other });
         }
@@ -176,11 +183,7 @@ impl PeerRegister {
             Verdict::Twice { other } => return Err(Refusal::RunsTwice { node: node.clone(), other }),
         }
         state.replace(node, generation, link, now);
-        if knock.claim.knows_leader_tables {
-            state.with_leader_tables.insert(node.clone());
-        } else {
-            state.with_leader_tables.remove(node);
-        }
+        state.levels.insert(node.clone(), level);
         let gone = state.lives.enter(node, generation, now);
         state.close(node, &gone);
         state.next_connection += 1;
@@ -207,9 +210,17 @@ impl PeerRegister {
         self.state().lives.is_connected(node)
     }
 
-    /// Whether `node` ran a version with leader tables when it was last connected to this process.
-    pub(crate) fn knows_leader_tables(&self, node: &NodeId) -> bool {
-        self.state().with_leader_tables.contains(node)
+    /// Returns the feature level that `node` had when it was last connected to this process.
+    pub(crate) fn level_of(&self, node: &NodeId) -> Option<FeatureLevel> {
+        let state = self.state();
+        // Version 0.1.0 connects without a claim.
+        let unannounced = state.directories.contains_key(node).then_some(FeatureLevel::BASE);
+        state.levels.get(node).copied().or(unannounced)
+    }
+
+    /// Refuses processes below this feature level from now on.
+    pub(crate) fn require_level(&self, level: FeatureLevel) {
+        self.state().required_level = level;
     }
 
     /// Returns a count that rises for as long as `node` can reach this process.
@@ -484,7 +495,7 @@ mod tests {
     /// Dials link 0 of one fixed generation from this address.
     fn dials(register: &Arc<PeerRegister>, address: &str) -> Result<(Entry, Outbox), Refusal> {
         let (now, outbox) = (register.now(), Outbox::new(1 << 20));
-        let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0, knows_leader_tables: true };
+        let claim = Claim { generation: 7, port: 7400, ..Claim::of_this_version() };
         let knock = Knock { claim, address: address.to_owned(), born_by: now, alive_at: now };
         register.enter(&node("c"), &knock, Dialled::There, &outbox).map(|entry| (entry, outbox))
     }

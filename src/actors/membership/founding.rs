@@ -29,13 +29,14 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
 
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::Member;
 use crate::dynamo::ring::claim::{ClaimError, claim};
 use crate::messages::admin::DescribeStatus;
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use crate::metadata::Metadata;
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, dial};
+use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, dial, dial_as};
 use crate::wire::question;
 use crate::wire::transport::Connector;
 
@@ -271,8 +272,12 @@ pub async fn found_or_join(
                 let asked = check_shape(local, seed, connector.as_ref(), secret, rng.random());
                 timeout(ANSWER_TIMEOUT, asked).await.unwrap_or(Ok(()))?;
             }
-            let answer = answer.map_err(|_| "no answer".to_owned());
-            answers.insert(seed.clone(), answer.and_then(|answer| answer.map_err(|error| error.to_string())));
+            let welcome = match answer {
+                Ok(Ok((welcome, _))) => Ok(welcome),
+                Ok(Err(error)) => Err(error.to_string()),
+                Err(_) => Err("no answer".to_owned()),
+            };
+            answers.insert(seed.clone(), welcome);
         }
         match decide(local, &answers)? {
             Decision::Join(founded) => {
@@ -292,18 +297,19 @@ pub async fn found_or_join(
     }
 }
 
-/// Asks the node at this address for its identity and its cluster.
+/// Asks the node at this address for its identity, its cluster and its feature level.
 pub(crate) async fn ask_node(
     local: &LocalIdentity,
     address: &str,
     connector: &dyn Connector,
     secret: Option<&Secret>,
     nonce: [u8; 16],
-) -> Result<Welcome, HandshakeError> {
+) -> Result<(Welcome, FeatureLevel), HandshakeError> {
     let role = Role::Peer { member: local.member.clone(), directory: local.directory };
     let hello = Hello { cluster_name: Some(local.cluster_name.clone()), cluster_uuid: None, role, nonce };
     let mut stream = connector.connect(address).await?;
-    dial(stream.as_mut(), &hello, secret).await
+    let (welcome, claim) = dial_as(stream.as_mut(), &hello, None, secret).await?;
+    Ok((welcome, claim.unwrap_or_default().feature_level()))
 }
 
 /// A node's cluster and its current members.

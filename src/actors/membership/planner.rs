@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::founding::{LocalIdentity, ask_node};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::ClusterIdentity;
 use crate::messages::metadata::{ChangeError, MetadataChanged};
@@ -93,20 +94,28 @@ impl Planner {
 }
 
 /// Identifies the node that waits to be joined at this address.
-async fn identify_newcomer(parts: &PlannerParts, address: &str, nonce: [u8; 16]) -> Result<Enrolled, StageError> {
+async fn identify_newcomer(
+    parts: &PlannerParts,
+    address: &str,
+    required: FeatureLevel,
+    nonce: [u8; 16],
+) -> Result<Enrolled, StageError> {
     let refused = |reason: String| StageError::NotWaiting { address: address.to_owned(), reason };
     if !parts.storage.is_durable() {
         return Err(refused("this cluster is an in-memory node, which takes no other members".to_owned()));
     }
     let asked = ask_node(&parts.local, address, parts.connector.as_ref(), parts.secret.as_ref(), nonce);
     let answer = timeout(NEWCOMER_PATIENCE, asked).await.map_err(|_| refused("no answer".to_owned()))?;
-    let welcome = answer.map_err(|error| refused(error.to_string()))?;
+    let (welcome, level) = answer.map_err(|error| refused(error.to_string()))?;
     if let Some(founded) = welcome.founded {
         let reason = match founded.identity.uuid == parts.cluster.uuid {
             true => format!("it is {} and a member already", welcome.member.member.id),
             false => format!("it belongs to another cluster of that name already ({})", founded.identity.uuid),
         };
         return Err(refused(reason));
+    }
+    if level < required {
+        return Err(refused(format!("its version is too old for the cluster's feature level {required}: upgrade it")));
     }
     if welcome.member.address != address {
         // The other members will dial the advertised address.
@@ -140,8 +149,9 @@ impl Handler<StageNode> for Planner {
 
     fn handle(&mut self, StageNode { address, replaces }: StageNode, _: &mut Self::Context) -> Self::Result {
         let (parts, nonce) = (Rc::clone(&self.parts), self.rng.random());
+        let required = self.metadata.as_ref().map_or(FeatureLevel::CURRENT, |metadata| metadata.feature_level());
         Box::pin(async move {
-            let newcomer = identify_newcomer(&parts, &address, nonce).await?;
+            let newcomer = identify_newcomer(&parts, &address, required, nonce).await?;
             let node = newcomer.known.member.id.clone();
             let change = match replaces {
                 Some(dead) => StagedChange::Replace { dead, with: newcomer },

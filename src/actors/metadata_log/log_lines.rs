@@ -37,6 +37,7 @@ impl<'a> Event<'a> {
 pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epoch: u64) {
     let Event { message, table, index, node, address, partitions } = match command {
         Command::Enrol { node, .. } => Event::about_node("member enrolled in the metadata log", node),
+        Command::RaiseFeatureLevel { .. } => Event::new("feature level raised: older versions cannot join any more"),
         Command::ChangeTables(change) => table_event(change),
         Command::ChangeRing(change) => ring_event(change),
     };

@@ -1,22 +1,34 @@
-//! Keeps leader tables out of the metadata until every member knows them. An older version would
-//! skip such a command, and go on writing the table without its leader.
+//! Raises the cluster's feature level, and until then keeps commands out of the metadata that some
+//! member would skip or apply differently.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use crate::actors::bridge::peer_register::PeerRegister;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
-use crate::metadata::{CommandError, Metadata, TableChange};
+use crate::metadata::{Command, CommandError, Metadata, TableChange};
 
 /// A node has met all running members this long after its start.
 const MEETING_MAX: Duration = Duration::from_secs(5);
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Returns the command that records this version's feature level, if all members have announced it.
+pub(super) fn due_raise(metadata: &Metadata, local: &NodeId, register: &PeerRegister) -> Option<Command> {
+    let level = FeatureLevel::CURRENT;
+    let has_it = |node: &NodeId| node == local || register.level_of(node) >= Some(level);
+    if metadata.feature_level() >= level || !metadata.members_and_newcomers().all(has_it) {
+        return None;
+    }
+    Some(Command::RaiseFeatureLevel { level, members: metadata.members().keys().cloned().collect() })
+}
+
 /// Like [`understood_by_all`], but a node that has just `started` waits until it has met the other
-/// members. Otherwise the first table of a new cluster would often be left without leaders.
+/// members. Otherwise the first table of a new cluster would often be refused.
 pub(super) async fn once_versions_are_known(
     change: TableChange,
     metadata: &Metadata,
@@ -41,16 +53,27 @@ fn understood_by_all(
     local: &NodeId,
     register: &PeerRegister,
 ) -> Result<TableChange, CommandError> {
-    // An older version cannot read metadata with a leader table, so it cannot be a member then.
-    if metadata.tables().iter().any(TableSchema::has_leader) {
+    let needed = FeatureLevel::LEADER_TABLES;
+    // Version 0.3.0 records no level, but no older one can read metadata with a leader table.
+    if metadata.feature_level() >= needed || metadata.tables().iter().any(TableSchema::has_leader) {
         return Ok(change);
     }
-    let behind = metadata.members().keys().filter(|node| *node != local && !register.knows_leader_tables(node));
-    let nodes: Vec<String> = behind.map(ToString::to_string).collect();
-    if nodes.is_empty() {
+    let is_behind = |node: &&NodeId| *node != local && register.level_of(node) < Some(needed);
+    let behind: Vec<&NodeId> = metadata.members().keys().filter(is_behind).collect();
+    if behind.is_empty() {
         return Ok(change);
     }
-    without_leaders(change).ok_or(CommandError::LeaderTablesUnknown { nodes })
+    let nodes: Vec<String> = behind.iter().map(ToString::to_string).collect();
+    // A member that is merely down is no reason for a weaker table.
+    let is_upgrading = behind.iter().any(|node| register.level_of(node).is_some());
+    match without_leaders(change.clone()) {
+        Some(same) if same == change => Ok(change),
+        Some(weaker) if is_upgrading => {
+            warn!(?nodes, "creating an lww table, because these members are too old for leader tables");
+            Ok(weaker)
+        }
+        _ => Err(CommandError::LeaderTablesUnknown { nodes }),
+    }
 }
 
 /// The DynamoDB API has no word for a table's mode, so its tables fall back to `lww`. Returns
@@ -79,7 +102,7 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
 mod tests {
     use std::sync::Arc;
 
-    use super::understood_by_all;
+    use super::{due_raise, understood_by_all};
     use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
     use crate::dynamo::failure_detection::lives::{Claim, Knock};
     use crate::dynamo::node_id::NodeId;
@@ -88,6 +111,7 @@ mod tests {
     use crate::dynamo::ring::claim::claim;
     use crate::item::{Conflict, TableName, TableSchema};
     use crate::metadata::{Command, CommandError, Enrolled, MemberAddress, Metadata, TableChange};
+    use crate::wire::handshake::Refusal;
     use crate::wire::outbox::Outbox;
 
     fn node(name: &str) -> NodeId {
@@ -104,13 +128,16 @@ mod tests {
         Metadata::founded(members.iter().zip(1..).map(enrol).collect(), ring, quorum)
     }
 
+    fn connect(register: &Arc<PeerRegister>, name: &str, claim: Claim) -> Result<(), Refusal> {
+        let knock = Knock { claim, address: name.to_owned(), born_by: register.now(), alive_at: register.now() };
+        register.enter(&node(name), &knock, Dialled::There, &Outbox::new(1 << 20)).map(drop)
+    }
+
     /// Checks a change on node `a`. Each of `peers` has connected, and knows leader tables or not.
     fn checked(change: TableChange, metadata: &Metadata, peers: &[(&str, bool)]) -> Result<TableChange, CommandError> {
         let register = Arc::new(PeerRegister::default());
         for &(name, knows_leader_tables) in peers {
-            let claim = Claim { generation: 7, held_ms: 0, port: 7400, link: 0, knows_leader_tables };
-            let knock = Knock { claim, address: name.to_owned(), born_by: register.now(), alive_at: register.now() };
-            assert!(register.enter(&node(name), &knock, Dialled::There, &Outbox::new(1 << 20)).is_ok());
+            connect(&register, name, Claim { knows_leader_tables, ..Claim::default() }).unwrap();
         }
         understood_by_all(change, metadata, &node("a"), &register)
     }
@@ -135,14 +162,36 @@ mod tests {
     }
 
     #[actix::test]
-    async fn a_table_of_the_dynamodb_api_falls_back_to_lww() {
+    async fn a_table_of_the_dynamodb_api_falls_back_to_lww_only_beside_an_older_version() {
         let (asked, made) = (TableChange::Create(lww(1).with_leader()), TableChange::Create(lww(1)));
-        assert_eq!(checked(asked.clone(), &founded(), &[]), Ok(made.clone()));
+        let waits_for_c = Err(CommandError::LeaderTablesUnknown { nodes: vec!["c".to_owned()] });
+        assert_eq!(checked(asked.clone(), &founded(), &[("b", true)]), waits_for_c);
+        assert_eq!(checked(asked.clone(), &founded(), &[("b", false)]), Ok(made.clone()));
         let guarded = |change| TableChange::Guarded {
             bindings: Vec::new(),
             changes: vec![TableChange::Drop { table: lww(1).name }, change],
         };
-        assert_eq!(checked(guarded(asked), &founded(), &[]), Ok(guarded(made)));
+        assert_eq!(checked(guarded(asked), &founded(), &[("b", false)]), Ok(guarded(made)));
+    }
+
+    #[actix::test]
+    async fn the_feature_level_rises_with_the_last_upgrade_and_then_keeps_older_versions_out() {
+        let older = Claim { knows_leader_tables: true, ..Claim::default() };
+        let register = Arc::new(PeerRegister::default());
+        let mut metadata = founded();
+        connect(&register, "b", Claim::of_this_version()).unwrap();
+        assert_eq!(due_raise(&metadata, &node("a"), &register), None);
+        connect(&register, "c", older.clone()).unwrap();
+        assert_eq!(due_raise(&metadata, &node("a"), &register), None);
+
+        connect(&register, "c", Claim::of_this_version()).unwrap();
+        let raise = due_raise(&metadata, &node("a"), &register).unwrap();
+        metadata.apply(1, &raise).unwrap();
+        let metadata = Metadata::from_bytes(&metadata.to_bytes()).unwrap();
+        assert_eq!(due_raise(&metadata, &node("a"), &register), None);
+
+        register.require_level(metadata.feature_level());
+        assert!(matches!(connect(&register, "c", older), Err(Refusal::UpgradeNeeded { .. })));
     }
 
     #[actix::test]

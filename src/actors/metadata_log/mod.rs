@@ -143,6 +143,8 @@ pub struct MetadataLog {
     in_force: InForce,
     /// Knows the peers' versions.
     register: Arc<PeerRegister>,
+    /// When this node last proposed a higher feature level.
+    level_proposed: Option<Instant>,
     opened: Instant,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
@@ -209,6 +211,7 @@ impl MetadataLog {
             leader: Rc::default(),
             in_force,
             register: Arc::default(),
+            level_proposed: None,
             opened: Instant::now(),
             storage_failed: parts.storage_failed,
             rng,
@@ -219,7 +222,7 @@ impl MetadataLog {
         Ok(log)
     }
 
-    /// Sets the register that tells whether all members know leader tables.
+    /// Sets the register that knows the feature levels of the members.
     pub(crate) fn with_register(self, register: Arc<PeerRegister>) -> Self {
         Self { register, ..self }
     }
@@ -318,6 +321,8 @@ impl MetadataLog {
         // that it replays.
         self.publish_metadata(&Arc::clone(&self.metadata), self.group.applied());
         self.metrics.metadata.stands(self.told.revision(), leads, self.group.entries(), changed && leads);
+        self.metrics.metadata.feature_level.set(self.told.feature_level().number().into());
+        self.register.require_level(self.told.feature_level());
     }
 
     fn tick(&mut self, ctx: &Context<Self>) {
@@ -326,12 +331,26 @@ impl MetadataLog {
             self.group.suspect_leader();
         }
         self.group.tick();
+        self.raise_feature_level();
         self.disk.write_next();
         let now = Instant::now();
         for (_, overdue) in self.waiting.extract_if(.., |_, waiting| waiting.until <= now) {
             overdue.answers.give(overdue.at, Err(ProposeError::Unknown));
         }
         self.go_on(ctx);
+    }
+
+    /// As the leader, records this version's feature level once all members have it.
+    fn raise_feature_level(&mut self) {
+        let is_pending = self.level_proposed.is_some_and(|proposed| proposed.elapsed() < PROPOSAL_TIMEOUT);
+        if is_pending || self.group.role() != LogRole::Leader {
+            return;
+        }
+        let Some(command) = mixed_versions::due_raise(&self.metadata, &self.view.local, &self.register) else { return };
+        let number = self.rng.random();
+        if self.propose(number, command).is_ok() {
+            self.level_proposed = Some(Instant::now());
+        }
     }
 
     fn go_on(&mut self, ctx: &Context<Self>) {

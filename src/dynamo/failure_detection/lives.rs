@@ -22,6 +22,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::calendar::millis;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 
 /// A connected life that has been silent for this long gives way to the next one.
@@ -47,7 +48,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(600);
 const DOUBLES_MAX: usize = 64;
 
 /// What a process states about itself, in addition to its name and data directory.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// The generation of its data directory, which differs for each start.
     #[serde(rename = "epoch")]
@@ -58,9 +59,22 @@ pub struct Claim {
     pub port: u16,
     /// The number of this link. A process has at most one link per number to each member.
     pub link: u32,
-    /// Whether its version has leader tables.
+    /// Whether its version has leader tables. Version 0.3.0 has only this, and no `level`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub knows_leader_tables: bool,
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
+    pub level: FeatureLevel,
+}
+
+impl Claim {
+    /// Returns a claim that states only what this version understands.
+    pub(crate) fn of_this_version() -> Self {
+        Self { knows_leader_tables: true, level: FeatureLevel::CURRENT, ..Self::default() }
+    }
+
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        if self.knows_leader_tables { self.level.max(FeatureLevel::LEADER_TABLES) } else { self.level }
+    }
 }
 
 /// A life's request to be accepted as a node.
@@ -288,13 +302,8 @@ impl Lives {
             // that makes the span shorter.
             let Some(alive_at) = asked_at.checked_sub(Duration::from_millis(told.alive_ms)) else { continue };
             let born_by = now.saturating_sub(Duration::from_millis(told.born_ms));
-            let claim = Claim {
-                generation: told.generation,
-                held_ms: told.held_ms,
-                port: 0,
-                link: 0,
-                knows_leader_tables: false,
-            };
+            let claim =
+                Claim { generation: told.generation, held_ms: told.held_ms, port: 0, link: 0, ..Claim::default() };
             let life = self.entry(&told.node, told.generation, now);
             if life.connections > 0 {
                 life.alive_at = life.alive_at.max(alive_at);
@@ -386,7 +395,7 @@ mod tests {
     }
 
     fn knock_of(generation: u64, held_ms: u64, now: Duration) -> Knock {
-        let claim = Claim { generation, held_ms, port: 7402, link: 0, knows_leader_tables: true };
+        let claim = Claim { generation, held_ms, port: 7402, ..Claim::of_this_version() };
         Knock { claim, address: format!("life {generation}"), born_by: now, alive_at: now }
     }
 

@@ -428,7 +428,7 @@ pub fn hellos() -> Vec<(&'static str, Hello, bool)> {
 
 /// Which life a member is.
 pub fn claim() -> Claim {
-    Claim { generation: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1, knows_leader_tables: false }
+    Claim { generation: 0x0000_0002_0000_0007, held_ms: 70_000, port: 7401, link: 1, ..Claim::default() }
 }
 
 pub fn welcome() -> Welcome {

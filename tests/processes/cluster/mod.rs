@@ -162,6 +162,13 @@ impl Cluster {
         }
     }
 
+    /// Waits until a new cluster has recorded its feature level, which changes the metadata.
+    pub fn wait_for_feature_level(&self) {
+        for node in self.nodes.iter().filter(|node| node.is_running()) {
+            node.wait_until("knows the feature level", || node.metric_sum("slipring_feature_level") > 0.0);
+        }
+    }
+
     /// Kills these nodes with `SIGKILL`, and waits until the others have noticed.
     pub fn kill(&mut self, nodes: &[usize]) {
         nodes.iter().for_each(|at| self.nodes[*at].kill());

@@ -417,6 +417,7 @@ fn a_kill_of_target_leader_or_source_only_delays_a_replacement() {
 fn impossible_changes_of_membership_are_refused_and_change_nothing() {
     let _turn = one_at_a_time();
     let mut cluster = Cluster::start(3);
+    cluster.wait_for_feature_level();
     let before = ask(&cluster.nodes[0], &["metadata"])["epoch"].clone();
     let unused = cluster.lease_addresses(1).remove(0);
     let own = cluster.nodes[1].bridge.clone();

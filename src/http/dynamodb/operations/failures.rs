@@ -133,6 +133,7 @@ pub(super) fn of_change(error: ChangeError, name: &str) -> ApiError {
             CommandError::TooManyTables | CommandError::Setting { .. } => {
                 ApiError::LimitExceeded { message: message.into() }
             }
+            CommandError::LeaderTablesUnknown { .. } => ApiError::ServiceUnavailable { message: message.into() },
             CommandError::RingMoves => ApiError::ResourceInUse { message: message.into() },
             _ => ApiError::validation(message),
         },

@@ -28,6 +28,7 @@ use crate::actors::blueprint::{Blueprint, nobody_connected};
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::config::Config;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorum;
@@ -172,9 +173,10 @@ impl Cluster {
             joined: None,
             replaces_lost_disk: false,
         };
-        founders.iter_mut().for_each(|node| node.cluster_file = Rc::new(RefCell::new(Some(founded.clone()))));
         let quorum = Quorum::new(plan.n, plan.r, plan.w).map_err(SimError::plan)?;
-        let founding = founded.metadata(quorum).map_err(SimError::plan)?;
+        let founding = founded.metadata(quorum).map_err(SimError::plan)?.with_feature_level(FeatureLevel::CURRENT);
+        let founded = FoundedCluster { joined: Some(Box::new(founding.clone())), ..founded };
+        founders.iter_mut().for_each(|node| node.cluster_file = Rc::new(RefCell::new(Some(founded.clone()))));
         let names = nodes.iter().map(|node| node.member.member.id.clone()).collect();
         let (network, trace, plan) = (network.clone(), trace.clone(), plan.clone());
         let (config, roster) = (config(&plan), Roster::new(names, founding, trace.clone()));

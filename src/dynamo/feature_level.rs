@@ -1,0 +1,43 @@
+//! What the nodes of a cluster may expect each other to understand.
+//!
+//! Each process announces the level of its version in its handshakes. Once all members have
+//! announced a level, the metadata log records it. From then on the cluster uses that level's
+//! features, whichever members are down, and admits no node of a lower level.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Each level includes all lower ones. It is a number, so that a node can read a level of a later
+/// version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FeatureLevel(u16);
+
+impl FeatureLevel {
+    /// Versions 0.1.0 and 0.2.0.
+    pub(crate) const BASE: Self = Self(0);
+
+    /// Version 0.3.0, with leader tables and streams.
+    pub(crate) const LEADER_TABLES: Self = Self(1);
+
+    /// Version 0.4.0. When a partition loses replicas, the remaining ones copy it first.
+    pub(crate) const SAFE_SHRINKING: Self = Self(2);
+
+    /// The level of this version.
+    pub(crate) const CURRENT: Self = Self::SAFE_SHRINKING;
+
+    pub(crate) fn is_base(&self) -> bool {
+        *self == Self::BASE
+    }
+
+    pub(crate) fn number(self) -> u16 {
+        self.0
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
