@@ -110,6 +110,8 @@ impl Transfers {
             let mut replicas = topology.ring().primaries(partition, widest);
             replicas.find(|node| *node == local || is_reachable(node)) == Some(local)
         };
+        // A single node has no comparison to learn from, and serves old and new reads alike.
+        let is_alone = topology.nodes().len() == 1;
         let is_free = |partition: PartitionId| {
             let fence = topology.fence(partition);
             let has_adopted =
@@ -122,7 +124,7 @@ impl Transfers {
             })
         };
         let switched = topology.moving().filter(|partition| topology.phase(*partition) == Phase::Switched);
-        switched.filter(|partition| decides(*partition) && is_free(*partition)).collect()
+        switched.filter(|partition| decides(*partition) && (is_alone || is_free(*partition))).collect()
     }
 }
 
