@@ -13,7 +13,7 @@ use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition};
+use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
 use crate::dynamo::ring::{PartitionId, Ring};
 use crate::item::{Conflict, Leadership, SettingChange, TableBinding, TableId, TableName, TableSchema};
 
@@ -354,7 +354,10 @@ impl Metadata {
         let ring =
             Ring::new(present.epoch() + 1, present.n(), members, owners.to_vec()).map_err(|error| refused(&error))?;
         let mut topology = Topology::clone(&self.topology);
-        topology.begin(ring, self.levels(), membership::lost(&self.staged)).map_err(|error| refused(&error))?;
+        let levels = self.levels().into_iter().map(Level::same).collect();
+        let levels = with_shrinking(levels, present, &ring, self.feature_level);
+        let lost = membership::lost(&self.staged);
+        topology.begin_resizing(ring, levels, BTreeMap::new(), lost).map_err(|error| refused(&error))?;
         for newcomer in self.staged.iter().filter_map(StagedChange::newcomer) {
             self.members.insert(newcomer.known.member.id.clone(), newcomer.clone());
         }
@@ -383,7 +386,7 @@ impl Metadata {
         let is_resized = |table: &&mut TableSchema| resized.contains_key(&table.id.0);
         let now = self.tables.iter().filter(|table| resized.contains_key(&table.id.0));
         let now = now.map(|table| (table.id.0, self.numbers(table))).collect();
-        topology.cancel(began, now).map_err(refused)?;
+        topology.cancel_at(self.feature_level, began, now).map_err(refused)?;
         for table in self.tables.iter_mut().filter(is_resized) {
             if let Some(numbers) = resized.get(&table.id.0) {
                 let own = |at: usize| Some(numbers[at]).filter(|number| *number != self.defaults[at]);

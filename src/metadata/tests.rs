@@ -642,3 +642,16 @@ fn raising_the_feature_level_is_void_if_another_node_is_staged_meanwhile() {
     metadata.apply(4, &raise).unwrap();
     assert_eq!(metadata.feature_level(), FeatureLevel::CURRENT);
 }
+
+/// A log that an older version has written must give the same metadata when it is replayed.
+#[test]
+fn the_remaining_replicas_of_a_shrinking_table_copy_it_from_feature_level_two_on() {
+    for (level, copying) in [(FeatureLevel::BASE, false), (FeatureLevel::SAFE_SHRINKING, true)] {
+        let mut metadata = founded_by(&["a", "b", "c", "d"]).with_feature_level(level);
+        metadata.apply(1, &create(TableSchema { n: Some(4), ..table("wide") })).unwrap();
+        metadata.apply(2, &Command::ChangeRing(RingChange::Stage(StagedChange::Leave { node: node("d") }))).unwrap();
+        let (_, commit) = metadata.plan().unwrap();
+        metadata.apply(3, &Command::ChangeRing(commit)).unwrap();
+        assert_eq!(metadata.topology().awaited(PartitionId(0)).len() == 3, copying, "at level {level}");
+    }
+}

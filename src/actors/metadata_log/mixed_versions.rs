@@ -10,7 +10,7 @@ use crate::actors::bridge::peer_register::PeerRegister;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableSchema;
-use crate::metadata::{Command, CommandError, Metadata, TableChange};
+use crate::metadata::{Command, CommandError, Metadata, RingChange, TableChange};
 
 /// A node has met all running members this long after its start.
 const MEETING_MAX: Duration = Duration::from_secs(5);
@@ -25,6 +25,18 @@ pub(super) fn due_raise(metadata: &Metadata, local: &NodeId, register: &PeerRegi
         return None;
     }
     Some(Command::RaiseFeatureLevel { level, members: metadata.members().keys().cloned().collect() })
+}
+
+/// Refuses a change of the ring that would lose writes at the cluster's feature level.
+pub(super) fn check_ring_change(change: &RingChange, metadata: &Metadata) -> Result<(), CommandError> {
+    if let RingChange::Cancel { began } = change
+        && metadata.feature_level() < FeatureLevel::SAFE_SHRINKING
+        && metadata.topology().shrinks_if_cancelled()
+    {
+        let reason = "going back to fewer replicas is safe only after all members are upgraded".to_owned();
+        return Err(CommandError::NotCancelled { began: *began, reason });
+    }
+    Ok(())
 }
 
 /// Like [`understood_by_all`], but a node that has just `started` waits until it has met the other
@@ -102,15 +114,18 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
 mod tests {
     use std::sync::Arc;
 
-    use super::{due_raise, understood_by_all};
+    use super::{check_ring_change, due_raise, understood_by_all};
     use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
     use crate::dynamo::failure_detection::lives::{Claim, Knock};
+    use crate::dynamo::feature_level::FeatureLevel;
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::replicas::copies::Quorum;
     use crate::dynamo::ring::Member;
     use crate::dynamo::ring::claim::claim;
     use crate::item::{Conflict, TableName, TableSchema};
-    use crate::metadata::{Command, CommandError, Enrolled, MemberAddress, Metadata, TableChange};
+    use crate::metadata::{
+        Command, CommandError, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange,
+    };
     use crate::wire::handshake::Refusal;
     use crate::wire::outbox::Outbox;
 
@@ -199,5 +214,21 @@ mod tests {
         let (mut metadata, change) = (founded(), TableChange::Create(lww(0).with_leader()));
         metadata.apply(1, &Command::ChangeTables(change.clone())).unwrap();
         assert_eq!(checked(change.clone(), &metadata, &[]), Ok(change));
+    }
+
+    #[test]
+    fn a_cancel_that_takes_replicas_away_waits_for_the_feature_level() {
+        let mut metadata = founded();
+        let wide = TableChange::Create(TableSchema { n: Some(4), ..lww(0) });
+        metadata.apply(1, &Command::ChangeTables(wide)).unwrap();
+        let known = MemberAddress { member: Member { id: node("d"), zone: None, weight: 1 }, address: "d".to_owned() };
+        let join = RingChange::Stage(StagedChange::Join(Enrolled { known, log_id: 4 }));
+        metadata.apply(2, &Command::ChangeRing(join)).unwrap();
+        let (_, commit) = metadata.plan().unwrap();
+        metadata.apply(3, &Command::ChangeRing(commit)).unwrap();
+
+        let cancel = RingChange::Cancel { began: metadata.topology().transition().unwrap().began() };
+        assert!(matches!(check_ring_change(&cancel, &metadata), Err(CommandError::NotCancelled { .. })));
+        assert_eq!(check_ring_change(&cancel, &metadata.with_feature_level(FeatureLevel::CURRENT)), Ok(()));
     }
 }

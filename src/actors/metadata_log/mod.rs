@@ -624,6 +624,9 @@ impl Handler<ChangeRing> for MetadataLog {
     type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeRing { change }: ChangeRing, ctx: &mut Self::Context) -> Self::Result {
+        if let Err(refused) = mixed_versions::check_ring_change(&change, &self.told) {
+            return Box::pin(std::future::ready(Err(refused.into())));
+        }
         self.change(Command::ChangeRing(change), ctx)
     }
 }

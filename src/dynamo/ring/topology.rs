@@ -16,6 +16,9 @@
 //! cannot miss a write that only new ones accepted. A partition that keeps its replicas is settled
 //! at once.
 //!
+//! Any single old replica may lack writes. So if a partition ends up with fewer replicas, because
+//! the cluster shrinks below a table's N, the remaining ones copy it as if they were new.
+//!
 //! Writes that depend on an item's value are serialized by the partition's *sequencer*. That is the
 //! first replica in the walk that is not *sidelined* for being unreachable. When the sequencer
 //! changes, a new *tenure* begins and the fence rises. From then on no quorum accepts the former
@@ -38,6 +41,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::{PartitionId, Ring};
 
@@ -85,8 +89,9 @@ pub struct Level {
     pub before: usize,
     /// Under the new ring.
     pub now: usize,
-    /// W rises while N stays. The new read quorum may be too small to meet the writes made so far,
-    /// so every replica must first hold all of them.
+    /// N stays, but W becomes a larger share of the replicas, because it rises or they get fewer.
+    /// The new read quorum may be too small to meet the writes made so far, so every replica must
+    /// first hold all of them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raises_w: bool,
 }
@@ -102,9 +107,25 @@ impl Level {
         self.before != self.now || self.raises_w
     }
 
+    /// Whether the table keeps its N, but loses replicas because `to` has too few nodes.
+    fn shrinks(self, from: &Ring, to: &Ring) -> bool {
+        !self.changes() && to.owners() < self.now.min(from.owners())
+    }
+
     fn reversed(self) -> Self {
         Self { before: self.now, now: self.before, ..self }
     }
+}
+
+/// Adds a level that makes every replica copy, for each table that loses replicas in a move.
+pub(crate) fn with_shrinking(mut levels: Vec<Level>, from: &Ring, to: &Ring, features: FeatureLevel) -> Vec<Level> {
+    if features >= FeatureLevel::SAFE_SHRINKING {
+        let shrinking = levels.iter().filter(|level| level.shrinks(from, to));
+        let copying: Vec<Level> = shrinking.map(|level| Level { raises_w: true, ..*level }).collect();
+        levels.extend(copying);
+        levels.sort_unstable();
+    }
+    levels
 }
 
 /// A move from one ring to the next.
@@ -361,12 +382,29 @@ impl Topology {
     /// Reverses the move that began in epoch `began`. `resized` has the current N, R and W of the
     /// tables whose N it changes. An error changes nothing.
     pub fn cancel(&mut self, began: u64, resized: BTreeMap<u32, [u8; 3]>) -> Result<(), CancelError> {
+        self.cancel_at(FeatureLevel::CURRENT, began, resized)
+    }
+
+    /// Whether cancelling the move would leave some table with fewer replicas for lack of nodes.
+    pub(crate) fn shrinks_if_cancelled(&self) -> bool {
+        let Some(moving) = self.transition.as_ref().filter(|moving| !moving.returns) else { return false };
+        moving.levels.iter().any(|level| level.shrinks(&self.ring, &moving.from))
+    }
+
+    /// Like [`cancel`](Self::cancel), in a cluster with this feature level.
+    pub(crate) fn cancel_at(
+        &mut self,
+        features: FeatureLevel,
+        began: u64,
+        resized: BTreeMap<u32, [u8; 3]>,
+    ) -> Result<(), CancelError> {
         let moving = self.transition.as_ref().filter(|moving| moving.began == began).ok_or(CancelError::Over)?;
         if moving.returns {
             return Err(CancelError::Returns);
         }
         let (back, before) = (Ring::clone(&moving.from), moving.phases.clone());
         let levels: Vec<Level> = moving.levels.iter().map(|level| level.reversed()).collect();
+        let levels = with_shrinking(levels, &self.ring, &back, features);
         let settled = self.ring.partition_ids().filter(|partition| self.phase(*partition) == Phase::Settled);
         let lost = settled
             .flat_map(|partition| newcomers(&self.ring, &back, &levels, partition))

@@ -138,12 +138,13 @@ mod tests {
     use proptest::strategy::ValueTree as _;
 
     use super::{MovingQuorum, Transfers};
+    use crate::dynamo::feature_level::FeatureLevel;
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::quorum::{Verdict, WriteTally};
     use crate::dynamo::replicas::copies::{Quorum, Quorums};
     use crate::dynamo::ring::claim::claim;
     use crate::dynamo::ring::preference_list::replicas_of;
-    use crate::dynamo::ring::topology::{CancelError, Level, Phase, Topology, same_nodes};
+    use crate::dynamo::ring::topology::{CancelError, Level, Phase, Topology, same_nodes, with_shrinking};
     use crate::dynamo::ring::{Member, PartitionId, Ring};
 
     const PARTITIONS: u32 = 8;
@@ -338,11 +339,13 @@ mod tests {
                 return;
             }
             let numbers: BTreeSet<u8> = (0..6).filter(|number| chosen & (1 << number) != 0).collect();
-            if numbers.len() < self.n {
+            if numbers.len() < self.n.min(next.ring().owners()) {
                 return;
             }
             let ring = claim(Some(next.ring()), &members(&numbers), PARTITIONS, self.n).expect("a ring");
-            next.begin(ring, vec![self.quorum().n()], BTreeSet::new()).expect("nothing moves");
+            let levels = vec![Level::same(self.quorum().n())];
+            let levels = with_shrinking(levels, next.ring(), &ring, FeatureLevel::CURRENT);
+            next.begin_resizing(ring, levels, BTreeMap::new(), BTreeSet::new()).expect("nothing moves");
             self.moved += 1;
             self.push(next, self.quorum());
         }
@@ -444,11 +447,15 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(1_024))]
+        #![proptest_config(ProptestConfig::with_cases(1_536))]
 
         #[test]
-        fn no_read_misses_an_acknowledged_write(quorum in quorum(), steps in prop::collection::vec(step(), 0..400)) {
-            let mut world = World::new(quorum, &(0..4).collect());
+        fn no_read_misses_an_acknowledged_write(
+            quorum in quorum(),
+            founders in prop_oneof![1 => 1..=2_u8, 2 => Just(4)],
+            steps in prop::collection::vec(step(), 0..400),
+        ) {
+            let mut world = World::new(quorum, &(0..founders).collect());
             for step in &steps {
                 world.run(step)?;
             }
@@ -641,5 +648,26 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_cancelled_growth_keeps_a_write_that_the_first_node_missed() {
+        let mut world = World::new(quorum_of([3, 2, 2]), &[0].into());
+        world.change(0b111);
+        let moved = PartitionId(0);
+        let mut halfway = world.newest().clone();
+        halfway.arrived(&node(1), &[moved]);
+        halfway.arrived(&node(2), &[moved]);
+        halfway.release(&[moved]);
+        let first = halfway.ring().primaries(moved, 3).position(|replica| *replica == node(0)).unwrap();
+        world.push(halfway, world.quorum());
+        world.write(world.rings.len() - 1, moved, 1 << first);
+        assert_eq!(world.acknowledged[&moved].len(), 1);
+
+        world.cancel();
+        assert_eq!(world.read(world.rings.len() - 1, moved, 0), BTreeSet::new());
+        world.come_to_rest();
+        assert_eq!(world.newest().holders(moved, 3), [&node(0)]);
+        assert_eq!(world.read(world.rings.len() - 1, moved, 0), BTreeSet::new());
     }
 }
