@@ -18,6 +18,7 @@ pub mod load;
 pub mod membership;
 pub mod metadata_log;
 pub mod node;
+pub mod rollback_guard;
 pub mod sequencer;
 pub(crate) mod statement_relay;
 mod streams;

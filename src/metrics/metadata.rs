@@ -13,6 +13,7 @@ pub struct MetadataMetrics {
     entries: Gauge,
     elections_won: Counter,
     pub(crate) feature_level: Gauge,
+    pub(crate) peer_watermarks_saved: Counter,
     /// How often the metadata was fetched from a peer instead of coming from the leader.
     pub taken_over: Counter,
     /// How often the log was restarted at this node because most of its voters were lost.
@@ -34,6 +35,8 @@ impl MetadataMetrics {
         registry.register("metadata_log_entries", entries, metrics.entries.clone());
         let level = "The feature level of the cluster, which is 0 until all members run version 0.4.0 or later";
         registry.register("feature_level", level, metrics.feature_level.clone());
+        let saved = "How often this node has saved how far its peers have written, to detect a rolled-back disk";
+        registry.register("peer_watermarks_saved", saved, metrics.peer_watermarks_saved.clone());
         let won = "How often this node was elected to decide the order";
         registry.register("elections", won, metrics.elections_won.clone());
         let taken_over = "How often what a peer goes by was taken over because the leader was not heard";

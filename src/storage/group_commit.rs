@@ -12,13 +12,13 @@
 //! may not have been applied, and the node ends too.
 
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::{Batch, CommitError, Persist, Storage};
+use super::{Batch, CommitError, Persist, Space, Storage};
 
 /// A group is closed once it has this many bytes of keys and values: larger ones sync no faster per
 /// byte, and delay their first put.
@@ -86,6 +86,7 @@ pub struct GroupCommit {
     thread: Option<JoinHandle<()>>,
     failure: Arc<OnceLock<CommitError>>,
     stopwatch: Stopwatch,
+    record_commits: Arc<AtomicU64>,
 }
 
 /// Lets other threads see how long the commit thread has been waiting for the disk.
@@ -156,6 +157,7 @@ impl GroupCommit {
     pub fn start(storage: Arc<dyn Storage>, durability: Durability) -> std::io::Result<Self> {
         let (requests, queue) = mpsc::channel();
         let (failure, stopwatch) = (Arc::new(OnceLock::new()), Stopwatch::default());
+        let record_commits = Arc::default();
         let mut thread = CommitThread {
             storage,
             durability,
@@ -164,9 +166,15 @@ impl GroupCommit {
             disk_is_full: false,
             failure: Arc::clone(&failure),
             stopwatch: stopwatch.clone(),
+            record_commits: Arc::clone(&record_commits),
         };
         let handle = std::thread::Builder::new().name("commit".to_owned()).spawn(move || thread.run())?;
-        Ok(Self { requests, thread: Some(handle), failure, stopwatch })
+        Ok(Self { requests, thread: Some(handle), failure, stopwatch, record_commits })
+    }
+
+    /// Counts the commits that have changed records or hints.
+    pub(crate) fn record_commits(&self) -> u64 {
+        self.record_commits.load(Ordering::Relaxed)
     }
 
     /// Returns why the thread takes no more commits, if a commit or a periodic sync has failed and
@@ -289,6 +297,7 @@ struct CommitThread {
     disk_is_full: bool,
     failure: Arc<OnceLock<CommitError>>,
     stopwatch: Stopwatch,
+    record_commits: Arc<AtomicU64>,
 }
 
 impl CommitThread {
@@ -366,6 +375,9 @@ impl CommitThread {
         match &result {
             Ok(()) => self.note_unsynced(&group.batch),
             Err(error) => self.note_failure(error),
+        }
+        if result.is_ok() && group.batch.writes().iter().any(|write| write.space() != Space::Meta) {
+            self.record_commits.fetch_add(1, Ordering::Relaxed);
         }
         group.report(&result);
     }

@@ -210,6 +210,9 @@ pub enum Refusal {
     /// The node's version is too old for the cluster.
     #[error("`{node}` has feature level {level}, and the cluster needs {required}: upgrade that node")]
     UpgradeNeeded { node: NodeId, level: FeatureLevel, required: FeatureLevel },
+    /// The node has started from an older state of its disk.
+    #[error("`{node}` has started from an older copy of its data directory")]
+    RolledBack { node: NodeId },
 }
 
 /// Why the handshake failed.

@@ -127,6 +127,7 @@ mod ordinary_day {
     #[cfg(target_os = "linux")]
     mod preload;
     mod released_data;
+    mod rolled_back_disk;
     #[cfg(target_os = "linux")]
     mod slow_disk;
     mod stopping;

@@ -182,6 +182,14 @@ pub(super) fn filled_partitions(storage: &dyn Storage) -> Result<BTreeSet<Partit
     Ok(read_all(storage, FILLED_PREFIX)?.iter().filter_map(partition).collect())
 }
 
+/// Adds the deletion of all marks of refilled partitions to `batch`, for another refill.
+pub(crate) fn forget_filled(storage: &dyn Storage, batch: &mut Batch) -> Result<(), ReadError> {
+    for (key, _) in read_all(storage, FILLED_PREFIX)? {
+        batch.delete(Space::Meta, key);
+    }
+    Ok(())
+}
+
 /// Returns the damaged records that were overwritten and not yet refilled.
 pub(super) fn unfilled_records(storage: &dyn Storage) -> Result<Vec<RecordKey>, ReadError> {
     let record = |(mark, _): (Bytes, Bytes)| RecordKey::try_from(mark.slice(RECORD_MARK_PREFIX.len()..)).ok();

@@ -285,6 +285,7 @@ impl ListenerState {
                 None
             }
         };
+        self.parts.connected.vetted().await;
         let who = match &hello.role {
             Role::Peer { member, .. } => format!("{} ({from})", member.member.id),
             Role::Client | Role::Admin => from,

@@ -109,6 +109,7 @@ impl Link {
                     info!(peer = %self.peer.member.id, address = self.peer.address, "connected");
                     let _held = self.register.taken();
                     self.register.met(&self.peer.member.id, false);
+                    self.register.vetted().await;
                     let why = self.pump(stream, outbox, claimed.as_ref()).await;
                     warn!(peer = %self.peer.member.id, %why, "disconnected");
                     self.down.do_send(LinkDown);
@@ -152,6 +153,7 @@ impl Link {
             HandshakeError::Refused(Refusal::RunsTwice { node, other }) if node == own => {
                 self.register.runs_twice(peer, other, self.held_ms);
             }
+            HandshakeError::Refused(Refusal::RolledBack { node }) if node == own => self.register.rolled_back(peer),
             HandshakeError::Refused(Refusal::LifeInDoubt { node, .. }) => self.register.met(peer, node == own),
             _ => self.register.met(peer, false),
         }
@@ -261,7 +263,7 @@ impl Pings {
         while self.meter.borrow().unheard() < SILENT_PINGS_MAX {
             let number = self.meter.borrow_mut().sent(self.began.elapsed());
             // A full outbox does not end the link. Only silence does.
-            let _ = outbox.push(FrameKind::Ping, 0, number, &());
+            let _ = outbox.push(FrameKind::Ping, 0, number, &register.watermark());
             sleep(PING_INTERVAL).await;
             self.meter.borrow_mut().pinged_by_peer(register.pings_from(&self.peer));
             pinged.do_send(LinkPinged(self.meter.borrow().quality()));

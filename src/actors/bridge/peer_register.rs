@@ -10,10 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::calendar::millis;
 use crate::dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
+use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::lives::RunsTwice;
@@ -39,6 +41,8 @@ const TWIN_WATCHED: Duration = Duration::from_secs(10);
 pub struct PeerRegister {
     began: Instant,
     state: Mutex<State>,
+    /// Whether the members have had their chance to report this process's disk as rolled back.
+    is_vetted: watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -53,6 +57,12 @@ struct State {
     levels: BTreeMap<NodeId, FeatureLevel>,
     /// The cluster's feature level. Processes below it are refused.
     required_level: FeatureLevel,
+    /// This node's watermark when the process started, and now.
+    first_watermark: Option<Watermark>,
+    watermark: Option<Watermark>,
+    peer_watermarks: PeerWatermarks,
+    /// A member that has refused this process because its disk was rolled back.
+    rollback_witness: Option<NodeId>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
     /// How many pings each node has sent over the links that it has dialled.
@@ -116,7 +126,7 @@ pub enum Dialled {
 
 impl Default for PeerRegister {
     fn default() -> Self {
-        Self { began: Instant::now(), state: Mutex::default() }
+        Self { began: Instant::now(), state: Mutex::default(), is_vetted: watch::Sender::new(true) }
     }
 }
 
@@ -147,6 +157,7 @@ impl PeerRegister {
             port: own.port,
             held_ms,
             link: u32::try_from(link).unwrap_or(u32::MAX),
+            watermark: state.first_watermark,
             ..Claim::of_this_version()
         })
     }
@@ -181,6 +192,9 @@ impl PeerRegister {
                 return Err(Refusal::LifeInDoubt { node: node.clone(), other });
             }
             Verdict::Twice { other } => return Err(Refusal::RunsTwice { node: node.clone(), other }),
+        }
+        if knock.claim.watermark.is_some_and(|first| state.peer_watermarks.is_rolled_back(node, generation, first)) {
+            return Err(Refusal::RolledBack { node: node.clone() });
         }
         state.replace(node, generation, link, now);
         state.levels.insert(node.clone(), level);
@@ -221,6 +235,44 @@ impl PeerRegister {
     /// Refuses processes below this feature level from now on.
     pub(crate) fn require_level(&self, level: FeatureLevel) {
         self.state().required_level = level;
+    }
+
+    /// Sets the watermarks that are on the disk, and makes [`vetted`](Self::vetted) wait.
+    pub(crate) fn load_watermarks(&self, own: Watermark, peers: PeerWatermarks) {
+        let mut state = self.state();
+        state.first_watermark = Some(own);
+        state.watermark = Some(own);
+        state.peer_watermarks = peers;
+        self.is_vetted.send_replace(false);
+    }
+
+    /// Sets the watermark that pings carry. It must be on the disk.
+    pub(crate) fn announce(&self, watermark: Watermark) {
+        self.state().watermark = Some(watermark);
+    }
+
+    pub(crate) fn watermark(&self) -> Option<Watermark> {
+        self.state().watermark
+    }
+
+    pub(crate) fn peer_watermarks(&self) -> PeerWatermarks {
+        self.state().peer_watermarks.clone()
+    }
+
+    /// Records a member's verdict that this process's disk was rolled back.
+    pub(crate) fn rolled_back(&self, witness: &NodeId) {
+        self.state().rollback_witness = Some(witness.clone());
+    }
+
+    pub(crate) fn rollback_witness(&self) -> Option<NodeId> {
+        self.state().rollback_witness.clone()
+    }
+
+    /// Waits until this process has been [cleared](Self::cleared) once. Before that it exchanges no
+    /// frames with peers, because a rolled-back disk and a member that is behind make a majority.
+    pub(crate) async fn vetted(&self) {
+        // This cannot fail, because the register holds the sender.
+        let _ = self.is_vetted.subscribe().wait_for(|is_vetted| *is_vetted).await;
     }
 
     /// Returns a count that rises for as long as `node` can reach this process.
@@ -281,6 +333,9 @@ impl PeerRegister {
                 false => own.open.remove(peer),
             };
         }
+        drop(state);
+        // The links should be up before `cleared` lets the first client in.
+        self.update_verdict();
     }
 
     /// Records a member's verdict that another process runs as this node. `held_ms` is how long
@@ -305,23 +360,28 @@ impl PeerRegister {
     /// Another process has been accepted as this node.
     pub async fn cleared(&self) -> Result<(), RunsTwice> {
         loop {
-            if let Some(verdict) = self.verdict() {
+            if let Some(verdict) = self.update_verdict() {
                 return verdict;
             }
             sleep(CLEARANCE_CHECK).await;
         }
     }
 
-    fn verdict(&self) -> Option<Result<(), RunsTwice>> {
+    /// Returns the members' verdict, if it is complete. A good one ends the wait of `vetted`.
+    fn update_verdict(&self) -> Option<Result<(), RunsTwice>> {
         let (now, mut state) = (self.now(), self.state());
         let Some(own) = &mut state.own else { return Some(Ok(())) };
         if now >= own.began + SILENCE {
             own.open.retain(|_, opinion| *opinion == Opinion::Doubts);
         }
-        match &own.lost {
-            Some(twice) => Some(Err(twice.clone())),
-            None => own.open.is_empty().then_some(Ok(())),
+        if let Some(twice) = &own.lost {
+            return Some(Err(twice.clone()));
         }
+        if !own.open.is_empty() || state.rollback_witness.is_some() {
+            return None;
+        }
+        self.is_vetted.send_replace(true);
+        Some(Ok(()))
     }
 
     /// Registers a connection that a member has dialled, until [`Self::departed`].
@@ -397,9 +457,11 @@ impl State {
         }
     }
 
-    fn pinged(&mut self, at: u64) {
-        if let Some(connection) = self.connections.get(&at) {
-            *self.pings.entry(connection.node.clone()).or_default() += 1;
+    fn pinged(&mut self, at: u64, watermark: Option<Watermark>) {
+        let Some(connection) = self.connections.get(&at) else { return };
+        *self.pings.entry(connection.node.clone()).or_default() += 1;
+        if let Some(watermark) = watermark {
+            self.peer_watermarks.hear(&connection.node, connection.generation, watermark);
         }
     }
 
@@ -441,8 +503,8 @@ pub struct Entry {
 impl Entry {
     /// Processes the pings and the replies to liveness probes among these frames.
     pub fn hear(&self, frames: &[Frame]) {
-        if frames.iter().any(|frame| frame.kind == FrameKind::Ping && frame.id & PROBE_BIT == 0) {
-            self.register.state().pinged(self.connection);
+        if let Some(ping) = frames.iter().rfind(|frame| frame.kind == FrameKind::Ping && frame.id & PROBE_BIT == 0) {
+            self.register.state().pinged(self.connection, ping.decode().unwrap_or_default());
         }
         let answers = frames.iter().filter(|frame| frame.kind == FrameKind::Pong && frame.id & PROBE_BIT != 0);
         if let Some(asked_ms) = answers.map(|frame| frame.id & !PROBE_BIT).max() {
@@ -572,9 +634,9 @@ mod tests {
             let twice = Deaf.start().recipient();
             register.introduce(7, 7400, [node("a"), node("b")].into(), twice);
             register.met(&node("a"), true);
-            assert!(register.verdict().is_none());
+            assert!(register.update_verdict().is_none());
             advance(SILENCE).await;
-            assert!(register.verdict().is_none(), "b is silent, and a still doubts");
+            assert!(register.update_verdict().is_none(), "b is silent, and a still doubts");
             register.met(&node("a"), false);
             assert_eq!(register.cleared().await, Ok(()));
             let held = register.taken();
@@ -588,6 +650,28 @@ mod tests {
     }
 
     #[test]
+    fn links_wait_until_no_member_can_report_a_rollback() {
+        use futures_util::FutureExt as _;
+
+        use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
+
+        for is_rolled_back in [false, true] {
+            play(async move {
+                let register = PeerRegister::default();
+                register.load_watermarks(Watermark::first_of(1), PeerWatermarks::default());
+                register.introduce(7, 7400, [node("a"), node("b")].into(), Deaf.start().recipient());
+                register.met(&node("a"), false);
+                assert!(register.vetted().now_or_never().is_none(), "b has not answered");
+                if is_rolled_back {
+                    register.rolled_back(&node("b"));
+                }
+                register.met(&node("b"), false);
+                assert_eq!(register.vetted().now_or_never().is_none(), is_rolled_back);
+            });
+        }
+    }
+
+    #[test]
     fn a_former_member_does_not_block_the_start() {
         play(async {
             let register = Arc::new(PeerRegister::default());
@@ -598,12 +682,12 @@ mod tests {
             register.met(&b, true);
             advance(10 * SILENCE).await;
             register.follow(&[&b].into());
-            assert!(register.verdict().is_none(), "b still doubts");
+            assert!(register.update_verdict().is_none(), "b still doubts");
             register.met(&b, false);
-            assert_eq!(register.verdict(), Some(Ok(())));
+            assert_eq!(register.update_verdict(), Some(Ok(())));
             // The last report of the link to `a` arrives late.
             register.met(&a, true);
-            assert_eq!(register.verdict(), Some(Ok(())));
+            assert_eq!(register.update_verdict(), Some(Ok(())));
         });
     }
 

@@ -50,6 +50,9 @@ struct Arguments {
     /// With --in-memory: create the tables and load the items of this folder before serving.
     #[arg(long, value_name = "FOLDER")]
     seed: Option<PathBuf>,
+    /// Accept a data directory that comes from a snapshot, and refill it from the other nodes.
+    #[arg(long, conflicts_with = "in_memory")]
+    restored: bool,
     /// Stop when the thread that started this process ends, even if it is killed (Linux only).
     #[arg(long)]
     with_parent: bool,
@@ -71,6 +74,7 @@ impl Arguments {
             Self { in_memory: true, command: Some(_), .. } => {
                 Some("--in-memory starts a single node, and a playground keeps its data on disk: choose one of them")
             }
+            Self { restored: true, command: Some(_), .. } => Some("--restored is for a single node, not a playground"),
             _ => None,
         }
     }
@@ -135,7 +139,12 @@ fn main() -> ExitCode {
             };
         }
     };
-    let options = Options { in_memory: arguments.in_memory, seed, in_playground: arguments.in_playground };
+    let options = Options {
+        in_memory: arguments.in_memory,
+        is_restored: arguments.restored,
+        seed,
+        in_playground: arguments.in_playground,
+    };
     match process::run(config, metrics, options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

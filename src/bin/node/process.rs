@@ -6,6 +6,7 @@
 use std::mem::ManuallyDrop;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -22,6 +23,7 @@ use slipring::actors::blueprint::{Blueprint, ViewError, nobody_connected};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
+use slipring::actors::rollback_guard::{RollbackError, RollbackGuard};
 use slipring::config::{Config, Durability};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
@@ -109,6 +111,8 @@ pub enum StartError {
          Stop the other one first, or start this one with an empty node.data_dir and another node.name"
     )]
     RunsTwice { said_by: NodeId, other: String },
+    #[error(transparent)]
+    Rollback(#[from] RollbackError),
 }
 
 /// Explains "temporarily unavailable", which usually means that the thread limit was reached.
@@ -126,6 +130,7 @@ impl StartError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::System(_) | Self::WorkerLost | Self::StorageFailed { .. } | Self::Storage(_) => 1,
+            Self::Rollback(RollbackError::Read(_) | RollbackError::Write(_)) => 1,
             _ => 2,
         }
     }
@@ -134,6 +139,7 @@ impl StartError {
 /// What the command line adds to the configuration.
 pub struct Options {
     pub in_memory: bool,
+    pub is_restored: bool,
     pub seed: Option<Seed>,
     pub in_playground: bool,
 }
@@ -152,7 +158,7 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
         (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
         Home::in_memory(&config)?
     } else {
-        Home::on_disk(&config, files.engine)?
+        Home::on_disk(&config, files.engine, options.is_restored)?
     };
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage), durability(&config))?);
     let readers = (!options.in_memory).then(|| ReaderPool::start(Arc::clone(&storage), config.storage.reader_threads));
@@ -186,14 +192,14 @@ struct Home {
 }
 
 impl Home {
-    fn on_disk(config: &Config, files: usize) -> Result<Self, StartError> {
+    fn on_disk(config: &Config, files: usize, is_restored: bool) -> Result<Self, StartError> {
         let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
         let local = identity(config, claimed.directory_id())?;
         let mut founded = stored_cluster(config, &claimed, &local)?;
         // All checks that can refuse the start have passed. The directory is modified from here on.
         let directory = claimed.begin()?;
         if let Some(founded) = &mut founded {
-            note_lost_engine(&directory, founded)?;
+            note_lost_records(&directory, founded, is_restored)?;
         }
         let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(config, files))?);
         Ok(Self { local, founded, directory: Some(directory), storage })
@@ -207,15 +213,21 @@ impl Home {
     }
 }
 
-/// A member whose engine folder is missing or empty has lost its records, as if its disk were new.
-/// Records that in the CLUSTER file before a new engine hides the loss.
-fn note_lost_engine(directory: &DataDirectory, founded: &mut FoundedCluster) -> Result<(), StartError> {
+/// A member whose engine folder is missing or empty has lost its records, as if its disk were new,
+/// and a restored one has lost some. Records that in the CLUSTER file before the engine opens.
+fn note_lost_records(
+    directory: &DataDirectory,
+    founded: &mut FoundedCluster,
+    is_restored: bool,
+) -> Result<(), StartError> {
     let is_lost = match std::fs::read_dir(directory.engine_path()) {
         Ok(mut files) => files.next().is_none(),
         Err(error) => error.kind() == std::io::ErrorKind::NotFound,
     };
     if is_lost {
         warn!(path = %directory.engine_path().display(), "the engine's files are gone: this node starts without records");
+    }
+    if is_lost || is_restored {
         founded.replaces_lost_disk = true;
         directory.write_file(StateFile::Cluster, &cluster_file(founded)?)?;
     }
@@ -289,8 +301,14 @@ impl Opened {
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
         let (gate, is_open) = watch::channel(self.options.seed.is_none());
-        let Started { stores, listeners, hand_over } =
-            start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport).await?;
+        let rollback_guard = self.rollback_guard().await?;
+        let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
+        let starting = start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport);
+        let Started { stores, listeners, hand_over } = tokio::select! {
+            biased;
+            error = &mut rolled_back => return Err(error.into()),
+            started = starting => started?,
+        };
         if let Some(seed) = &self.options.seed {
             let secret = blueprint.secret.clone();
             tokio::select! {
@@ -324,8 +342,18 @@ impl Opened {
                     Ok(())
                 }
             },
+            error = rolled_back => Err(error.into()),
             reason = failed_sync(&self.commit) => Err(StartError::StorageFailed { reason }),
             () = stopped => Ok(()),
+        }
+    }
+
+    async fn rollback_guard(&self) -> Result<RollbackGuard, RollbackError> {
+        let commit = Arc::clone(&self.commit);
+        if self.options.is_restored {
+            RollbackGuard::restore(self.storage.as_ref(), commit, rng().random()).await
+        } else {
+            RollbackGuard::open(self.storage.as_ref(), commit, rng().random())
         }
     }
 

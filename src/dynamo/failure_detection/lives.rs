@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::watermark::Watermark;
 use crate::calendar::millis;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
@@ -64,6 +65,9 @@ pub struct Claim {
     pub knows_leader_tables: bool,
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     pub level: FeatureLevel,
+    /// The watermark that it found on its disk when it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<Watermark>,
 }
 
 impl Claim {

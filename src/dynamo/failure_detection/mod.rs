@@ -7,3 +7,4 @@ pub mod own_time;
 pub mod standing;
 pub mod steadiness;
 pub mod swim;
+pub mod watermark;

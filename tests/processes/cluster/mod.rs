@@ -221,9 +221,15 @@ impl Cluster {
 impl Node {
     /// Starts the process; it need not be ready when this returns.
     pub fn start(&mut self) {
+        self.start_with(&[]);
+    }
+
+    /// Like `start`, with arguments.
+    pub fn start_with(&mut self, arguments: &[&str]) {
         assert!(self.process.is_none(), "{} runs already", self.name);
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
-        let process = self.command().stdout(Stdio::null()).stderr(log).spawn().expect("slipring-node starts");
+        let process =
+            self.command().args(arguments).stdout(Stdio::null()).stderr(log).spawn().expect("slipring-node starts");
         self.process = Some(process);
     }
 
