@@ -41,9 +41,9 @@ pub(crate) async fn transact_get(
     for reading in 1..READINGS_MAX {
         let decisions = reader.decisions(&before, &mut without_record).await?;
         let now = reader.read_all(&request.keys).await?;
-        let changing: Vec<bool> = before.iter().zip(&now).map(|(before, now)| before != now).collect();
+        let changing: Vec<bool> = before.iter().zip(&now).map(|(before, now)| has_changed(before, now)).collect();
         if let Some(decisions) = decisions.filter(|_| !changing.contains(&true)) {
-            return Ok(now.into_iter().map(|versions| as_decided(versions, &decisions)).collect());
+            return Ok(now.into_iter().map(|item| as_decided(item.versions, &decisions)).collect());
         }
         if Instant::now() >= overdue_at || reading + 1 == READINGS_MAX {
             return Err(TransactGetError::Conflict { changing });
@@ -52,6 +52,12 @@ pub(crate) async fn transact_get(
         sleep(PAUSE * reading).await;
     }
     Err(TransactGetError::Conflict { changing: vec![true; before.len()] })
+}
+
+/// An item that is absent in both reads may have existed between them. Its context shows that,
+/// because it covers the tombstone, and a tombstone outlives any request.
+fn has_changed(before: &GetReply, now: &GetReply) -> bool {
+    before.versions != now.versions || (now.versions.is_empty() && before.context != now.context)
 }
 
 fn as_decided(versions: Versions, decisions: &BTreeMap<TransactionId, Decision>) -> Option<Bytes> {
@@ -72,7 +78,7 @@ impl Reader {
     /// again: the transaction has either ended and settled them, or never began.
     async fn decisions(
         &self,
-        items: &[Versions],
+        items: &[GetReply],
         without_record: &mut BTreeSet<TransactionId>,
     ) -> Result<Option<BTreeMap<TransactionId, Decision>>, GetError> {
         let mut decisions = BTreeMap::new();
@@ -91,31 +97,31 @@ impl Reader {
     /// Reads a transaction's state. A decision is trusted only once W replicas hold it.
     async fn standing(&self, transaction: TransactionId) -> Result<Option<Standing>, GetError> {
         let (table, key) = (TableSchema::transactions().name.as_str(), TransactionRecord::key(transaction).to_bytes());
-        match standing_in(self.read(table, &key, false).await?) {
-            Some(Standing::Decided(_)) => Ok(standing_in(self.read(table, &key, true).await?)),
+        match standing_in(self.read(table, &key, false).await?.versions) {
+            Some(Standing::Decided(_)) => Ok(standing_in(self.read(table, &key, true).await?.versions)),
             undecided => Ok(undecided),
         }
     }
 
     /// Reads the items as they are stored, including intents.
-    async fn read_all(&self, keys: &[(String, Bytes)]) -> Result<Vec<Versions>, GetError> {
+    async fn read_all(&self, keys: &[(String, Bytes)]) -> Result<Vec<GetReply>, GetError> {
         let replies = join_all(keys.iter().map(|(table, key)| self.read(table, key, false))).await;
         replies.into_iter().collect()
     }
 
-    async fn read(&self, table: &str, key: &Bytes, puts_back: bool) -> Result<Versions, GetError> {
+    async fn read(&self, table: &str, key: &Bytes, puts_back: bool) -> Result<GetReply, GetError> {
         let left = self.overdue_at.saturating_duration_since(Instant::now()).as_millis();
         let timeout_ms = Some(u32::try_from(left).unwrap_or(u32::MAX));
         let (trace, table, key) = (self.trace, table.to_owned(), key.clone());
         let stopped = |_| GetError::Unavailable { reason: LinkError::Stopped.to_string() };
         let read = ReadSurely { trace, table, key, least_epoch: 0, as_stored: true, puts_back, timeout_ms };
-        self.read.send(read).await.map_err(stopped)?.map(|reply: GetReply| reply.versions)
+        self.read.send(read).await.map_err(stopped)?
     }
 }
 
 /// Returns the transactions that have prepared any of these items.
-fn prepared_by(items: &[Versions]) -> Result<BTreeSet<TransactionId>, GetError> {
-    let values = items.iter().flatten().filter_map(|version| version.value.as_ref());
+fn prepared_by(items: &[GetReply]) -> Result<BTreeSet<TransactionId>, GetError> {
+    let values = items.iter().flat_map(|item| &item.versions).filter_map(|version| version.value.as_ref());
     let intents = values.filter(|bytes| Intent::is_one(bytes)).map(Intent::from_bytes);
     intents.map(|intent| intent.map(|intent| intent.transaction).map_err(|_| GetError::Damaged)).collect()
 }
@@ -137,12 +143,12 @@ mod tests {
     use crate::dynamo::versions::context;
     use crate::dynamo::versions::hlc::HlcTime;
     use crate::dynamo::versions::siblings::{Version, Versions};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+    use crate::dynamo::versions::version::{Dot, ReplicaId, Span, VersionVector};
     use crate::item::{Action, Decision, Intent, Item, Standing, TableSchema, TransactionId, TransactionRecord};
     use crate::messages::TraceId;
     use crate::messages::client::{GetError, GetReply};
     use crate::messages::modify::ReadSurely;
-    use crate::messages::transaction::TransactGet;
+    use crate::messages::transaction::{TransactGet, TransactGetError};
 
     const TRANSACTION: TransactionId = TransactionId(7);
 
@@ -224,5 +230,35 @@ mod tests {
         // decided.
         assert_eq!(read(vec![None, Some("committed")]), (both(b"after"), 3));
         assert_eq!(read(vec![None]), (both(b"before"), 2));
+    }
+
+    /// A fake coordinator whose item is created and deleted again before each read.
+    struct Flickering {
+        reads: u64,
+    }
+
+    impl Actor for Flickering {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<ReadSurely> for Flickering {
+        type Result = Result<GetReply, GetError>;
+
+        fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
+            self.reads += 1;
+            let replica = ReplicaId { directory: 1, epoch: 1 };
+            let mut seen = VersionVector::new();
+            seen.insert(Span { replica, since: HlcTime::default(), until: HlcTime::from_unix_ms(self.reads) });
+            Ok(GetReply { versions: Versions::new(), context: context::Context::new(&read.key, seen) })
+        }
+    }
+
+    #[actix::test]
+    async fn an_item_that_exists_only_between_two_reads_has_changed() {
+        tokio::time::pause();
+        let coordinator = Rc::new(Flickering { reads: 0 }.start().recipient());
+        let get = TransactGet { trace: TraceId(1), keys: vec![("t".to_owned(), "a".into())], timeout_ms: None };
+        let found = transact_get(coordinator, get, Instant::now() + Duration::from_secs(5)).await;
+        assert_eq!(found, Err(TransactGetError::Conflict { changing: vec![true] }));
     }
 }
