@@ -6,7 +6,7 @@
 //!   from, to   bounds within the prefix
 //! ```
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,10 @@ impl KeyRange {
         } else {
             Self { from: Bound::Excluded(last), ..self }
         }
+    }
+
+    pub(crate) fn contains(&self, key: &Bytes) -> bool {
+        key.starts_with(&self.prefix) && RangeBounds::<Bytes>::contains(&(self.from.as_ref(), self.to.as_ref()), key)
     }
 
     /// Converts the range to the storage keys of a table in one partition.

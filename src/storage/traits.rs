@@ -34,6 +34,15 @@ pub trait Storage: Send + Sync + 'static {
     /// over it. Scans of ranges that do not touch the block still work.
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
 
+    /// Returns a view in which all reads see the same whole batches. Plain reads may see part of a
+    /// batch while it is being committed. Drop the view soon, and call nothing else on the engine
+    /// meanwhile, because it may hold a lock.
+    ///
+    /// The default suits only an engine that is read and written by a single thread.
+    fn view(&self) -> Box<dyn StorageView + '_> {
+        Box::new(LiveView(self))
+    }
+
     /// Takes a snapshot under this number, for [`scan_held`](Self::scan_held). Its memory use does
     /// not grow with later writes. It lasts until it is released, the engine is reopened or the
     /// process ends.
@@ -82,6 +91,27 @@ pub trait Storage: Send + Sync + 'static {
 
     /// Returns the disk usage, for metrics and admission. It never waits for a running commit.
     fn usage(&self) -> Usage;
+}
+
+/// The contents of an engine between two commits.
+pub trait StorageView {
+    /// Like [`Storage::get`].
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError>;
+
+    /// Like [`Storage::scan`].
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
+}
+
+struct LiveView<'a, S: ?Sized>(&'a S);
+
+impl<S: Storage + ?Sized> StorageView for LiveView<'_, S> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.0.get(space, key)
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.0.scan(space, range, limit)
+    }
 }
 
 /// Lower and upper bound of a range of keys.

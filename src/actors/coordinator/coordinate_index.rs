@@ -9,7 +9,7 @@
 //! An entry only says that the record had this value when the entry was written. So each item is
 //! checked again before it is returned.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{ReadTally, Verdict};
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{Replica, Role};
 use crate::dynamo::versions::siblings::{Siblings, Version};
@@ -249,27 +250,34 @@ impl Search {
     ) -> Result<Found, QueryIndexError> {
         let count = slices.len();
         let (found, covers_up_to) = merged(slices, range);
-        let mut by_place: Vec<(EntryPlace, Vec<Siblings>)> = Vec::new();
-        for (place, siblings) in found {
-            match by_place.last_mut().filter(|(last, _)| *last == place) {
-                Some((_, held)) => held.push(siblings),
-                None => by_place.push((place, vec![siblings])),
+        if count <= 1 {
+            return Ok((found, covers_up_to));
+        }
+        let mut agreed = Vec::with_capacity(found.len() / count);
+        let mut disputed = BTreeSet::new();
+        for copies in found.chunk_by(|(one, _), (other, _)| one == other) {
+            let are_equal = copies.windows(2).all(|pair| pair[0].1.fingerprint() == pair[1].1.fingerprint());
+            if are_equal && copies.len() == count {
+                agreed.push(copies[0].clone());
+            } else {
+                disputed.insert(copies[0].0.record(&self.table));
             }
         }
-        let mut agreed = Vec::with_capacity(by_place.len());
-        for (place, mut held) in by_place {
-            let are_equal = held.windows(2).all(|pair| pair[0].fingerprint() == pair[1].fingerprint());
-            let siblings = match held.pop().filter(|_| are_equal && held.len() + 1 == count) {
-                Some(siblings) => siblings,
-                None => {
-                    let key = place.record(&self.table);
-                    let read = KeyRead { trace: self.trace, key, terms: self.terms, conflict: self.conflict };
-                    coordinate_get(Rc::clone(cx), read).await?
-                }
-            };
-            agreed.push((place, siblings));
+        for key in disputed {
+            let read = KeyRead { trace: self.trace, key: key.clone(), terms: self.terms, conflict: self.conflict };
+            let siblings = coordinate_get(Rc::clone(cx), read).await?;
+            // The item may have moved again, to a place that no replica has named.
+            let places = self.places_of(&key, &siblings).filter(|place| range.contains(place.as_bytes()));
+            agreed.extend(places.map(|place| (place, siblings.clone())));
         }
+        let (mut agreed, covers_up_to) = merged(vec![IndexSlice { found: agreed, covers_up_to }], range);
+        agreed.dedup_by(|(one, _), (other, _)| one == other);
         Ok((agreed, covers_up_to))
+    }
+
+    fn places_of(&self, key: &RecordKey, siblings: &Siblings) -> impl Iterator<Item = EntryPlace> {
+        let values = siblings.versions().iter().filter_map(|version| version.value.as_ref());
+        values.flat_map(|value| self.keys.of_stored(value)).map(|index_key| EntryPlace::new(&index_key, key))
     }
 
     fn message(&self, cx: &Coordination, partitions: PartitionSet, range: &KeyRange, limit: u32) -> ReadIndex {

@@ -7,15 +7,14 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
-use super::lookups::load;
-use super::node_parts::StorageKey;
+use super::lookups::decode_record;
 use super::slices::is_due;
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
 use crate::dynamo::ring::PartitionId;
 use crate::item::{IndexKeys, TableSchema};
 use crate::messages::index::{IndexSlice, ReadIndex, ReadIndexError};
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
+use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::messages::together::{Answers, Together};
 use crate::storage::{ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
@@ -85,7 +84,9 @@ fn read_slice(
     let (prefix, from, to) = (index.owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
     let up = ScanRange::prefix(&prefix).between(from.as_ref().map(AsRef::as_ref), to.as_ref().map(AsRef::as_ref));
     let range = if read.range.descends { up.descending() } else { up };
-    let page = storage.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
+    // Otherwise an item whose index key changes meanwhile would be under neither key.
+    let view = storage.view();
+    let page = view.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
     let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
     for (entry, _) in page.entries {
         if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
@@ -95,7 +96,7 @@ fn read_slice(
         else {
             continue;
         };
-        let stored = match load(storage, &StorageKey::of(&place.record(&read.table), &Slot::Own)) {
+        let stored = match decode_record(view.get(Space::Records, place.record(&read.table).as_bytes())) {
             Err(ReadReplicaError::Corrupt) => return Ok(Sliced::Damaged(place.partition())),
             loaded => loaded?,
         };

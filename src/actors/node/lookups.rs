@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::disk_reads::{REQUEST_BYTES, priority_of};
@@ -15,7 +16,7 @@ use super::slices::is_due;
 use super::{Node, unreadable};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::messages::{LinkError, TraceId};
-use crate::storage::{Priority, Space, Storage};
+use crate::storage::{Priority, ReadError, Space, Storage};
 
 /// A record as a reader returns it.
 pub(super) type Loaded = Result<Option<StoredRecord>, ReadReplicaError>;
@@ -76,7 +77,11 @@ impl Lookups {
 
 /// Reads and decodes a record. This may wait for the disk.
 pub(super) fn load(storage: &dyn Storage, at: &StorageKey) -> Loaded {
-    let bytes = storage.get(at.space, &at.key).map_err(unreadable)?;
+    decode_record(storage.get(at.space, &at.key))
+}
+
+pub(super) fn decode_record(read: Result<Option<Bytes>, ReadError>) -> Loaded {
+    let bytes = read.map_err(unreadable)?;
     bytes.map(|bytes| StoredRecord::from_bytes(&bytes).ok_or(ReadReplicaError::Corrupt)).transpose()
 }
 

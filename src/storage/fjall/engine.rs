@@ -28,6 +28,8 @@ pub(crate) struct Engine {
     pub(crate) reclaimer: Reclaimer,
     /// The snapshots must also be dropped before the database that they belong to.
     held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
+    /// While a batch is being written, the state before it.
+    before_write: Mutex<Option<fjall::Snapshot>>,
     pub(crate) database: Database,
     records: Keyspace,
     hints: Keyspace,
@@ -51,7 +53,16 @@ impl Engine {
             Reclaimer::new(database.clone(), keyspaces.clone(), Arc::clone(probe), path, options.journal_bytes)
                 .map_err(|error| open_error(path, error.into()))?;
         let [records, hints, meta, indexes] = keyspaces;
-        Ok(Self { reclaimer, held: Mutex::default(), database, records, hints, meta, indexes })
+        Ok(Self {
+            reclaimer,
+            held: Mutex::default(),
+            before_write: Mutex::default(),
+            database,
+            records,
+            hints,
+            meta,
+            indexes,
+        })
     }
 
     pub(crate) const fn keyspace(&self, space: Space) -> &Keyspace {
@@ -83,7 +94,22 @@ impl Engine {
                 Write::Delete { key, .. } => engine_batch.remove(keyspace, &key[..]),
             }
         }
-        engine_batch.commit()
+        *self.before_write() = Some(self.database.snapshot());
+        let written = engine_batch.commit();
+        *self.before_write() = None;
+        written
+    }
+
+    /// Returns the state after the last complete write, without waiting for the current one. A new
+    /// snapshot could show half a batch, because a flush that ends meanwhile raises the visible
+    /// sequence number above the batch's.
+    pub(crate) fn between_writes(&self) -> fjall::Snapshot {
+        let before = self.before_write();
+        before.clone().unwrap_or_else(|| self.database.snapshot())
+    }
+
+    fn before_write(&self) -> MutexGuard<'_, Option<fjall::Snapshot>> {
+        self.before_write.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts flushing the write buffers, so that their journals can be deleted and garbage is

@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use fjall::{AbstractTree as _, AnyTree, Database, Keyspace};
+use fjall::{AbstractTree as _, AnyTree, Keyspace};
 use lsm_tree::{Config, IterGuardImpl, SeqNo, SequenceNumberCounter, Tree};
 
 use crate::storage::Space;
@@ -38,9 +38,8 @@ struct PinnedTree {
 }
 
 impl Snapshot {
-    pub(crate) fn take<'a>(database: &Database, keyspace: impl Fn(Space) -> &'a Keyspace) -> Self {
-        // fjall's own snapshot keeps the versions in their lists until they are pinned.
-        let guard = database.snapshot();
+    /// `guard` keeps the versions in their lists until they are pinned.
+    pub(crate) fn take<'a>(guard: &fjall::Snapshot, keyspace: impl Fn(Space) -> &'a Keyspace) -> Self {
         let seqno = guard.seqno();
         let pin = |space| PinnedTree::new(&keyspace(space).tree, seqno);
         Self {

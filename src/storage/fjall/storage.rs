@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use fjall::{AbstractTree, Keyspace, PersistMode, Slice};
+use fjall::{AbstractTree, Keyspace, PersistMode, Readable as _, Slice};
 use lsm_tree::Guard as _;
 
 use super::engine::Engine;
@@ -30,7 +30,7 @@ use crate::storage::space_gate::{SpaceGate, SpaceRequest};
 use crate::storage::traits::{KeyBounds, PageBuilder};
 use crate::storage::{
     Batch, CommitError, EngineOptions, MAX_KEY_BYTES, Persist, ReadError, ScanPage, ScanRange, Space, SpaceProbe,
-    SpaceReading, Storage, Usage, frame,
+    SpaceReading, Storage, StorageView, Usage, frame,
 };
 
 /// A write buffer is sealed only while level 0 has fewer runs than this. fjall slows commits down
@@ -255,18 +255,9 @@ impl From<CommitError> for Refusal {
 
 impl Storage for FjallStorage {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        // No such key can be stored; fjall panics when it is asked for a longer one.
-        if key.is_empty() || key.len() > MAX_KEY_BYTES {
-            return Ok(None);
-        }
         let engine = self.engine();
         let engine = engine.as_ref().ok_or_else(|| closed(space))?;
-        engine
-            .keyspace(space)
-            .get(key)
-            .map_err(|error| read_error(space, key, error))?
-            .map(|stored| open_value(space, key, stored))
-            .transpose()
+        get_value(space, key, || engine.keyspace(space).get(key))
     }
 
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
@@ -276,10 +267,15 @@ impl Storage for FjallStorage {
         scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
     }
 
+    fn view(&self) -> Box<dyn StorageView + '_> {
+        let engine = self.engine();
+        Box::new(FjallView { snapshot: engine.as_ref().map(Engine::between_writes), engine })
+    }
+
     fn hold(&self, number: u64) -> Result<(), ReadError> {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or_else(|| closed(Space::Records))?;
-        let snapshot = Snapshot::take(&engine.database, |space| engine.keyspace(space));
+        let snapshot = Snapshot::take(&engine.between_writes(), |space| engine.keyspace(space));
         engine.held().insert(number, Arc::new(snapshot));
         Ok(())
     }
@@ -358,6 +354,37 @@ impl Storage for FjallStorage {
             reopenings: self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).count,
         }
     }
+}
+
+struct FjallView<'a> {
+    snapshot: Option<fjall::Snapshot>,
+    engine: RwLockReadGuard<'a, Option<Engine>>,
+}
+
+impl StorageView for FjallView<'_> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        let (Some(snapshot), Some(engine)) = (&self.snapshot, &*self.engine) else { return Err(closed(space)) };
+        get_value(space, key, || snapshot.get(engine.keyspace(space), key))
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        let (Some(snapshot), Some(engine)) = (&self.snapshot, &*self.engine) else { return Err(closed(space)) };
+        let entries = |bounds: KeyBounds| Ok(snapshot.range(engine.keyspace(space), bounds));
+        scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
+    }
+}
+
+fn get_value(
+    space: Space,
+    key: &[u8],
+    get: impl FnOnce() -> fjall::Result<Option<Slice>>,
+) -> Result<Option<Bytes>, ReadError> {
+    // No such key can be stored; fjall panics when it is asked for a longer one.
+    if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        return Ok(None);
+    }
+    let stored = get().map_err(|error| read_error(space, key, error))?;
+    stored.map(|stored| open_value(space, key, stored)).transpose()
 }
 
 fn closed(space: Space) -> ReadError {

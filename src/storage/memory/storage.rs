@@ -18,9 +18,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::journal::{self, JournalWrite};
-use super::tables::{Tables, scan_table};
+use super::tables::{Tables, get_value, scan_table};
 use crate::storage::{
-    Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage, Write, frame,
+    Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, StorageView, Usage, Write, frame,
 };
 
 /// A disk in memory. Clones are handles to the same disk.
@@ -195,14 +195,27 @@ impl Disk {
     }
 }
 
-impl Storage for MemoryStorage {
+impl StorageView for MutexGuard<'_, Disk> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        let stored = self.lock().table(space).and_then(|t| t.get(key)).cloned();
-        stored.map(|bytes| frame::open(space, key, &bytes)).transpose()
+        get_value(&self.current, space, key)
     }
 
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
-        Ok(scan_table(self.lock().table(space), space, range, limit))
+        Ok(scan_table(self.current.get(&space), space, range, limit))
+    }
+}
+
+impl Storage for MemoryStorage {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.lock().get(space, key)
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.lock().scan(space, range, limit)
+    }
+
+    fn view(&self) -> Box<dyn StorageView + '_> {
+        Box::new(self.lock())
     }
 
     fn hold(&self, number: u64) -> Result<(), ReadError> {

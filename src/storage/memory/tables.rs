@@ -6,10 +6,15 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use crate::storage::traits::PageBuilder;
-use crate::storage::{ScanPage, ScanRange, Space, frame};
+use crate::storage::{ReadError, ScanPage, ScanRange, Space, frame};
 
 /// Keys to frames. One map for all spaces would let a scan run from one into the next.
 pub(super) type Tables = BTreeMap<Space, BTreeMap<Bytes, Bytes>>;
+
+pub(super) fn get_value(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+    let stored = tables.get(&space).and_then(|table| table.get(key));
+    stored.map(|bytes| frame::open(space, key, bytes)).transpose()
+}
 
 pub(super) fn scan_table(
     table: Option<&BTreeMap<Bytes, Bytes>>,

@@ -7,10 +7,10 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
-use super::tables::{Tables, scan_table};
+use super::tables::{Tables, get_value, scan_table};
 use crate::storage::fjall::machine_memory::available_bytes;
 use crate::storage::{
-    Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage, Write, frame,
+    Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, StorageView, Usage, Write, frame,
 };
 
 /// An engine whose contents end with the process.
@@ -60,14 +60,27 @@ impl VolatileStorage {
     }
 }
 
-impl Storage for VolatileStorage {
+impl StorageView for RwLockReadGuard<'_, Contents> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        let stored = self.read().current.get(&space).and_then(|table| table.get(key)).cloned();
-        stored.map(|bytes| frame::open(space, key, &bytes)).transpose()
+        get_value(&self.current, space, key)
     }
 
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
-        Ok(scan_table(self.read().current.get(&space), space, range, limit))
+        Ok(scan_table(self.current.get(&space), space, range, limit))
+    }
+}
+
+impl Storage for VolatileStorage {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.read().get(space, key)
+    }
+
+    fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.read().scan(space, range, limit)
+    }
+
+    fn view(&self) -> Box<dyn StorageView + '_> {
+        Box::new(self.read())
     }
 
     fn hold(&self, number: u64) -> Result<(), ReadError> {

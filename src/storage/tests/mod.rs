@@ -48,6 +48,36 @@ fn a_put_is_seen_and_a_delete_hides_it<D: Disk>() {
     assert_eq!(get(&engine, Space::Records, b"key"), None);
 }
 
+fn a_view_shows_whole_batches_beside_a_writer<D: Disk>() {
+    assert_views_are_whole(&D::new().open());
+}
+
+#[test]
+fn a_view_of_an_in_memory_node_shows_whole_batches_beside_a_writer() {
+    assert_views_are_whole(&super::VolatileStorage::default());
+}
+
+/// Moves the index entry of a record, while another thread reads both.
+fn assert_views_are_whole(engine: &dyn Storage) {
+    let move_to = |place: u32| {
+        let mut batch = Batch::default();
+        batch.delete(Space::Indexes, (place - 1).to_string());
+        batch.put(Space::Records, "item", place.to_string());
+        batch.put(Space::Indexes, place.to_string(), "");
+        engine.commit(&batch, Persist::Buffer).unwrap();
+    };
+    move_to(1);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (2..5_000).for_each(move_to));
+        while !writer.is_finished() {
+            let view = engine.view();
+            let entries = view.scan(Space::Indexes, ScanRange::all(), 10).unwrap().entries;
+            let place = view.get(Space::Records, b"item").unwrap().unwrap();
+            assert_eq!(entries, [(place, Bytes::new())]);
+        }
+    });
+}
+
 /// Clients may ask for keys, and for ranges of keys, that are longer than any that is stored.
 fn keys_too_long_to_be_stored_are_nowhere<D: Disk>() {
     let disk = D::new();
@@ -365,6 +395,7 @@ macro_rules! contract_of {
             a_full_disk_refuses_writes_and_keeps_what_it_has
             usage_grows_with_what_is_stored
             a_snapshot_ignores_later_writes
+            a_view_shows_whole_batches_beside_a_writer
             trees_match_the_records_after_every_crash
             trees_are_right_or_not_trusted_after_refusals
             trees_that_have_rotted_are_not_trusted

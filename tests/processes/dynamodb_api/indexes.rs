@@ -260,3 +260,40 @@ fn plant(node: &Node) {
     batch.put(Space::Indexes, renamed(of_bern[7], b"\x01p", b"\x01q"), Bytes::new());
     engine.commit(&batch, Persist::Sync).expect("it is written");
 }
+
+#[test]
+fn a_consistent_query_of_a_local_index_finds_an_item_whose_index_key_keeps_changing() {
+    let key_schema =
+        |sort| json!([{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": sort, "KeyType": "RANGE"}]);
+    let attributes = ["id", "name", "city"].map(|name| json!({"AttributeName": name, "AttributeType": "S"}));
+    let index =
+        json!({"IndexName": "by-city", "KeySchema": key_schema("city"), "Projection": {"ProjectionType": "ALL"}});
+    let table = json!({
+        "TableName": "people",
+        "AttributeDefinitions": attributes,
+        "KeySchema": key_schema("name"),
+        "LocalSecondaryIndexes": [index],
+        "BillingMode": "PAY_PER_REQUEST",
+    });
+    let query = json!({
+        "TableName": "people",
+        "IndexName": "by-city",
+        "ConsistentRead": true,
+        "KeyConditionExpression": "id = :id",
+        "ExpressionAttributeValues": {":id": {"S": "p"}},
+    });
+    let living_in = |city: u32| json!({"id": {"S": "p"}, "name": {"S": "n"}, "city": {"S": city.to_string()}});
+    for nodes in [1, 3] {
+        let cluster = Cluster::start(nodes);
+        let connect = || Connection::open(&cluster.nodes[0].http).expect("a connection");
+        let mut writing = connect();
+        done(&mut writing, "CreateTable", &table);
+        put(&mut writing, &living_in(0));
+        let writer = std::thread::spawn(move || (1..1_000).for_each(|city| put(&mut writing, &living_in(city))));
+        let mut reading = connect();
+        while !writer.is_finished() {
+            assert_eq!(done(&mut reading, "Query", &query)["Count"], 1, "on {nodes} nodes");
+        }
+        writer.join().expect("all puts succeed");
+    }
+}
