@@ -77,8 +77,20 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
             }
         }
     }
+    while tally.verdict() == Verdict::Reached && needs_primary(&tally, &order) {
+        while let Some(at) = tally.ask_another() {
+            replies.push(ask_replica(&cx, &read, at, &order[at]));
+        }
+        let Ok(Some((at, outcome))) = timeout_at(cx.deadline, replies.next()).await else { break };
+        tally.record(at, outcome);
+    }
     let merged = tally.merged();
     let outcome = match tally.verdict() {
+        Verdict::Reached if needs_primary(&tally, &order) => {
+            let reason = "no primary replica has answered, and the fallback nodes do not have the item".to_owned();
+            let stale = newest(tally.failures().map(|(_, error)| error));
+            Err(ReadFailed { error: GetError::Unavailable { reason }, stale })
+        }
         Verdict::Reached => Ok(resolved(merged.clone(), read.conflict)),
         Verdict::Pending | Verdict::Failed => {
             let error = not_reached(&list, &order, &tally, quorum);
@@ -90,6 +102,14 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
         actix::spawn(await_rest_and_repair(cx, read, order, tally, replies));
     }
     outcome
+}
+
+/// Whether only empty fallbacks have answered, although one of the `replicas` is a primary. A
+/// fallback has only the writes since its primary went down, so it cannot call an item absent.
+fn needs_primary(tally: &Tally, replicas: &[Replica]) -> bool {
+    let is_empty_fallback =
+        |(at, siblings): (usize, &Siblings)| replicas[at].role != Role::Primary && siblings.is_empty();
+    tally.answers().all(is_empty_fallback) && replicas.iter().any(|replica| replica.role == Role::Primary)
 }
 
 /// Returns the newest ring epoch that any of these failures reports.

@@ -48,6 +48,10 @@ impl PlacedRead {
         let (list, quorum) = cx.replicas_of(read.key.table(), read.key.partition(), read.terms);
         Self { place, read, list, needed: quorum.r() }
     }
+
+    fn has_quorum_of_fallbacks(&self) -> bool {
+        self.list.reading().iter().filter(|replica| replica.role != Role::Primary).count() >= self.needed
+    }
 }
 
 /// Reads that ask the same replicas. Never empty.
@@ -107,7 +111,7 @@ fn read_replica(cx: &Coordination, replica: &Replica, read: &KeyRead) -> ReadRep
 }
 
 pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, answers: GetAnswers) {
-    for one in group.reads.extract_if(.., |one| one.read.terms.awaits_leader()) {
+    for one in group.reads.extract_if(.., |one| one.read.terms.awaits_leader() || one.has_quorum_of_fallbacks()) {
         actix::spawn(retry_alone(Rc::clone(&cx), one, answers.clone()));
     }
     let Some(first) = group.reads.first() else { return };

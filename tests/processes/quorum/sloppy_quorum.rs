@@ -6,7 +6,7 @@ use crate::cluster::{
     Cluster, do_get, do_put, eventually, get, hints, primaries, put, values, wait_until_every_primary_holds,
 };
 use slipring::client::CallError;
-use slipring::messages::client::{GetError, Put, PutError};
+use slipring::messages::client::{Get, GetError, Put, PutError};
 
 const KEY: &str = "basket";
 
@@ -84,5 +84,20 @@ async fn strict_quorums_take_no_stand_ins() {
             "{refused:?}"
         );
         assert_eq!(hints(&client, KEY).await, [], "and nothing was written");
+    }
+}
+
+#[tokio::test]
+async fn empty_fallbacks_do_not_hide_an_item_that_a_reachable_primary_holds() {
+    let mut cluster = Cluster::start(5);
+    let writer = cluster.nodes[0].client().await;
+    do_put(&writer, &Put { w: Some(3), ..put(KEY, "milk", None) }).await.unwrap();
+    let (_, _, fallbacks) = kill_two_primaries(&mut cluster).await;
+    for at in fallbacks {
+        let reader = cluster.nodes[at].client().await;
+        for r in [1, 2].repeat(20) {
+            let reply = do_get(&reader, &Get { r: Some(r), ..get(KEY) }).await.unwrap();
+            assert_eq!(values(&reply), ["milk"], "with r = {r}");
+        }
     }
 }
