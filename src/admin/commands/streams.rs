@@ -12,9 +12,8 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
 use crate::client::{CallError, StreamPlace};
-use crate::item::{StreamSettings, TableBinding, TableSchema};
+use crate::item::{StreamSettings, TableSchema};
 use crate::messages::client::GetError;
-use crate::messages::metadata::ChangeTables;
 use crate::messages::streams::{
     DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
 };
@@ -45,21 +44,22 @@ pub(crate) async fn of_table(session: &Session, table: &TableSchema) -> Result<V
     session.link.ask(&DescribeStreams { table: Some(table.name.to_string()), stream: None }).await
 }
 
-/// Turns a table's stream on, or off with `None`. A table that is already so stays as it is.
-pub(super) async fn switch(session: &Session, table: &str, asked: Option<StreamSettings>) -> Result<(), Failure> {
-    let schema = session.served_table(table).await?;
-    let open = of_table(session, &schema).await?.pop().filter(|stream| stream.is_open);
+/// Returns the change that turns a table's stream on or off, unless it is as asked already.
+pub(super) async fn switch(
+    session: &Session,
+    schema: &TableSchema,
+    asked: Option<StreamSettings>,
+) -> Result<Option<TableChange>, Failure> {
+    let open = of_table(session, schema).await?.pop().filter(|stream| stream.is_open);
     let form = |settings: &StreamSettings| (settings.view, settings.shards);
     if open.as_ref().map(|open| form(&open.settings)) == asked.as_ref().map(form) {
-        return Ok(());
+        return Ok(None);
     }
     let table = schema.name.clone();
-    let change = match asked {
+    Ok(Some(match asked {
         Some(settings) => TableChange::OpenStream { table, settings },
         None => TableChange::CloseStream { table },
-    };
-    let change = TableChange::Guarded { bindings: vec![TableBinding::of(&schema)], changes: vec![change] };
-    session.link.change(&ChangeTables { change }).await.map(drop)
+    }))
 }
 
 pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format: Format) -> Result<Answer, Failure> {

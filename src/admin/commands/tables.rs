@@ -15,7 +15,9 @@ use crate::admin::mode::Mode;
 use crate::admin::view::metadata::MetadataView;
 use crate::admin::view::table::{TableView, TablesView};
 use crate::client::CallError;
-use crate::item::{Conflict, KeyAttribute, SettingChange, TableId, TableName, TableSchema, TableSettings};
+use crate::item::{
+    Conflict, KeyAttribute, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
+};
 use crate::messages::admin::{DescribeStatus, Status};
 use crate::messages::index::DescribeIndexes;
 use crate::messages::leaders::DescribeLeaders;
@@ -98,7 +100,7 @@ pub(crate) async fn create(session: &Session, arguments: &CreateArguments, forma
     describe(session, &arguments.table, format).await
 }
 
-/// Alters a table and shows it.
+/// Makes all changes of a table or none, and shows it.
 pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format: Format) -> Result<Answer, Failure> {
     let choice = |asked: Option<u8>, default: bool| match (asked, default) {
         (Some(count), _) => QuorumChoice::Exactly(count),
@@ -111,26 +113,44 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
         r: choice(arguments.r, arguments.default_r),
         w: choice(arguments.w, arguments.default_w),
     };
-    if arguments.end_restore {
-        end_restore(session, &arguments.table).await?;
-    }
-    let converts = match arguments.mode {
-        Some(mode) => change_mode(session, mode, &alteration).await?,
-        None => false,
+    let changes_expiry = arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() || arguments.expired.is_some();
+    let changes_stream = arguments.no_stream || arguments.stream.is_some();
+    let present = if (changes_expiry || changes_stream) && !arguments.end_restore {
+        session.served_table(&arguments.table).await?
+    } else {
+        session.table(&arguments.table).await?
     };
-    let keeps_quorum = [alteration.n, alteration.r, alteration.w] == [QuorumChoice::Keep; 3];
-    let moves = !keeps_quorum && change_quorum(session, alteration).await?;
-    let has_hidden = hides_expired(&session.table(&arguments.table).await?).map(str::to_owned);
-    if arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() {
-        expire_by(session, &arguments.table, arguments.ttl_attribute.as_deref()).await?;
+    let [default_n, _, default_w] = status(session).await?.quorum;
+    let converts = needs_conversion(&present, arguments)?;
+    let mut changes = Vec::new();
+    let settings = setting_changes(&present, arguments)?;
+    if !settings.is_empty() {
+        changes.push(TableChange::Configure { table: present.name.clone(), changes: settings });
     }
-    if let Some(expired) = arguments.expired {
-        show_expired(session, &arguments.table, expired).await?;
+    if converts {
+        check_knows_leaders(session).await?;
+        changes.push(TableChange::ConvertToLeader { table: present.name.clone() });
     }
-    if arguments.no_stream || arguments.stream.is_some() {
+    // A majority has the writes of a leader table whatever its W is, so nothing has to be copied.
+    let has_leader = converts || present.has_leader();
+    let raises_w = !has_leader && alteration.w.of(present.w).unwrap_or(default_w) > present.w.unwrap_or(default_w);
+    let resizes = alteration.n.of(present.n) != present.n;
+    let choices = [alteration.n, alteration.r, alteration.w];
+    if choices != [QuorumChoice::Keep; 3] {
+        changes.push(if raises_w { TableChange::RaiseW(alteration) } else { TableChange::Alter(alteration) });
+    }
+    if changes_stream {
         let settings = arguments.stream.map(|choice| choice.settings(arguments.shards, now_ms()));
-        streams::switch(session, &arguments.table, settings).await?;
+        changes.extend(streams::switch(session, &present, settings).await?);
     }
+    if !changes.is_empty() {
+        let change = TableChange::Guarded { bindings: vec![TableBinding::of(&present)], changes };
+        session.link.change(&ChangeTables { change }).await?;
+        let is_shown = |shown: &TableSchema| is_altered(shown, choices, default_n);
+        until_shown(session, &arguments.table, |shown| shown.is_none_or(is_shown)).await?;
+    }
+    let moves = resizes || (raises_w && !ring_comes_to_rest(session).await?);
+    let has_hidden = hides_expired(&present);
     let mut answer = describe(session, &arguments.table, format).await?;
     if converts {
         answer = answer.note("the table is converted while it serves: `watch 2 tasks` shows the progress");
@@ -154,22 +174,17 @@ fn hides_expired(table: &TableSchema) -> Option<&str> {
     table.settings.ttl_attribute.as_deref().filter(|_| table.settings.later.hides_expired)
 }
 
-/// Begins to convert a table, unless it has the `asked` mode already. Returns whether it has begun.
-async fn change_mode(session: &Session, asked: Mode, alteration: &Alteration) -> Result<bool, Failure> {
-    let table = session.table(alteration.table.as_str()).await?;
-    let present = Mode::of(&table);
-    if present == asked {
-        return Ok(false);
-    }
+/// Whether the table has to be converted to get the mode that is asked for.
+fn needs_conversion(table: &TableSchema, arguments: &AlterArguments) -> Result<bool, Failure> {
+    let present = Mode::of(table);
+    let Some(asked) = arguments.mode.filter(|asked| *asked != present) else { return Ok(false) };
     if (present, asked) != (Mode::Lww, Mode::Leader) {
         return Err(UsageError::OtherMode { table: table.name.to_string(), present, asked }.into());
     }
-    check_knows_leaders(session).await?;
-    // There is no way back, so quorums that would be refused afterwards are refused now.
-    let [default_n, ..] = status(session).await?.quorum;
-    check_leader_quorum(alteration, alteration.n.of(table.n).unwrap_or(default_n)).map_err(refused)?;
-    session.link.change(&ChangeTables { change: TableChange::ConvertToLeader { table: table.name } }).await?;
-    until_shown(session, alteration.table.as_str(), |shown| shown.is_none_or(TableSchema::has_leader)).await?;
+    if arguments.stream.is_some() {
+        let reason = "convert it with `--mode leader` alone, and add the stream when `tasks` shows no conversion";
+        return Err(refused(CommandError::Stream { table: table.name.clone(), reason: reason.to_owned() }));
+    }
     Ok(true)
 }
 
@@ -187,35 +202,12 @@ fn refused(error: CommandError) -> Failure {
     Failure::Change(CallError::Refused(ChangeError::Refused(error)))
 }
 
-/// Checks that a leader table with `n` replicas can have the R and W that are asked for.
-fn check_leader_quorum(alteration: &Alteration, n: u8) -> Result<(), CommandError> {
-    let majority = n / 2 + 1;
-    match [alteration.r, alteration.w].map(|choice| choice.of(None).filter(|own| *own != majority)) {
-        [None, None | Some(1)] => Ok(()),
-        _ => Err(CommandError::LeaderQuorum { n, majority }),
-    }
-}
-
 /// Whether a table has the chosen N, R and W. A leader table does not store a majority as its own
 /// R or W.
 fn is_altered(shown: &TableSchema, [n, r, w]: [QuorumChoice; 3], default_n: u8) -> bool {
     let implied = shown.has_leader().then_some(shown.n.unwrap_or(default_n) / 2 + 1);
     let is_stored = |choice: QuorumChoice, own: Option<u8>| choice.of(own).filter(|it| Some(*it) != implied) == own;
     n.of(shown.n) == shown.n && is_stored(r, shown.r) && is_stored(w, shown.w)
-}
-
-/// Changes N, R and W. Returns whether replicas may still be copying for that.
-async fn change_quorum(session: &Session, alteration: Alteration) -> Result<bool, Failure> {
-    let (table, choices) = (alteration.table.to_string(), [alteration.n, alteration.r, alteration.w]);
-    let (present, [default_n, _, default_w]) = (session.table(&table).await?, status(session).await?.quorum);
-    // A majority has the writes of a leader table whatever its W is, so nothing has to be copied.
-    let raises_w =
-        !present.has_leader() && alteration.w.of(present.w).unwrap_or(default_w) > present.w.unwrap_or(default_w);
-    let resizes = alteration.n.of(present.n) != present.n;
-    let change = if raises_w { TableChange::RaiseW(alteration) } else { TableChange::Alter(alteration) };
-    session.link.change(&ChangeTables { change }).await?;
-    until_shown(session, &table, |shown| shown.is_none_or(|shown| is_altered(shown, choices, default_n))).await?;
-    Ok(resizes || (raises_w && !ring_comes_to_rest(session).await?))
 }
 
 /// Replicas that are in step confirm that within seconds. A script's next change of the ring would
@@ -231,40 +223,28 @@ async fn ring_comes_to_rest(session: &Session) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Serves a table with the items that it has so far. A table that is served already stays as it is.
-async fn end_restore(session: &Session, table: &str) -> Result<(), Failure> {
-    let schema = session.table(table).await?;
-    if !schema.settings.later.is_restoring {
-        return Ok(());
+/// Returns the changes that end a restore, and that set how items expire.
+fn setting_changes(table: &TableSchema, arguments: &AlterArguments) -> Result<Vec<SettingChange>, UsageError> {
+    let mut changes = Vec::new();
+    if arguments.end_restore && table.settings.later.is_restoring {
+        changes.push(SettingChange::Restoring(None));
     }
-    let change = TableChange::configure_bound(&schema, vec![SettingChange::Restoring(None)]);
-    session.link.change(&ChangeTables { change }).await?;
-    until_shown(session, table, |shown| shown.is_none_or(|shown| !shown.settings.later.is_restoring)).await
-}
-
-/// Sets or removes a table's TTL attribute.
-async fn expire_by(session: &Session, table: &str, attribute: Option<&str>) -> Result<(), Failure> {
-    let schema = session.served_table(table).await?;
-    if schema.conflict == Conflict::Siblings && attribute.is_some() {
-        return Err(UsageError::NoTtlAttribute { table: table.to_owned() }.into());
+    let mut attribute = &table.settings.ttl_attribute;
+    if arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() {
+        attribute = &arguments.ttl_attribute;
+        if table.conflict == Conflict::Siblings && attribute.is_some() {
+            return Err(UsageError::NoTtlAttribute { table: table.name.to_string() });
+        }
+        changes.push(SettingChange::TtlAttribute(attribute.clone()));
     }
-    let changes = vec![SettingChange::TtlAttribute(attribute.map(str::to_owned))];
-    session.link.change(&ChangeTables { change: TableChange::Configure { table: schema.name, changes } }).await?;
-    let is_changed = |shown: &TableSchema| shown.settings.ttl_attribute.as_deref() == attribute;
-    until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
-}
-
-/// Shows or hides items that have expired but are not deleted yet.
-async fn show_expired(session: &Session, table: &str, expired: ExpiredItems) -> Result<(), Failure> {
-    let schema = session.served_table(table).await?;
-    let hides = expired == ExpiredItems::Hidden;
-    if schema.settings.ttl_attribute.is_none() && hides {
-        return Err(UsageError::NothingExpires { table: table.to_owned() }.into());
+    if let Some(expired) = arguments.expired {
+        let hides = expired == ExpiredItems::Hidden;
+        if hides && attribute.is_none() {
+            return Err(UsageError::NothingExpires { table: table.name.to_string() });
+        }
+        changes.push(SettingChange::HideExpired(hides));
     }
-    let changes = vec![SettingChange::HideExpired(hides)];
-    session.link.change(&ChangeTables { change: TableChange::Configure { table: schema.name, changes } }).await?;
-    let is_changed = |shown: &TableSchema| shown.settings.later.hides_expired == hides;
-    until_shown(session, table, |shown| shown.is_none_or(is_changed)).await
+    Ok(changes)
 }
 
 pub(crate) async fn drop_table(
@@ -312,10 +292,9 @@ fn key(argument: &KeyAttributeArgument) -> KeyAttribute {
 
 #[cfg(test)]
 mod tests {
-    use super::{check_leader_quorum, is_altered};
-    use crate::item::{TableName, TableSchema};
+    use super::is_altered;
+    use crate::item::TableSchema;
     use crate::metadata::QuorumChoice::{Exactly, Keep};
-    use crate::metadata::{Alteration, CommandError};
 
     #[test]
     fn a_majority_counts_as_shown_only_in_a_leader_table() {
@@ -326,14 +305,5 @@ mod tests {
         let asynchronous = TableSchema { w: Some(1), ..leader };
         assert!(is_altered(&asynchronous, [Keep, Keep, Exactly(1)], 3));
         assert!(!is_altered(&asynchronous, majorities, 3));
-    }
-
-    #[test]
-    fn a_conversion_is_refused_with_quorums_that_a_leader_table_cannot_have() {
-        let check = |r, w| check_leader_quorum(&Alteration { table: TableName::kv(), n: Keep, r, w }, 5);
-        assert_eq!(check(Exactly(3), Exactly(3)), Ok(()));
-        assert_eq!(check(Keep, Exactly(1)), Ok(()));
-        assert_eq!(check(Exactly(1), Keep), Err(CommandError::LeaderQuorum { n: 5, majority: 3 }));
-        assert_eq!(check(Keep, Exactly(2)), Err(CommandError::LeaderQuorum { n: 5, majority: 3 }));
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{FEW_PARTITIONS, TABLE, load, mode, wait_for_writes, wait_until_no_task_is_left};
-use crate::cluster::{Cluster, ask};
+use crate::cluster::{Cluster, admin, ask};
 use crate::dynamodb::create_lww_table;
 
 #[test]
@@ -32,4 +32,27 @@ fn a_conversion_under_writes_outlasts_a_kill_and_loses_nothing() {
         load::assert_nothing_is_lost(node, &accounts);
         node.assert_unharmed();
     }
+}
+
+#[test]
+fn an_alter_that_is_refused_in_part_changes_nothing() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    create_lww_table(node, TABLE);
+    let before = ask(node, &["describe", TABLE]);
+    for options in [
+        "--mode leader --stream keys-only",
+        "--mode leader --expired hidden",
+        "--mode leader --r 1",
+        "--mode leader --w 3",
+        "--r 1 --ttl-attribute until --stream keys-only",
+    ] {
+        let command: Vec<&str> = ["alter", TABLE].into_iter().chain(options.split(' ')).collect();
+        assert!(!admin(node, &command).status.success(), "{options}");
+        assert_eq!(ask(node, &["describe", TABLE]), before, "{options}");
+    }
+
+    ask(node, &["alter", TABLE, "--mode", "leader", "--r", "2", "--w", "1", "--ttl-attribute", "until"]);
+    assert_eq!(mode(node, TABLE), "leader");
+    assert_eq!(ask(node, &["describe", TABLE])["ttl_attribute"], "until");
 }
