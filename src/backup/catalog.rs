@@ -43,9 +43,9 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// The names of the backups that this cluster has taken.
-    pub(crate) fn names_of(&self, cluster: &str) -> Vec<BackupName> {
-        let own = self.manifests.iter().filter(|manifest| manifest.cluster == cluster);
+    /// The names of the backups that this cluster's schedule may have taken.
+    pub(crate) fn scheduled_by(&self, cluster: &str) -> Vec<BackupName> {
+        let own = self.manifests.iter().filter(|manifest| manifest.cluster == cluster && !manifest.is_on_demand);
         own.map(|manifest| manifest.name.clone()).collect()
     }
 

@@ -37,6 +37,9 @@ pub struct Manifest {
     /// The tables that were skipped because they were being restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// Whether a user asked for the backup, so that no schedule counts it, whatever its name is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_on_demand: bool,
     /// The packs that the backup needs, with their sizes. Some belong to earlier backups.
     pub packs: BTreeMap<PackName, u64>,
 }
@@ -93,6 +96,7 @@ impl Manifest {
             partitions,
             tables,
             left_out: Vec::new(),
+            is_on_demand: false,
             packs,
         }
     }

@@ -1,7 +1,7 @@
 //! Scheduled backups: when one is due, what it is called, and which ones can be deleted.
 //!
-//! All decisions follow from the names of the existing backups. So a restarted node needs no state,
-//! and a clock that was wrong does no lasting harm.
+//! All decisions follow from the names of the backups that the schedule has taken. So a restarted
+//! node needs no state, and a clock that was wrong does no lasting harm.
 
 use std::collections::BTreeSet;
 

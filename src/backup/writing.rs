@@ -98,6 +98,12 @@ impl BackupWriter {
         self
     }
 
+    /// Records whether a user has asked for the backup.
+    pub(crate) fn on_demand(mut self, is_on_demand: bool) -> Self {
+        self.manifest.is_on_demand = is_on_demand;
+        self
+    }
+
     /// Records the tables that the backup lacks, because they are being restored.
     pub fn leave_out(&mut self, tables: Vec<String>) {
         self.manifest.left_out = tables;

@@ -29,6 +29,7 @@ use super::pending_backups::{self, ClientRequest};
 use super::resume_restore::{self, Resumptions};
 use super::run_task::{list, list_foreign, run_task, show, unreadable};
 use super::scheduled::{POLL_INTERVAL as SCHEDULE_POLL_INTERVAL, Scheduled};
+use super::take_backup::Origin;
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, health, lost_archives, mount_guard, own_log};
@@ -101,7 +102,7 @@ fn start(backups: &Rc<Backups>, number: u64, task: BackupTask) {
             )
             .await;
         }
-        run_task(backups, task, progress).await
+        run_task(backups, task, Origin::Request, progress).await
     });
 }
 

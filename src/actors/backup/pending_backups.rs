@@ -15,6 +15,7 @@ use super::mount_guard::open_to_write;
 use super::peer_tasks::peer_tasks;
 use super::run_task::run_task;
 use super::snapshot_barrier::check_reachable;
+use super::take_backup::Origin;
 use super::tasks::Progress;
 use crate::backup::pending::PendingBackup;
 use crate::messages::backup::{BackupSummary, BackupTask, FailureKind};
@@ -95,7 +96,7 @@ async fn try_once(backups: &Backups, note: &PendingBackup, progress: &Progress) 
         warn!(backup = %note.name, "a backup is given up, because its table was dropped first");
         return Err(BackupError::SourceDropped { backup: note.name.to_string() });
     };
-    run_task(backups, task, progress).await
+    run_task(backups, task, Origin::Request, progress).await
 }
 
 /// The task that takes the backup; `None` if its table is gone.

@@ -10,7 +10,7 @@ use super::error::BackupError;
 use super::health;
 use super::restore_backup::{RestoreRequest, restore_backup};
 use super::resume_restore::resume_restore;
-use super::take_backup::{BackupRequest, take_backup};
+use super::take_backup::{BackupRequest, Origin, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{BackupName, Catalog, Folder, FolderError, check, delete_backup, delete_own_left_over};
@@ -24,13 +24,14 @@ use crate::messages::cluster::View;
 pub(super) async fn run_task(
     backups: &Backups,
     task: BackupTask,
+    origin: Origin,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let is_apart = matches!(task, BackupTask::Archive { .. } | BackupTask::Transfer { .. });
     // Tables may be dropped, created or restored while the task waits for the lock.
     let asked_in = backups.view();
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
-    let outcome = work_on(backups, &task, &asked_in, progress).await;
+    let outcome = work_on(backups, &task, origin, &asked_in, progress).await;
     backups.parts.metrics.backups.count(&task, outcome.is_ok(), backups.now_ms());
     if let BackupTask::Create { tables, .. } | BackupTask::CreateFull { tables, .. } = &task {
         backups.note_backup(tables, outcome.as_ref().err());
@@ -46,15 +47,16 @@ pub(super) async fn run_task(
 async fn work_on(
     backups: &Backups,
     task: &BackupTask,
+    origin: Origin,
     asked_in: &View,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     match task {
         BackupTask::Create { name, tables, title } => {
-            create(backups, BackupRequest { name, title, tables, asked_in, is_full: false }, progress).await
+            create(backups, BackupRequest { name, title, tables, asked_in, origin, is_full: false }, progress).await
         }
         BackupTask::CreateFull { name, tables } => {
-            create(backups, BackupRequest { name, title: "", tables, asked_in, is_full: true }, progress).await
+            create(backups, BackupRequest { name, title: "", tables, asked_in, origin, is_full: true }, progress).await
         }
         BackupTask::Restore { name, tables, settings } => {
             let request = RestoreRequest { backup: name, tables, settings: settings.as_deref(), asked_in };

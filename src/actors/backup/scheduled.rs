@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::context::Backups;
 use super::error::BackupError;
 use super::run_task::run_task;
+use super::take_backup::Origin;
 use super::tasks::Progress;
 use crate::backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
 use crate::messages::backup::BackupTask;
@@ -60,13 +61,13 @@ impl Scheduled {
             return Ok(());
         }
         let create = BackupTask::Create { name: scheduled_name(now_s), tables: Vec::new(), title: String::new() };
-        let taken = run_task(backups, create, &Progress::default()).await?;
+        let taken = run_task(backups, create, Origin::Schedule, &Progress::default()).await?;
         // The name has a later second if another cluster has taken this one.
         let now_s = taken.name.parse().ok().and_then(|name| scheduled_at_s(&name)).unwrap_or(now_s);
         for outlived in self.schedule.outlived(&self.own_backups(backups).await?, now_s) {
             let delete = BackupTask::Delete { name: outlived.to_string() };
             // The task has logged its failure. That must delay neither other deletions nor backups.
-            let _ = run_task(backups, delete, &Progress::default()).await;
+            let _ = run_task(backups, delete, Origin::Schedule, &Progress::default()).await;
         }
         Ok(())
     }
@@ -74,7 +75,7 @@ impl Scheduled {
     async fn own_backups(&self, backups: &Backups) -> Result<Vec<BackupName>, BackupError> {
         let location = backups.location()?;
         let catalog = backups.blocking(move || Catalog::read(&location.open()?)).await??;
-        let own = catalog.names_of(&backups.parts.cluster);
+        let own = catalog.scheduled_by(&backups.parts.cluster);
         self.known.replace(own.clone());
         Ok(own)
     }
@@ -231,11 +232,28 @@ pub(super) mod tests {
         }
         let opened = Folder::open(folder.path()).unwrap();
         let catalog = Catalog::read(&opened).unwrap();
-        let names_of = |cluster| catalog.names_of(cluster).iter().map(ToString::to_string).collect::<Vec<_>>();
+        let names_of = |cluster| catalog.scheduled_by(cluster).iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(names_of("production"), ["auto-20261228-001001", "auto-20261228-002001"]);
         assert_eq!(names_of("staging"), ["auto-20261228-004000", "auto-20261228-005000"]);
         for backup in &catalog.manifests {
             assert_eq!(check(&opened, &backup.name).unwrap().problems, [""; 0], "{}", backup.name);
         }
+    }
+
+    #[actix::test]
+    async fn a_schedule_neither_counts_nor_deletes_a_requested_backup_with_a_name_like_its_own() {
+        tokio::time::pause();
+        let folder = tempfile::tempdir().unwrap();
+        let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
+        let backups = node(folder.path(), &now_ms, 1);
+        let scheduled = Scheduled::new(Schedule { interval_s: 600, keep_last: 2, keep_daily: 0, keep_weekly: 0 });
+        scheduled.look(&backups).await;
+        for name in ["auto-20261228-000001", "auto-20261228-000002"] {
+            let task = BackupTask::Create { name: name.to_owned(), tables: Vec::new(), title: String::new() };
+            run_task(&backups, task, Origin::Request, &Progress::default()).await.unwrap();
+        }
+        now_ms.fetch_add(600_000, Ordering::Relaxed);
+        scheduled.look(&backups).await;
+        assert_eq!(Folder::open(folder.path()).unwrap().contents().unwrap().backups.len(), 4);
     }
 }

@@ -20,6 +20,13 @@ use crate::item::{Intent, TableId, TableSchema};
 use crate::messages::backup::{BackupSummary, HeldSlice};
 use crate::messages::cluster::View;
 
+/// What has started a task.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Request,
+    Schedule,
+}
+
 /// A request for a new backup.
 #[derive(Clone, Copy)]
 pub(super) struct BackupRequest<'a> {
@@ -30,6 +37,7 @@ pub(super) struct BackupRequest<'a> {
     pub(super) tables: &'a [String],
     /// The backup must not reuse the files of an earlier one.
     pub(super) is_full: bool,
+    pub(super) origin: Origin,
     /// The cluster as it was when the request arrived.
     pub(super) asked_in: &'a View,
 }
@@ -60,7 +68,7 @@ pub(super) async fn take_backup(
     let (cluster, partitions, id) = (backups.cluster(), view.ring().partitions(), backups.draw());
     let folder = open_to_write(backups).await?;
     let begun = backups.blocking(move || BackupWriter::begin(folder, &name, &cluster, partitions, id));
-    let writer = begun.await??.titled(request.title.to_owned());
+    let writer = begun.await??.titled(request.title.to_owned()).on_demand(request.origin == Origin::Request);
     let writer = Some(if request.is_full { writer.in_full() } else { writer });
     let snapshot = take_snapshot(backups, request.tables).await?;
     let reader = SnapshotReader::new(backups, &snapshot);
