@@ -27,8 +27,12 @@ pub fn expired_by<'a>(item: &'a Item, attribute: &str, now_ms: u64) -> Option<&'
 /// Unix epoch. Returns `None` if the table hides no expired items or the item has no valid TTL.
 #[must_use]
 pub fn hidden_from_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
-    let attribute = settings.ttl_attribute.as_deref().filter(|_| settings.later.hides_expired)?;
-    first_ms_after(time_of(item, attribute, now_ms / 1_000)?)
+    if settings.later.hides_expired { attribute_expiry_ms(item, settings, now_ms) } else { None }
+}
+
+/// Returns when an item expires by its table's TTL attribute, in ms since the Unix epoch.
+pub(crate) fn attribute_expiry_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
+    first_ms_after(time_of(item, settings.ttl_attribute.as_deref()?, now_ms / 1_000)?)
 }
 
 /// Returns when a stored value is hidden: when its `own` time to live ends, or by its TTL

@@ -37,6 +37,26 @@ inBrowser("an item is put with a time to live, got, and deleted", async (tab) =>
   assert.deepEqual(stored("in-leader", "note 1"), []);
 });
 
+inBrowser("the time to live shows and sets the table's TTL attribute", async (tab) => {
+  const now = Math.floor(Date.now() / 1000);
+  admin("create", "sessions", "--key", "id", "--mode", "leader");
+  admin("alter", "sessions", "--ttl-attribute", "until");
+  load("sessions", [{ id: "s", until: now + 1800 }]);
+  await tab.open("item", { table: "sessions", key: "s" });
+  await tab.sees(/expires in (2\d|30) min/);
+  await tab.fill({ "Time to live in seconds": "86400" });
+  await tab.follow("Save");
+  assert.ok(stored("sessions", "s")[0].until >= now + 86400);
+});
+
+inBrowser("picking a table opens it, and the import names it", async (tab) => {
+  await tab.open("items", { table: "people" });
+  await tab.page.selectOption("select[name=table]", "in-lww");
+  await tab.page.waitForURL(/table=in-lww/);
+  await tab.press("Import");
+  await tab.sees("Import a file into in-lww", "#import-dialog");
+});
+
 inBrowser("paging goes through all items once, and back", async (tab) => {
   await tab.open("items", { table: "people" });
   await tab.inspect("items");

@@ -97,7 +97,20 @@ function startEditor(form) {
   }
 }
 
+/**
+ * Opens a table as soon as it is picked, so that the list never names another table than the page acts on.
+ * @param {HTMLFormElement} form
+ */
+function startChooser(form) {
+  form.addEventListener("change", () => form.requestSubmit());
+  // The browser's Back button brings the picked name back.
+  form.autocomplete = "off";
+  addEventListener("pageshow", () => form.reset());
+}
+
 export function startItems() {
+  const chooser = document.getElementById("chooser");
+  if (chooser instanceof HTMLFormElement) startChooser(chooser);
   const builder = document.getElementById("builder");
   if (builder) {
     startBuilder(builder);

@@ -29,7 +29,7 @@ use crate::console::html::outcome::Outcome;
 use crate::console::html::parts::{command, error};
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
-use crate::item::{Item, Key, KeyValue, TableSchema, item_to_json};
+use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
 
 /// The fields that say which item the editor shows. `stored` is `None` for a new item.
 pub(crate) fn identity(table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
@@ -69,8 +69,9 @@ pub(crate) fn verdict(table: &TableSchema, key: &Key, item: &Item, options: &[(&
 pub(crate) async fn check(visit: &Visit) -> Result<Reply, Problem> {
     let (form, session) = (visit.form().await?, visit.session());
     let checked = table_of(visit, &session, &form).await.and_then(|table| {
-        let (key, item) = draft(&table, &form)?;
-        Ok(verdict(&table, &key, &item, &put_options(&form)))
+        let (key, mut item) = draft(&table, &form)?;
+        apply_ttl(&table, &form, &mut item, visit.state.now_ms())?;
+        Ok(verdict(&table, &key, &item, &put_options(&table, &form)))
     });
     Ok(Reply::html(html! { div.check { (checked.unwrap_or_else(|problem| error(&problem))) } }))
 }
@@ -85,8 +86,10 @@ pub(crate) async fn convert(visit: &Visit) -> Result<Reply, Problem> {
 pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
     let (form, session) = (visit.form().await?, visit.session());
     let table = table_of(visit, &session, &form).await?;
-    let ((key, item), ttl_ms) = (draft(&table, &form)?, ttl_ms(&form)?);
-    let (line, page) = (put_line(&table, &key, &item, &put_options(&form)), item_address("item", &table, &key));
+    let (key, mut item) = draft(&table, &form)?;
+    let ttl_ms = apply_ttl(&table, &form, &mut item, visit.state.now_ms())?;
+    let line = put_line(&table, &key, &item, &put_options(&table, &form));
+    let page = item_address("item", &table, &key);
     let stored = Stored::read(&session, &table, key.clone()).await?;
     let is_seen = stored.tag() == form.text("seen");
     // Not even the item's version or its time to live changes then.
@@ -168,8 +171,23 @@ fn ttl_ms(form: &Fields) -> Result<Option<u64>, Problem> {
     form.get("ttl").map(|text| parse(text).map(|seconds| seconds * 1000).ok_or_else(invalid)).transpose()
 }
 
-fn put_options(form: &Fields) -> [(&str, &str); 2] {
-    [("--ttl", form.text("ttl")), ("--context", form.text("context"))]
+/// Stores the form's time to live in the table's TTL attribute. If the table has none, returns it
+/// for the write to carry.
+fn apply_ttl(table: &TableSchema, form: &Fields, item: &mut Item, now_ms: u64) -> Result<Option<u64>, Problem> {
+    let Some(ttl_ms) = ttl_ms(form)? else { return Ok(None) };
+    let Some(attribute) = &table.settings.ttl_attribute else { return Ok(Some(ttl_ms)) };
+    if table.partition_key.name == *attribute || table.sort_key.as_ref().is_some_and(|key| key.name == *attribute) {
+        return Err(Problem::Refused(format!(
+            "items of this table expire by `{attribute}`, which is part of their key"
+        )));
+    }
+    item.insert(attribute.clone(), AttributeValue::N(((now_ms + ttl_ms) / 1000).into()));
+    Ok(None)
+}
+
+fn put_options<'a>(table: &TableSchema, form: &'a Fields) -> [(&'a str, &'a str); 2] {
+    let ttl = if table.settings.ttl_attribute.is_some() { "" } else { form.text("ttl") };
+    [("--ttl", ttl), ("--context", form.text("context"))]
 }
 
 fn put_line(table: &TableSchema, key: &Key, item: &Item, options: &[(&str, &str)]) -> CommandLine {

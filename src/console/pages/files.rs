@@ -36,7 +36,8 @@ pub(super) fn import_dialog(table: &TableSchema) -> Markup {
             (select("Decimal mark", "--decimal-mark", &marks, ""))
         }
     };
-    Dialog::new("import", "Import a file", "import").on(table).posting_to(&action).around("Import", &fields)
+    let title = format!("Import a file into {}", table.name);
+    Dialog::new("import", &title, "import").on(table).posting_to(&action).around("Import", &fields)
 }
 
 pub(super) fn export_dialog(table: &TableSchema) -> Markup {

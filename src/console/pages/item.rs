@@ -16,6 +16,7 @@ use crate::console::items::item_address;
 use crate::console::items::stored::Stored;
 use crate::console::visit::{Problem, Visit};
 use crate::dynamo::versions::siblings::Version;
+use crate::item::expiry::attribute_expiry_ms;
 use crate::item::{Item, TableSchema};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
@@ -51,15 +52,16 @@ fn siblings(visit: &Visit, stored: &Stored<'_>) -> Markup {
         p { "Clients have written these versions without seeing each other's. Saving the merge replaces all of them." }
         div.siblings { @for (at, (version, item)) in stored.siblings.iter().enumerate() { div.sibling {
             header { h3 { "Sibling " (at + 1) } button.take type="button" { "Copy to the editor" } }
-            p.note { (age(visit, version)) }
+            p.note { (age(visit, version, None)) }
             pre tabindex="0" { (Dialect::Plain.write(item)) }
         } } }
     };
     Panel::new("Siblings").around(&body)
 }
 
-fn age(visit: &Visit, version: &Version) -> String {
-    let left_s = version.expires_at_ms.map(|at_ms| at_ms.saturating_sub(visit.state.now_ms()).div_ceil(1000));
+fn age(visit: &Visit, version: &Version, by_attribute_ms: Option<u64>) -> String {
+    let expires_at_ms = version.expires_at_ms.into_iter().chain(by_attribute_ms).min();
+    let left_s = expires_at_ms.map(|at_ms| at_ms.saturating_sub(visit.state.now_ms()).div_ceil(1000));
     let expiry = left_s.map(|left_s| format!(", expires in {}", duration(left_s))).unwrap_or_default();
     format!("Written {}{expiry}", utc(version.dot.time.unix_ms()))
 }
@@ -77,7 +79,8 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
     let [save, check] = ["save", "check"].map(|action| address(action, &[("table", name)]));
     let draft = stored.map(|stored| first_draft(table, stored)).unwrap_or_default();
     let versions = stored.map(|stored| stored.siblings.as_slice());
-    let kept = if stored.is_some_and(|stored| stored.expires_at_ms().is_some()) { "unchanged" } else { "none" };
+    let by_attribute_ms = attribute_expiry_ms(&draft, &table.settings, visit.state.now_ms());
+    let kept = if by_attribute_ms.or(stored.and_then(Stored::expires_at_ms)).is_some() { "unchanged" } else { "none" };
     html! {
         form.own #draft action=(save) method="post" "data-check"=(check) {
             // The Enter key presses a form's first button, which would otherwise convert the JSON.
@@ -92,7 +95,7 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
                     }
                 },
                 Some([]) => p.absent { "There is no item with this key." @if may_write { " Saving creates it." } },
-                Some([(version, _)]) => p.note { (age(visit, version)) },
+                Some([(version, _)]) => p.note { (age(visit, version, by_attribute_ms)) },
                 Some(_) => p.note {
                     "The draft has the attributes of all siblings. Where they differ, it has the latest value."
                 },

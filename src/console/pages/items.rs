@@ -94,7 +94,7 @@ fn chooser(tables: &[TableSchema], table: &TableSchema) -> Markup {
     let names: Vec<(&str, &str)> = tables.iter().map(|table| (table.name.as_str(), table.name.as_str())).collect();
     html! {
         div.row.apart {
-            form.row action="items" { (select("Table", "table", &names, table.name.as_str())) button { "Open" } }
+            form.row #chooser action="items" { (select("Table", "table", &names, table.name.as_str())) button { "Open" } }
             form.row action="item" {
                 (hidden("table", table.name.as_str()))
                 (field(&format!("Get by {}", table.partition_key.name), "key").required())
