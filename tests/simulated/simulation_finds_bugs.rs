@@ -15,11 +15,11 @@ const KEY: &str = "basket";
 /// the mistake, and the test prints that one.
 fn likely_seed(defect: Defect) -> u64 {
     match defect {
-        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode => 1,
+        Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::PromiseNotDurable => 1,
         Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
         Defect::ClockNotPersisted => 3,
         Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch => 4,
-        Defect::OldBallotCounted => 5,
+        Defect::OldBallotCounted => 6,
         Defect::OutrankedIsAcknowledged => 10,
         Defect::HintGoneBeforeItsAcknowledgement => 11,
         Defect::EpochNotDurable => 12,
