@@ -377,6 +377,7 @@ fn refused_exit(error: &ChangeError) -> Exit {
             | CommandError::Protected { .. }
             | CommandError::NotConvertible { .. }
             | CommandError::LeaderTablesUnknown { .. }
+            | CommandError::UpgradeNeeded { .. }
             | CommandError::Stream { .. }
             | CommandError::TooFewMembers { .. } => Exit::Conflict,
             CommandError::BuiltIn { .. }

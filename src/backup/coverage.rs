@@ -33,9 +33,10 @@ pub(crate) struct Shortfall {
 impl Coverage {
     pub(crate) fn new<'a>(view: &Arc<View>, tables: impl IntoIterator<Item = &'a TableSchema>) -> Self {
         let mut quorums: Vec<(TableName, Quorums)> = Vec::new();
+        let transactions = view.transaction_tables();
         for table in tables {
             // The items of such a table may depend on the decisions of transactions.
-            let decisions = (table.conflict == Conflict::Lww).then(TableSchema::transactions);
+            let decisions = transactions.all().filter(|_| table.conflict == Conflict::Lww);
             for stored in [table].into_iter().chain(decisions) {
                 let needed = view.quorums(&stored.storage_name(), None, None);
                 if quorums.iter().all(|(_, known)| *known != needed) {

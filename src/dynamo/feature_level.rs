@@ -21,11 +21,15 @@ impl FeatureLevel {
     /// Version 0.3.0, with leader tables and streams.
     pub(crate) const LEADER_TABLES: Self = Self(1);
 
-    /// Version 0.4.0. When a partition loses replicas, the remaining ones copy it first.
+    /// When a partition loses replicas, the remaining ones copy it first.
     pub(crate) const SAFE_SHRINKING: Self = Self(2);
 
+    /// Version 0.4.0, with transaction records in leader logs, substitute leaders, progress reports
+    /// of replicas, and the loss of several nodes at once.
+    pub(crate) const FAILURE_RECOVERY: Self = Self(3);
+
     /// The level of this version.
-    pub(crate) const CURRENT: Self = Self::SAFE_SHRINKING;
+    pub(crate) const CURRENT: Self = Self::FAILURE_RECOVERY;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE

@@ -29,6 +29,7 @@
 //! | `modification` | a conditional change of an item |
 //! | `transaction` | the intents and the record of a transaction |
 //! | `expiry` | expiry by a TTL attribute |
+//! | `transaction_table` | the hidden tables that hold the records of transactions |
 //! | `turn` | applies the serialized changes and transaction steps of one item |
 //! | `path` | positions in a document, for error messages |
 //! | `fingerprint` | a hash of a whole item |
@@ -63,6 +64,7 @@ mod table_binding;
 mod table_name;
 mod table_settings;
 mod transaction;
+mod transaction_table;
 mod turn;
 mod value;
 
@@ -91,5 +93,6 @@ pub use table_settings::{
     MAX_KEY_ATTRIBUTES, MAX_TAGS, Projected, SettingChange, SettingError, TableSettings,
 };
 pub use transaction::{Decision, Intent, Part, Standing, Token, TransactionId, TransactionRecord};
+pub(crate) use transaction_table::TransactionTables;
 pub use turn::{Held, Step, StepOutcome, Turn};
 pub use value::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};

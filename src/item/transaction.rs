@@ -6,20 +6,24 @@
 //!                                                               └─ aborted ────▶ before
 //!
 //!   record    none ── begin ──▶ pending ──┬─ commit ──▶ committed
-//!                └──────────── abort ─────┴─ abort ───▶ aborted
+//!                                         └─ abort ───▶ aborted
 //!
 //!   The decision in the record applies to all items of the transaction at once.
-//!   An abort also closes a transaction that never began.
 //! ```
 //!
 //! An intent is stored in place of the encoded item, and the first byte distinguishes the two. The
-//! record is an item of the table [`TableSchema::transactions`](super::TableSchema::transactions).
-//! Only the modifications of this module change a record, so a decision is final.
+//! record is an item of a hidden table (`transaction_table`). Only the modifications of this module
+//! change a record, so a decision is final.
+//!
+//! The record's key is a *slot*, which follows from the client's idempotency token if there is one.
+//! So the record also serves as the token. In generation 0, the key is the whole id, and a token is
+//! an item of its own.
 
 use std::fmt;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::codec::CodecError;
 use super::expression::{
@@ -37,6 +41,7 @@ const INTENT_VERSION: u8 = 2;
 const NONE: u32 = u32::MAX;
 
 const ID: &str = "id";
+const OWNER: &str = "transaction";
 const STATE: &str = "state";
 const DEADLINE: &str = "deadline_ms";
 const PARTS: &str = "parts";
@@ -54,12 +59,26 @@ const TOKEN_PREFIX: &str = "token/";
 /// A transaction that starts further in the future than this, in ms, came from a wrong clock.
 const BEGINS_AHEAD_MAX_MS: u64 = 5_000;
 
-/// The unique id of a transaction, made of its start time and a random number. Older transactions
-/// have smaller ids.
+/// The layout of a [`TransactionId`].
+const GENERATION_SHIFT: u32 = 116;
+const TIME_SHIFT: u32 = 72;
+const TIME_MASK: u128 = (1 << 44) - 1;
+const RANDOM_MASK: u128 = (1 << TIME_SHIFT) - 1;
+const SLOT_MASK: u128 = (1 << 60) - 1;
+
+/// The unique id of a transaction. Older transactions have smaller ids.
+///
+/// ```text
+///   generation 0    0 (12 bits) | start in ms (52)               | random (64)
+///   later ones      generation  | start in ms (44) | random (12) | slot (60)
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransactionId(pub u128);
 
 impl TransactionId {
+    /// The last generation of the transaction table that an id can name.
+    pub(crate) const GENERATION_MAX: u16 = (1 << 12) - 1;
+
     /// Creates the id of a transaction that begins at `now_ms` (ms since the Unix epoch). `drawn`
     /// is a random number.
     #[must_use]
@@ -67,14 +86,48 @@ impl TransactionId {
         Self((u128::from(now_ms) << 64) | u128::from(drawn))
     }
 
+    /// Like [`new`](Self::new), for a record in this generation of the transaction table.
+    pub(crate) fn in_generation(generation: u16, now_ms: u64, drawn: u128, token: Option<&Token>) -> Self {
+        assert!(generation <= Self::GENERATION_MAX);
+        if generation == 0 {
+            return Self::new(now_ms, (drawn >> 64) as u64);
+        }
+        let slot = token.map_or(drawn & SLOT_MASK, Token::slot);
+        let attempt = drawn & RANDOM_MASK & !SLOT_MASK;
+        let time = u128::from(now_ms).min(TIME_MASK);
+        Self((u128::from(generation) << GENERATION_SHIFT) | (time << TIME_SHIFT) | attempt | slot)
+    }
+
+    /// Returns the generation of the table that holds the transaction's record.
+    pub(crate) fn generation(self) -> u16 {
+        (self.0 >> GENERATION_SHIFT) as u16
+    }
+
+    fn began_ms(self) -> u64 {
+        match self.generation() {
+            0 => (self.0 >> 64) as u64,
+            _ => ((self.0 >> TIME_SHIFT) & TIME_MASK) as u64,
+        }
+    }
+
+    fn record_name(self) -> String {
+        match self.generation() {
+            0 => format!("{RECORD_PREFIX}{self}"),
+            _ => slot_name(self.0 & SLOT_MASK),
+        }
+    }
+
     /// Returns whether a request that this transaction blocks may abort it. That is so after the
     /// deadline, and also if the transaction seems to begin in the future. Its deadline is then
     /// unreliable, and would block the items for too long.
     #[must_use]
     pub fn is_overdue(self, deadline_ms: u64, now_ms: u64) -> bool {
-        let began_ms = u64::try_from(self.0 >> 64).unwrap_or(u64::MAX);
-        deadline_ms <= now_ms || began_ms > now_ms.saturating_add(BEGINS_AHEAD_MAX_MS)
+        deadline_ms <= now_ms || self.began_ms() > now_ms.saturating_add(BEGINS_AHEAD_MAX_MS)
     }
+}
+
+fn slot_name(slot: u128) -> String {
+    format!("slot/{slot:015x}")
 }
 
 impl fmt::Display for TransactionId {
@@ -183,7 +236,7 @@ fn take_item(rest: &mut Bytes) -> Result<Option<Bytes>, CodecError> {
 /// One item that takes part in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Part {
-    /// The table's name.
+    /// The table's binding. In generation 0, it is the table's name.
     pub table: String,
     /// The key, as `Key::to_bytes` encodes it.
     pub key: Bytes,
@@ -196,6 +249,15 @@ pub enum Standing {
     Pending,
     /// The transaction is decided, but its items may still hold intents.
     Decided(Decision),
+}
+
+impl Standing {
+    pub(crate) fn decision(self) -> Option<Decision> {
+        match self {
+            Self::Pending => None,
+            Self::Decided(decision) => Some(decision),
+        }
+    }
 }
 
 /// The record that holds the decision of a transaction.
@@ -215,14 +277,18 @@ impl TransactionRecord {
     /// The key of the record of a transaction.
     #[must_use]
     pub fn key(id: TransactionId) -> Key {
-        Key { partition: KeyValue::S(format!("{RECORD_PREFIX}{id}")), sort: None }
+        Key { partition: KeyValue::S(id.record_name()), sort: None }
     }
 
     /// Decodes an item of the table of transactions. Returns `None` if it is not a record.
     #[must_use]
     pub fn of_item(item: &Item) -> Option<Self> {
-        let Some(AttributeValue::S(id)) = item.get(ID) else { return None };
-        let id = TransactionId(u128::from_str_radix(id.strip_prefix(RECORD_PREFIX)?, 16).ok()?);
+        let digits = match (item.get(OWNER), item.get(ID)) {
+            (Some(AttributeValue::S(owner)), _) => owner.as_str(),
+            (None, Some(AttributeValue::S(name))) => name.strip_prefix(RECORD_PREFIX)?,
+            _ => return None,
+        };
+        let id = TransactionId(u128::from_str_radix(digits, 16).ok()?);
         let standing = match item.get(STATE) {
             Some(AttributeValue::S(state)) if state == word(Standing::Decided(Decision::Committed)) => {
                 Standing::Decided(Decision::Committed)
@@ -239,21 +305,66 @@ impl TransactionRecord {
         Some(Self { id, standing, deadline_ms: milliseconds(item, DEADLINE), parts })
     }
 
-    /// Records a transaction as pending, unless it has been aborted already.
+    /// Returns the state of a transaction, if this encoded item is its record. Its slot may hold a
+    /// token instead, or the record of a later attempt.
+    pub(crate) fn standing_of(id: TransactionId, stored: &[u8]) -> Option<Standing> {
+        let record = Self::of_item(&Item::from_bytes(stored).ok()?)?;
+        (record.id == id).then_some(record.standing)
+    }
+
+    /// Records a transaction as pending, unless its key is taken.
     #[must_use]
     pub fn begin(id: TransactionId, deadline_ms: u64, parts: &[Part]) -> Modification {
+        Self::begin_with_token(id, deadline_ms, parts, None)
+    }
+
+    /// Like [`begin`](Self::begin), for a record that also serves as a token with this fingerprint.
+    pub(crate) fn begin_with_token(
+        id: TransactionId,
+        deadline_ms: u64,
+        parts: &[Part],
+        fingerprint: Option<Bytes>,
+    ) -> Modification {
         let parts = parts.iter().map(|part| {
             let table = (TABLE.to_owned(), AttributeValue::S(part.table.clone()));
             let key = (KEY.to_owned(), AttributeValue::B(part.key.clone()));
             AttributeValue::M([table, key].into_iter().collect())
         });
-        let item = Item::from_iter([
-            (ID, AttributeValue::S(format!("{RECORD_PREFIX}{id}"))),
+        let mut item = Item::from_iter([
+            (ID, AttributeValue::S(id.record_name())),
+            (OWNER, AttributeValue::S(id.to_string())),
             (STATE, AttributeValue::S(word(Standing::Pending).to_owned())),
             (DEADLINE, AttributeValue::N(Number::from(deadline_ms))),
             (PARTS, AttributeValue::L(parts.collect())),
         ]);
+        if let Some(fingerprint) = fingerprint {
+            item.insert(FINGERPRINT.to_owned(), AttributeValue::B(fingerprint));
+        }
         Modification { condition: Some(is_absent()), action: Action::Put(item) }
+    }
+
+    /// Decides a pending transaction.
+    pub(crate) fn decide(id: TransactionId, decision: Decision) -> Modification {
+        let mut modification = match decision {
+            Decision::Committed => Self::commit(),
+            Decision::Aborted => Self::abort(),
+        };
+        if let Some(is_own) = is_record_of(id) {
+            modification.condition = Some(Condition::All(vec![is_own, is(Standing::Pending)]));
+        }
+        modification
+    }
+
+    /// Deletes the record of a transaction whose items are all settled.
+    pub(crate) fn delete(id: TransactionId) -> Modification {
+        Modification { condition: is_record_of(id), action: Action::Delete }
+    }
+
+    /// Like [`delete`](Self::delete), but leaves the token of a committed transaction in its slot.
+    pub(crate) fn reduce_to_token(id: TransactionId, fingerprint: Bytes) -> Modification {
+        let name = AttributeValue::S(id.record_name());
+        let token = Item::from_iter([(ID, name), (FINGERPRINT, AttributeValue::B(fingerprint))]);
+        Modification { condition: is_record_of(id), action: Action::Put(token) }
     }
 
     /// Commits a pending transaction.
@@ -306,6 +417,11 @@ fn is_absent() -> Condition {
     Condition::Test(Box::new(Test::NotExists(DocumentPath::attribute(ID))))
 }
 
+/// Returns `None` in generation 0, where no other transaction has the same key.
+fn is_record_of(id: TransactionId) -> Option<Condition> {
+    (id.generation() > 0).then(|| compare(OWNER, Comparator::Equal, AttributeValue::S(id.to_string())))
+}
+
 fn is(standing: Standing) -> Condition {
     compare(STATE, Comparator::Equal, AttributeValue::S(word(standing).to_owned()))
 }
@@ -339,6 +455,29 @@ impl Token {
         Key { partition: KeyValue::S(format!("{TOKEN_PREFIX}{}", self.name)), sort: None }
     }
 
+    fn slot(&self) -> u128 {
+        u128::from(xxh3_64(self.name.as_bytes())) & SLOT_MASK
+    }
+
+    /// Like [`key`](Self::key), in this generation of the transaction table.
+    pub(crate) fn key_in(&self, generation: u16) -> Key {
+        match generation {
+            0 => self.key(),
+            _ => Key { partition: KeyValue::S(slot_name(self.slot())), sort: None },
+        }
+    }
+
+    /// Checks that a token is unused, and stores nothing.
+    pub(crate) fn check_unused(now_ms: u64) -> Modification {
+        let is_over = compare(EXPIRES, Comparator::LessOrEqual, AttributeValue::N(Number::from(now_ms)));
+        Modification { condition: Some(Condition::Any(vec![is_absent(), is_over])), action: Action::Keep }
+    }
+
+    /// Returns the fingerprint in a stored token, or in a record that serves as one.
+    pub(crate) fn fingerprint_in(item: &Item) -> Option<Bytes> {
+        if let Some(AttributeValue::B(fingerprint)) = item.get(FINGERPRINT) { Some(fingerprint.clone()) } else { None }
+    }
+
     /// Stores the token until `expires_ms`, unless an unexpired one has the same name. This write
     /// is part of the token's transaction.
     #[must_use]
@@ -348,8 +487,7 @@ impl Token {
             (FINGERPRINT, AttributeValue::B(self.fingerprint.clone())),
             (EXPIRES, AttributeValue::N(Number::from(expires_ms))),
         ]);
-        let is_over = compare(EXPIRES, Comparator::LessOrEqual, AttributeValue::N(Number::from(now_ms)));
-        Modification { condition: Some(Condition::Any(vec![is_absent(), is_over])), action: Action::Put(item) }
+        Modification { action: Action::Put(item), ..Self::check_unused(now_ms) }
     }
 
     /// Deletes a stored token if it has expired.
@@ -368,7 +506,7 @@ impl Token {
     /// Returns the expiry time in ms since the Unix epoch, if `item` is a stored token.
     #[must_use]
     pub fn expiry_in(item: &Item) -> Option<u64> {
-        item.get(FINGERPRINT).map(|_| milliseconds(item, EXPIRES))
+        item.get(EXPIRES).map(|_| milliseconds(item, EXPIRES))
     }
 }
 

@@ -13,7 +13,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring, RingError};
-use crate::item::{Stream, TableBinding, TableId, TableName, TableSchema};
+use crate::item::{Stream, TableBinding, TableId, TableName, TableSchema, TransactionTables};
 pub use crate::metadata::MemberAddress;
 use crate::metadata::{Enrolled, Metadata};
 
@@ -87,7 +87,7 @@ pub struct View {
     pub sloppy: bool,
     /// The nodes that can be reached now, this one included.
     pub reachable: BTreeSet<NodeId>,
-    /// The tables, in the order of their names. They include the hidden ones that store streams.
+    /// The tables, in the order of their names. They include the hidden ones.
     pub tables: Arc<Vec<TableSchema>>,
 }
 
@@ -127,7 +127,16 @@ impl View {
 
     /// Returns the tables that clients see.
     pub(crate) fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
-        self.tables.iter().filter(|table| table.stream().is_none())
+        self.tables.iter().filter(|table| !table.is_hidden())
+    }
+
+    pub(crate) fn transaction_tables(&self) -> TransactionTables<'_> {
+        TransactionTables::among(&self.tables)
+    }
+
+    /// Returns the sequencer of a table's partition. `None` stands for a table with the default N.
+    pub(crate) fn sequencer(&self, partition: PartitionId, table: Option<&TableSchema>) -> Option<&NodeId> {
+        self.topology.sequencer(partition, self.declared(table).n())
     }
 
     pub(crate) fn table_with_id(&self, id: TableId) -> Option<&TableSchema> {

@@ -83,6 +83,10 @@ pub enum TableChange {
         /// The id of the table that stores it.
         stream: TableId,
     },
+    /// Gives new transactions a table with fewer replicas, if no table needs as many any more.
+    NarrowTransactionTable,
+    /// Drops a former transaction table that has been found empty.
+    DropTransactionTable { table: TableId },
 }
 
 /// A member's report on conversions to leader tables.
@@ -101,6 +105,29 @@ impl TableChange {
     pub fn configure_bound(table: &TableSchema, changes: Vec<SettingChange>) -> Self {
         let changes = vec![Self::Configure { table: table.name.clone(), changes }];
         Self::Guarded { bindings: vec![TableBinding::of(table)], changes }
+    }
+
+    /// Changes nothing. Once it is applied, the proposer knows all changes that came before it.
+    pub(crate) fn barrier() -> Self {
+        Self::Guarded { bindings: Vec::new(), changes: Vec::new() }
+    }
+
+    /// Returns the feature level that all members need to apply this change.
+    pub(crate) fn required_level(&self) -> FeatureLevel {
+        match self {
+            Self::Guarded { changes, .. } => changes.iter().map(Self::required_level).max().unwrap_or_default(),
+            Self::Create(schema) if schema.has_leader() => FeatureLevel::LEADER_TABLES,
+            Self::Create(_) | Self::Alter(_) | Self::RaiseW(_) | Self::Configure { .. } | Self::Drop { .. } => {
+                FeatureLevel::BASE
+            }
+            Self::ConvertToLeader { .. }
+            | Self::ConversionStageDone(_)
+            | Self::CreateWithStream(..)
+            | Self::OpenStream { .. }
+            | Self::CloseStream { .. }
+            | Self::DropClosedStream { .. } => FeatureLevel::LEADER_TABLES,
+            Self::NarrowTransactionTable | Self::DropTransactionTable { .. } => FeatureLevel::FAILURE_RECOVERY,
+        }
     }
 }
 

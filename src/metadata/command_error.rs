@@ -107,6 +107,9 @@ pub enum CommandError {
     /// The table's stream cannot be turned on or off.
     #[error("the stream of the table `{table}` cannot be changed: {reason}")]
     Stream { table: TableName, reason: String },
+    /// Some member may not understand the change.
+    #[error("this needs feature level {needed}, but the cluster has {present}: upgrade and start all members first")]
+    UpgradeNeeded { needed: u16, present: u16 },
 }
 
 impl From<SchemaError> for CommandError {

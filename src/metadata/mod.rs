@@ -14,11 +14,13 @@ mod command_error;
 mod membership;
 mod state;
 mod streams;
+mod transaction_tables;
 
 pub use command::{Alteration, Command, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use state::{LiveTables, Metadata};
+pub(crate) use transaction_tables::has_too_wide_transaction_table;
 
 #[cfg(test)]
 mod tests;

@@ -39,7 +39,7 @@ pub struct Metadata {
     staged: Vec<StagedChange>,
     /// The revision in which a change was last staged.
     staged_at: u64,
-    /// Sorted by name. They include the hidden tables that store streams.
+    /// Sorted by name. They include the hidden tables of streams and transactions.
     pub(super) tables: Vec<TableSchema>,
     /// The id of the next table. Ids are never reused.
     pub(super) next_table: u32,
@@ -187,7 +187,8 @@ impl Metadata {
     /// Returns which table ids are in use.
     #[must_use]
     pub fn live_tables(&self) -> LiveTables {
-        LiveTables { ids: self.tables.iter().map(|table| table.id).collect(), next: TableId(self.next_table) }
+        let ids = self.tables.iter().map(|table| table.id).filter(|id| *id != TableId::TRANSACTIONS).collect();
+        LiveTables { ids, next: TableId(self.next_table) }
     }
 
     /// Applies a proposal and returns the revision from which it holds. A recent proposal with the
@@ -232,7 +233,10 @@ impl Metadata {
                 self.release(*ring_epoch, partitions)
             }
         };
-        self.revision += u64::from(changed);
+        if changed {
+            self.widen_transaction_table(None);
+            self.revision += 1;
+        }
         Ok(())
     }
 
@@ -482,6 +486,8 @@ impl Metadata {
             TableChange::OpenStream { table, settings } => self.open_stream(table, *settings),
             TableChange::CloseStream { table } => self.close_stream(table),
             TableChange::DropClosedStream { stream } => Ok(self.drop_closed_stream(*stream)),
+            TableChange::NarrowTransactionTable => Ok(self.narrow_transaction_table()),
+            TableChange::DropTransactionTable { table } => Ok(self.drop_transaction_table(*table)),
         }
     }
 
@@ -509,16 +515,28 @@ impl Metadata {
             // The move was not planned for this N, so it would not fill the table's replicas.
             return Err(CommandError::RingMoves);
         }
-        match self.place(&schema.name) {
-            _ if schema.name == TableName::transactions() => Err(CommandError::BuiltIn { table: schema.name.clone() }),
-            Ok(_) => Err(CommandError::TableExists { table: schema.name.clone() }),
-            Err(_) if self.tables.len() >= TABLES_MAX => Err(CommandError::TooManyTables),
-            Err(at) => {
-                self.tables.insert(at, TableSchema { id: TableId(self.next_table), ..schema.clone() });
-                self.next_table += 1;
-                Ok(true)
-            }
+        let is_reserved =
+            schema.name.is_reserved_for_transactions() && self.feature_level >= FeatureLevel::FAILURE_RECOVERY;
+        if is_reserved || schema.name == TableName::transactions() {
+            return Err(CommandError::BuiltIn { table: schema.name.clone() });
         }
+        if self.place(&schema.name).is_ok() {
+            return Err(CommandError::TableExists { table: schema.name.clone() });
+        }
+        if self.tables.iter().filter(|table| table.transaction_generation().is_none()).count() >= TABLES_MAX {
+            return Err(CommandError::TooManyTables);
+        }
+        if !schema.is_hidden() {
+            self.widen_transaction_table(Some(schema));
+        }
+        self.insert_table(TableSchema { id: TableId(self.next_table), ..schema.clone() });
+        self.next_table += 1;
+        Ok(true)
+    }
+
+    pub(super) fn insert_table(&mut self, table: TableSchema) {
+        let at = self.place(&table.name).expect_err("no other table has this name");
+        self.tables.insert(at, table);
     }
 
     fn alter(&mut self, alteration: &Alteration, copies_for_w: bool) -> Result<bool, CommandError> {
@@ -558,6 +576,10 @@ impl Metadata {
         begun.map_err(|_| CommandError::RingMoves)?;
         self.set_topology(topology);
         Ok(())
+    }
+
+    pub(super) fn default_n(&self) -> u8 {
+        self.defaults[0]
     }
 
     /// N, R and W of a table.
@@ -661,7 +683,7 @@ impl Metadata {
 
     /// Returns the place of a table that clients may name.
     pub(super) fn existing(&self, table: &TableName) -> Result<usize, CommandError> {
-        let at = self.place(table).ok().filter(|at| self.tables[*at].stream().is_none());
+        let at = self.place(table).ok().filter(|at| !self.tables[*at].is_hidden());
         at.ok_or_else(|| CommandError::NoSuchTable { table: table.clone() })
     }
 

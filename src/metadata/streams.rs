@@ -48,7 +48,7 @@ impl Metadata {
     }
 
     /// Keeps a leader that has not heard of the change from committing any more writes.
-    fn renew_ballots(&mut self) {
+    pub(super) fn renew_ballots(&mut self) {
         Arc::make_mut(&mut self.topology).leap(1);
     }
 

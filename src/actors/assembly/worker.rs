@@ -85,7 +85,7 @@ pub fn start_worker(
     control.ring.do_send(Subscribe(sequencer.clone().recipient()));
     control.ring.do_send(Subscribe(links.recipient()));
     control.load.do_send(Enlist(coordinator.clone().recipient()));
-    let transactions = start_transactions(blueprint, &coordinator, sequencer, rng.random());
+    let transactions = start_transactions(foundation, &coordinator, sequencer, &views, rng.random());
     let clients = ClientRecipients {
         put: coordinator.clone().recipient(),
         get: coordinator.clone().recipient(),
@@ -99,7 +99,7 @@ pub fn start_worker(
         change_tables: control.log.clone().recipient(),
     };
     if worker == 0 {
-        start_recovery(blueprint, &coordinator, sequencer, &views);
+        start_recovery(foundation, &coordinator, sequencer, &views);
         start_expiry(blueprint, &coordinator, &clients, &views);
         let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
@@ -217,13 +217,16 @@ fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> Back
 }
 
 fn start_transactions(
-    blueprint: &Blueprint,
+    Foundation { blueprint, control, .. }: &Foundation,
     coordinator: &Addr<ReplicationCoordinator>,
     sequencer: &Sequencer,
+    views: &watch::Receiver<Arc<View>>,
     seed: u64,
 ) -> Addr<TransactionCoordinator> {
     let parts = TransactionParts {
         modify: sequencer.clone().recipient(),
+        change_tables: control.log.clone().recipient(),
+        views: views.clone(),
         read: coordinator.clone().recipient(),
         wall: Arc::clone(&blueprint.wall),
         request_timeout: blueprint.request_timeout(),
@@ -237,13 +240,14 @@ fn start_transactions(
 /// Starts the recovery of transactions whose coordinators are gone. One worker does this for the
 /// whole node.
 fn start_recovery(
-    blueprint: &Blueprint,
+    Foundation { blueprint, control, .. }: &Foundation,
     coordinator: &Addr<ReplicationCoordinator>,
     sequencer: &Sequencer,
     views: &watch::Receiver<Arc<View>>,
 ) {
     let parts = RecoveryParts {
         modify: sequencer.clone().recipient(),
+        change_tables: control.log.clone().recipient(),
         records: coordinator.clone().recipient(),
         views: views.clone(),
         wall: Arc::clone(&blueprint.wall),

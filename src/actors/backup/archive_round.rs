@@ -17,6 +17,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
 use crate::backup::{FolderError, decided};
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{Archiving, Conflict, TableSchema};
 use crate::messages::LinkError;
@@ -141,7 +142,7 @@ impl ArchiveMembers<'_> {
         let view = self.backups.view();
         let mut w = view.quorum_for(Some(self.table)).w();
         if self.table.conflict == Conflict::Lww {
-            w = w.min(view.quorum_for(Some(TableSchema::transactions())).w());
+            w = view.transaction_tables().all().map(|table| view.quorum_for(Some(table)).w()).fold(w, usize::min);
         }
         let began_ms = self.backups.now_ms();
         let round = Round { began_ms, w, has_gap: head.damage.is_some(), ..Round::default() };
@@ -207,6 +208,15 @@ impl ArchiveMembers<'_> {
         Ok(())
     }
 
+    /// Returns the storage name of the transaction table in which a base goes on, and of the next
+    /// one. If the table of `after` has been dropped, it begins again with the first.
+    fn transaction_tables_from(&self, after: Option<&RecordKey>) -> (String, Option<String>) {
+        let view = self.backups.view();
+        let names: Vec<_> = view.transaction_tables().all().map(|table| table.storage_name().into_owned()).collect();
+        let at = after.and_then(|after| names.iter().position(|name| name == after.table())).unwrap_or(0);
+        (names[at].clone(), names.get(at + 1).cloned())
+    }
+
     /// Decisions come first, because a decision is forgotten once no item has its intent any more.
     async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round) -> Result<(), ArchiveError> {
         let (partitions, began, mut bytes) = (self.backups.view().ring().partitions(), Instant::now(), 0);
@@ -218,9 +228,13 @@ impl ArchiveMembers<'_> {
             self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect();
         while bytes < BASE_BYTES && began.elapsed() < BASE_TIME {
             let is_of_items = cursor.step >= partitions;
-            let table = if is_of_items { self.table } else { TableSchema::transactions() };
-            let (partition, table) = (PartitionId(cursor.step % partitions), table.storage_name().into_owned());
-            let asked = ReadBase { archive: self.archive, partition, table, after: cursor.after };
+            let partition = PartitionId(cursor.step % partitions);
+            let (table, next_table) = match is_of_items {
+                true => (self.table.storage_name().into_owned(), None),
+                false => self.transaction_tables_from(cursor.after.as_ref()),
+            };
+            let after = cursor.after.filter(|after| after.table() == table);
+            let asked = ReadBase { archive: self.archive, partition, table, after };
             let slices = join_all(
                 sources.iter().map(|node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base)),
             )
@@ -238,8 +252,8 @@ impl ArchiveMembers<'_> {
                 bytes += change.bytes();
                 round.changes.push(change);
             }
-            cursor =
-                BaseCursor { step: cursor.step + u32::from(slice.covers_up_to.is_none()), after: slice.covers_up_to };
+            let after = slice.covers_up_to.or(next_table.map(|table| RecordKey::new(partition, &table, &[])));
+            cursor = BaseCursor { step: cursor.step + u32::from(after.is_none()), after };
             if cursor.step >= 2 * partitions {
                 round.base = Some(BaseStep::Done);
                 break;

@@ -364,7 +364,7 @@ impl Backups {
     /// ones.
     pub(super) async fn catch_up_with_metadata(&self) -> bool {
         if !self.has_caught_up.get() {
-            let change = TableChange::Guarded { bindings: Vec::new(), changes: Vec::new() };
+            let change = TableChange::barrier();
             self.has_caught_up.set(matches!(self.tables().send(ChangeTables { change }).await, Ok(Ok(_))));
         }
         self.has_caught_up.get()

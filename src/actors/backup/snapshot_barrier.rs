@@ -55,6 +55,8 @@ pub(super) struct ClusterSnapshot {
     pub(super) absent: Vec<NodeId>,
     /// The requested tables, as they were at the snapshot.
     pub(super) tables: Vec<TableSchema>,
+    /// The storage names of the tables that held the records of transactions.
+    pub(super) transaction_tables: Vec<String>,
     pub(super) coverage: Coverage,
 }
 
@@ -135,7 +137,8 @@ async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) ->
     for node in &absent {
         warn!(%node, "a backup is taken without this member: the others hold every acknowledged write");
     }
-    Ok(ClusterSnapshot { number, at_ms, members, absent, tables, coverage })
+    let transaction_tables = view.transaction_tables().all().map(|table| table.storage_name().into_owned()).collect();
+    Ok(ClusterSnapshot { number, at_ms, members, absent, tables, transaction_tables, coverage })
 }
 
 /// A member that has resumed by itself may have done so before another one took its snapshot.

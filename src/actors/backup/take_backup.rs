@@ -148,12 +148,19 @@ impl BackupRun<'_> {
     }
 
     async fn read_decisions(&mut self) -> Result<Decisions, BackupError> {
-        let table = TableSchema::transactions().storage_name().into_owned();
+        let mut decisions = Decisions::new();
+        for table in &self.snapshot.transaction_tables {
+            decisions.extend(self.read_decisions_in(table).await?);
+        }
+        Ok(decisions)
+    }
+
+    async fn read_decisions_in(&mut self, table: &str) -> Result<Decisions, BackupError> {
         let mut decisions = Decisions::new();
         for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;
             loop {
-                let slice = self.reader.read(partition, Some(table.clone()), after).await?;
+                let slice = self.reader.read(partition, Some(table.to_owned()), after).await?;
                 let records = slice.records.into_iter().map(|(_, siblings)| siblings);
                 decisions.extend(
                     records.filter_map(|siblings| decided(&siblings)).map(|(record, decision)| (record.id, decision)),

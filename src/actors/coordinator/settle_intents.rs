@@ -7,8 +7,8 @@
 //!          └─▶ there is no record ──▶ read again, because the transaction is over or never began
 //! ```
 //!
-//! A decision is shown only once W replicas hold the transaction's record. If only its sequencer
-//! had the record and lost its disk, another node could decide differently.
+//! A decision in a table without a leader is shown only once W replicas hold it. If only its
+//! sequencer had the record and lost its disk, another node could decide differently.
 
 use std::rc::Rc;
 
@@ -75,15 +75,27 @@ async fn decision(
     trace: TraceId,
     transaction: TransactionId,
 ) -> Result<Option<Standing>, GetError> {
-    let table = TableSchema::transactions();
+    let tables = cx.view.transaction_tables();
+    let Some(table) = tables.get(transaction.generation()) else {
+        return standing_without_table(transaction, tables.current_generation());
+    };
     let key = cx.record_key(table, &TransactionRecord::key(transaction));
     let read = KeyRead { trace, key, terms: cx.sure_terms(table)?, conflict: Conflict::Lww };
     let found = coordinate_get(Rc::clone(cx), read.clone()).await?;
-    let standing = standing_in(found.clone().into_visible((cx.wall)()).1);
-    if let Some(Standing::Decided(_)) = standing {
+    let standing = standing_in(transaction, found.clone().into_visible((cx.wall)()).1);
+    if matches!(standing, Some(Standing::Decided(_))) && !table.has_leader() {
         put_back(Rc::clone(cx), read, found).await.map_err(not_put_back)?;
     }
     Ok(standing)
+}
+
+/// Handles a transaction whose table this node does not have. A former generation was empty when
+/// it was dropped, but a later one may hold any decision.
+pub(crate) fn standing_without_table(id: TransactionId, current_generation: u16) -> Result<Option<Standing>, GetError> {
+    if id.generation() < current_generation {
+        return Ok(None);
+    }
+    Err(GetError::Unavailable { reason: "this node's metadata is too old to look up a transaction".to_owned() })
 }
 
 async fn read_again(cx: &Rc<Coordination>, trace: TraceId, key: &RecordKey) -> Result<Vec<Version>, GetError> {

@@ -37,6 +37,7 @@ pub(crate) enum Leader {
 }
 
 /// What a proposal needs.
+#[derive(Clone)]
 pub(crate) struct Proposer {
     pub(crate) leader: Rc<RefCell<Leader>>,
     /// The revision that every request to this node sees.

@@ -60,6 +60,8 @@ fn table_event(change: &TableChange) -> Event<'_> {
         TableChange::OpenStream { table, .. } => Event::about_table("stream turned on", table),
         TableChange::CloseStream { table } => Event::about_table("stream turned off", table),
         TableChange::DropClosedStream { .. } => Event::new("expired stream deleted"),
+        TableChange::NarrowTransactionTable => Event::new("replicas of transaction records reduced"),
+        TableChange::DropTransactionTable { .. } => Event::new("former table of transaction records deleted"),
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));

@@ -27,6 +27,18 @@ pub(super) fn due_raise(metadata: &Metadata, local: &NodeId, register: &PeerRegi
     Some(Command::RaiseFeatureLevel { level, members: metadata.members().keys().cloned().collect() })
 }
 
+fn check_level(needed: FeatureLevel, metadata: &Metadata) -> Result<(), CommandError> {
+    let mut present = metadata.feature_level();
+    // Version 0.3.0 records no level, but no older one can read metadata with a leader table.
+    if metadata.tables().iter().any(TableSchema::has_leader) {
+        present = present.max(FeatureLevel::LEADER_TABLES);
+    }
+    if needed > present {
+        return Err(CommandError::UpgradeNeeded { needed: needed.number(), present: present.number() });
+    }
+    Ok(())
+}
+
 /// Refuses a change of the ring that would lose writes at the cluster's feature level.
 pub(super) fn check_ring_change(change: &RingChange, metadata: &Metadata) -> Result<(), CommandError> {
     if let RingChange::Cancel { began } = change
@@ -66,9 +78,11 @@ fn understood_by_all(
     register: &PeerRegister,
 ) -> Result<TableChange, CommandError> {
     let needed = FeatureLevel::LEADER_TABLES;
-    // Version 0.3.0 records no level, but no older one can read metadata with a leader table.
-    if metadata.feature_level() >= needed || metadata.tables().iter().any(TableSchema::has_leader) {
-        return Ok(change);
+    // Only leader tables are older than recorded levels, and may rely on what members announce.
+    match check_level(change.required_level(), metadata) {
+        Ok(()) => return Ok(change),
+        Err(refused) if change.required_level() > needed => return Err(refused),
+        Err(_) => {}
     }
     let is_behind = |node: &&NodeId| *node != local && register.level_of(node) < Some(needed);
     let behind: Vec<&NodeId> = metadata.members().keys().filter(is_behind).collect();
@@ -78,8 +92,7 @@ fn understood_by_all(
     let nodes: Vec<String> = behind.iter().map(ToString::to_string).collect();
     // A member that is merely down is no reason for a weaker table.
     let is_upgrading = behind.iter().any(|node| register.level_of(node).is_some());
-    match without_leaders(change.clone()) {
-        Some(same) if same == change => Ok(change),
+    match without_leaders(change) {
         Some(weaker) if is_upgrading => {
             warn!(?nodes, "creating an lww table, because these members are too old for leader tables");
             Ok(weaker)
@@ -100,13 +113,7 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
             let changes = changes.into_iter().map(without_leaders).collect::<Option<_>>()?;
             Some(TableChange::Guarded { bindings, changes })
         }
-        TableChange::ConvertToLeader { .. }
-        | TableChange::ConversionStageDone(_)
-        | TableChange::CreateWithStream(..)
-        | TableChange::OpenStream { .. }
-        | TableChange::CloseStream { .. }
-        | TableChange::DropClosedStream { .. } => None,
-        other => Some(other),
+        other => Some(other).filter(|other| other.required_level().is_base()),
     }
 }
 

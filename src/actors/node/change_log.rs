@@ -78,11 +78,13 @@ impl Node {
             _ => RecordKey::try_from(at.key.clone()).ok(),
         };
         let Some(key) = key else { return };
-        let is_transaction = TableSchema::stored_id(key.table()) == Some(TableSchema::transactions().id);
+        let is_transaction = TableSchema::stores_transactions(key.table());
         let parts =
             is_transaction.then(|| decided(siblings)).flatten().map(|(record, _)| record.parts).unwrap_or_default();
-        let is_concerned =
-            |table: &str| table == key.table() || parts.iter().any(|part| part.table == TableSchema::shown_name(table));
+        let is_concerned = |table: &str| {
+            let names = [table, TableSchema::shown_name(table)];
+            table == key.table() || parts.iter().any(|part| names.contains(&part.table.as_str()))
+        };
         for (_, archive) in self.log.logged.tables.iter().filter(|(table, _)| is_concerned(table)) {
             let (now_ms, bytes) = ((self.wall)(), &self.metrics.backups.log_bytes);
             self.log.count += 1;

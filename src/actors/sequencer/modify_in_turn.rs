@@ -19,7 +19,8 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::{Change, Version, Versions};
 use crate::item::{
-    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, TableSchema, TransactionRecord, Turn, expiry,
+    CodecError, Decision, Intent, Key, Standing, Step, StepOutcome, TableSchema, TransactionId, TransactionRecord,
+    Turn, expiry,
 };
 use crate::messages::client::{GetError, GetReply, TableRefusal};
 use crate::messages::cluster::View;
@@ -244,29 +245,36 @@ impl TurnContext {
     /// Returns the decision of the transaction that prepared the item, or `None` if it is still
     /// running. Aborts a transaction that is past its deadline.
     async fn decision(&self, subject: &Subject, intent: &Intent) -> Result<Option<Decision>, ModifyError> {
-        let key = TransactionRecord::key(intent.transaction).to_bytes();
-        let table = TableSchema::transactions().name.as_str();
-        let read = self.read(subject, table, &key).await?;
-        if let Some(Standing::Decided(_)) = standing_in(read.versions) {
+        let id = intent.transaction;
+        let tables = self.view.transaction_tables();
+        let Some(table) = tables.get(id.generation()) else {
+            // Only an empty table is dropped. A newer one will soon be known here.
+            return Ok((id.generation() < tables.current_generation()).then_some(Decision::Aborted));
+        };
+        let key = TransactionRecord::key(id).to_bytes();
+        let name = table.name.as_str();
+        match standing_in(id, self.read(subject, name, &key).await?.versions) {
+            Some(Standing::Decided(decision)) if table.has_leader() => Ok(Some(decision)),
+            // The transaction has ended without this item, whose prepare came too late.
+            None if table.has_leader() => Ok(Some(Decision::Aborted)),
             // Write the decision back to W replicas. It may be on its sequencer's disk only, and if
             // that disk is lost, another sequencer could decide differently.
-            return Ok(match standing_in(self.ask(subject, table, &key, true).await?.versions) {
-                Some(Standing::Decided(decision)) => Some(decision),
-                _ => None,
-            });
-        }
-        if !intent.transaction.is_overdue(intent.deadline_ms, (self.wall)()) {
-            return Ok(None);
-        }
-        let (trace, table) = (subject.trace, table.to_owned());
-        let (step, timeout_ms) = (Step::Change(TransactionRecord::abort()), subject.timeout_ms());
-        match self.modify.send(Modify { trace, table, key, step, timeout_ms }).await {
-            Ok(Ok(_)) => Ok(Some(Decision::Aborted)),
-            Ok(Err(ModifyError::ConditionFailed { present: Some(present) })) => match standing(&present) {
-                Some(Standing::Decided(decision)) => Ok(Some(decision)),
-                _ => Ok(None),
-            },
-            Ok(Err(_)) | Err(_) => Ok(None),
+            Some(Standing::Decided(_)) => {
+                let stored = self.ask(subject, name, &key, true).await?;
+                Ok(standing_in(id, stored.versions).and_then(Standing::decision))
+            }
+            _ if id.is_overdue(intent.deadline_ms, (self.wall)()) => {
+                let step = Step::Change(TransactionRecord::decide(id, Decision::Aborted));
+                let abort = Modify {
+                    trace: subject.trace,
+                    table: name.to_owned(),
+                    key,
+                    step,
+                    timeout_ms: subject.timeout_ms(),
+                };
+                Ok(self.modify.send(abort).await.ok().and_then(|reply| decision_after_abort(id, reply)))
+            }
+            _ => Ok(None),
         }
     }
 
@@ -318,14 +326,17 @@ pub(crate) fn newest(versions: impl IntoIterator<Item = Version>) -> Option<Byte
 }
 
 /// Returns a transaction's state from the versions of its record, or `None` if it has no record.
-pub(crate) fn standing_in(record: impl IntoIterator<Item = Version>) -> Option<Standing> {
-    newest(record).and_then(|bytes| standing(&bytes))
+pub(crate) fn standing_in(id: TransactionId, record: impl IntoIterator<Item = Version>) -> Option<Standing> {
+    TransactionRecord::standing_of(id, &newest(record)?)
 }
 
-/// Decodes a transaction's state from the bytes of its record.
-pub(crate) fn standing(record: &Bytes) -> Option<Standing> {
-    let item = Item::from_bytes(record).ok()?;
-    TransactionRecord::of_item(&item).map(|record| record.standing)
+/// Infers a transaction's decision from the reply to an attempt to abort it.
+pub(crate) fn decision_after_abort(id: TransactionId, reply: Result<Modified, ModifyError>) -> Option<Decision> {
+    match reply {
+        Ok(_) => Some(Decision::Aborted),
+        Err(ModifyError::ConditionFailed { present }) => TransactionRecord::standing_of(id, &present?)?.decision(),
+        Err(_) => None,
+    }
 }
 
 /// A change whose turn has not come yet.

@@ -21,7 +21,7 @@ use crate::actors::node::WallClock;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
-use crate::item::Step;
+use crate::item::{Action, Modification, Step, TableSchema};
 use crate::messages::Overloaded;
 use crate::messages::cluster::{View, ViewChanged};
 use crate::messages::metadata::HeardOfRing;
@@ -185,6 +185,9 @@ impl WriteSequencer {
             return Err(ModifyError::NotFirst);
         }
         let key = record_key(&self.view, modify)?;
+        if begins_in_former_table(&self.view, &key, &modify.step) {
+            return Err(ModifyError::Refused { reason: "transactions have moved to another table".to_owned() });
+        }
         match sequencer(&self.view, modify, &key)? {
             first if first == self.view.local => Ok(SequencerLocation::Here(key)),
             first => Ok(SequencerLocation::At(first)),
@@ -225,6 +228,14 @@ impl WriteSequencer {
             over.do_send(TurnOver { key, waiting });
         });
     }
+}
+
+/// Whether a step adds a record or a token to a former transaction table. Such a table must become
+/// empty, and a token that was found unused in it must stay so.
+fn begins_in_former_table(view: &View, key: &RecordKey, step: &Step) -> bool {
+    matches!(step, Step::Prepare { .. } | Step::Change(Modification { action: Action::Put(_), .. }))
+        && TableSchema::stores_transactions(key.table())
+        && TableSchema::stored_id(key.table()) != Some(view.transaction_tables().current.id)
 }
 
 /// The node that sequences a change.

@@ -1,24 +1,30 @@
 //! Changes and reads of many items, all or nothing.
 //!
 //! ```text
-//!   begin the record, prepare every item
-//!     ├─ all ready ──▶ commit the record ──▶ answer ──▶ settle every item ──▶ forget
-//!     └─ else ───────▶ abort the record ───▶ settle ──▶ answer ─────────────▶ forget
+//!   begin the record ──▶ prepare every item
+//!     ├─ all ready ──▶ commit the record ──▶ answer ──▶ settle every item ──▶ end the record
+//!     └─ else ───────▶ settle every item ──▶ end the record ──▶ answer
 //! ```
 //!
-//! The transaction's record is a single item, changed on its sequencer. So a transaction is as
-//! atomic as a change of one item.
+//! The transaction's record is a single item of a hidden leader table (`item::transaction_table`).
+//! So a transaction is as atomic as a change of one item, and as durable as its tables.
 //!
-//! - A decision counts only once W replicas hold the record, because the sequencer may have written
-//!   it to its own disk only. Write the record back before acting on a decision.
-//! - The record is deleted only after W replicas hold each settled item. A reader that finds an
-//!   intent but no record reads the item again.
+//! - Only the coordinator commits. Anybody may abort a transaction that is past its deadline.
+//! - The record exists before any intent does, and ends only after every item is settled. So an
+//!   intent that is still there after its record was found missing was prepared too late, and is
+//!   aborted. No step of this argument reads a clock.
 //! - An older transaction waits for a younger one, and a younger one is refused (wait-die). So
 //!   transactions cannot deadlock.
-//! - A client's idempotency token is one more item of the transaction. So it is stored if and only
-//!   if the other items are.
+//! - A client's idempotency token determines the record's key, so one attempt runs at a time. The
+//!   record of a committed one ends as the bare token, which expires without another write.
 //! - `transact_get` reads all items and the records of their intents until two reads match.
+//!
+//! Generation 0 of the table has no leader, and works with nodes of older versions. There a
+//! decision counts only once it is written back to W replicas, and a token is one more item to
+//! prepare.
 
+mod former_tables;
+mod record;
 pub(super) mod transact_get;
 pub(super) mod transact_write;
 pub mod transaction_coordinator;

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::actors::coordinator::settle_intents::shown;
+use crate::actors::coordinator::settle_intents::{shown, standing_without_table};
 use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
 use crate::dynamo::versions::siblings::Versions;
-use crate::item::{Decision, Intent, Standing, TableSchema, TransactionId, TransactionRecord};
+use crate::item::{Decision, Intent, Standing, TableName, TransactionId, TransactionRecord};
 use crate::messages::client::{GetError, GetReply};
 use crate::messages::modify::ReadSurely;
 use crate::messages::transaction::{TransactGet, TransactGetError};
@@ -30,12 +30,14 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// The most reads of items that keep changing.
 const READINGS_MAX: u32 = 10;
 
+/// `generation` is that of the current transaction table.
 pub(crate) async fn transact_get(
     read: Rc<Recipient<ReadSurely>>,
     request: TransactGet,
+    generation: u16,
     overdue_at: Instant,
 ) -> Result<Vec<Option<Bytes>>, TransactGetError> {
-    let reader = Reader { read, trace: request.trace, overdue_at };
+    let reader = Reader { read, trace: request.trace, generation, overdue_at };
     let mut before = reader.read_all(&request.keys).await?;
     let mut without_record = BTreeSet::new();
     for reading in 1..READINGS_MAX {
@@ -69,6 +71,7 @@ fn as_decided(versions: Versions, decisions: &BTreeMap<TransactionId, Decision>)
 struct Reader {
     read: Rc<Recipient<ReadSurely>>,
     trace: TraceId,
+    generation: u16,
     overdue_at: Instant,
 }
 
@@ -94,12 +97,19 @@ impl Reader {
         Ok(Some(decisions))
     }
 
-    /// Reads a transaction's state. A decision is trusted only once W replicas hold it.
-    async fn standing(&self, transaction: TransactionId) -> Result<Option<Standing>, GetError> {
-        let (table, key) = (TableSchema::transactions().name.as_str(), TransactionRecord::key(transaction).to_bytes());
-        match standing_in(self.read(table, &key, false).await?.versions) {
-            Some(Standing::Decided(_)) => Ok(standing_in(self.read(table, &key, true).await?.versions)),
-            undecided => Ok(undecided),
+    /// Reads a transaction's state. In generation 0, a decision counts once W replicas hold it.
+    async fn standing(&self, id: TransactionId) -> Result<Option<Standing>, GetError> {
+        let table = TableName::of_transactions(id.generation());
+        let key = TransactionRecord::key(id).to_bytes();
+        let record = match self.read(table.as_str(), &key, false).await {
+            Err(GetError::NoSuchTable { .. }) => return standing_without_table(id, self.generation),
+            record => record?,
+        };
+        match standing_in(id, record.versions) {
+            Some(Standing::Decided(_)) if id.generation() == 0 => {
+                Ok(standing_in(id, self.read(table.as_str(), &key, true).await?.versions))
+            }
+            standing => Ok(standing),
         }
     }
 
@@ -213,7 +223,7 @@ mod tests {
             let keys = ["a", "b"].map(|key| ("t".to_owned(), Bytes::from_static(key.as_bytes()))).into();
             let get = TransactGet { trace: TraceId(1), keys, timeout_ms: None };
             let overdue_at = Instant::now() + Duration::from_secs(5);
-            let found = transact_get(Rc::new(stage.recipient()), get, overdue_at).await.expect("it can be read");
+            let found = transact_get(Rc::new(stage.recipient()), get, 0, overdue_at).await.expect("it can be read");
             (found, looks.load(Ordering::Relaxed))
         })
     }
@@ -258,7 +268,7 @@ mod tests {
         tokio::time::pause();
         let coordinator = Rc::new(Flickering { reads: 0 }.start().recipient());
         let get = TransactGet { trace: TraceId(1), keys: vec![("t".to_owned(), "a".into())], timeout_ms: None };
-        let found = transact_get(coordinator, get, Instant::now() + Duration::from_secs(5)).await;
+        let found = transact_get(coordinator, get, 0, Instant::now() + Duration::from_secs(5)).await;
         assert_eq!(found, Err(TransactGetError::Conflict { changing: vec![true] }));
     }
 }

@@ -1,138 +1,251 @@
-//! Runs a write transaction. It prepares every item, records the decision, answers the client, and
-//! settles every item.
+//! Runs a write transaction as its coordinator.
 //!
-//! ```text
-//!   begin ∥ prepare … ──┬─ all are ready ──▶ commit ──▶ answer ──▶ settle … ──▶ forget
-//!                       └─ one is not ─────▶ abort ───▶ settle … ──▶ answer ──▶ forget
-//! ```
-//!
-//! One sequenced write of the record decides the transaction. A coordinator that dies midway leaves
-//! intents and a record behind. A request that meets an intent looks up the record, and
-//! `TransactionRecovery` finishes the transactions that no request meets.
+//! A coordinator that dies midway leaves intents and a record behind. A request that meets an
+//! intent looks up the record, and `TransactionRecovery` finishes the transactions that no request
+//! meets.
 
-use std::rc::Rc;
+use std::time::Duration;
 
-use actix::Recipient;
-use bytes::Bytes;
-use futures_util::future::{join, join_all};
+use futures_util::future::join_all;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
-use tracing::debug;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actors::node::WallClock;
-use crate::actors::sequencer::modify_in_turn::standing;
+use super::record::{Record, StepReply, TOKEN_LIFE_MS, TransactionContext};
 use crate::calendar::millis_u32;
-use crate::item::{
-    Decision, Item, Modification, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord,
-};
-use crate::messages::modify::{Modified, Modify, ModifyError};
-use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted, TransactedWrite};
-use crate::messages::{LinkError, TraceId};
-use crate::metrics::Metrics;
+use crate::item::{Decision, Item, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
+use crate::messages::cluster::View;
+use crate::messages::modify::{Modified, ModifyError};
+use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted};
 
-/// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
-const TOKEN_LIFE_MS: u64 = 600_000;
+/// The pause before another attempt to begin the record.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// How a transaction reaches its items.
-#[derive(Clone)]
-pub(crate) struct TransactionContext {
-    pub(crate) modify: Recipient<Modify>,
-    pub(crate) wall: WallClock,
-    /// The longest that one step may take once the client has its answer, in ms.
-    pub(crate) timeout_ms: u32,
-    pub(crate) metrics: Metrics,
+/// The client's answer.
+type Outcome = Result<Transacted, TransactError>;
+
+/// One request of a client.
+pub(super) struct WriteTransaction<'a> {
+    pub(super) cx: &'a TransactionContext,
+    pub(super) request: TransactWrite,
+    /// The random part of the transaction's id.
+    pub(super) drawn: u128,
+    pub(super) overdue_at: Instant,
 }
 
-/// Where the client's answer goes.
-pub(crate) type TransactAnswer = oneshot::Sender<Result<Transacted, TransactError>>;
-
-/// One running transaction.
-struct RunningTransaction {
-    cx: Rc<TransactionContext>,
-    trace: TraceId,
-    id: TransactionId,
-    parts: Vec<Part>,
-    overdue_at: Instant,
+/// Why a record was not begun.
+enum NotBegun {
+    /// The request is over. It has succeeded if it repeats one that was committed.
+    Answered(Outcome),
+    /// The obstacle may be gone by now. If no time is left, this is the answer.
+    Retry(TransactError),
 }
 
-pub(crate) async fn transact_write(
-    cx: Rc<TransactionContext>,
-    id: TransactionId,
-    request: TransactWrite,
-    overdue_at: Instant,
-    answer: TransactAnswer,
-) {
-    let now_ms = (cx.wall)();
-    let deadline_ms = now_ms.saturating_add(milliseconds_until(overdue_at).into());
-    let TransactWrite { trace, writes, token, .. } = request;
-    let modifications = steps(&writes, token.as_ref(), now_ms);
-    let parts = modifications.iter().map(|(part, _)| part.clone()).collect();
-    let running = RunningTransaction { cx, trace, id, parts, overdue_at };
-    let prepare = |(part, modification): (Part, Modification)| {
-        running.modify(part.table, part.key, Step::Prepare { transaction: id, deadline_ms, modification })
-    };
-    let begin = running.change_record(TransactionRecord::begin(id, deadline_ms, &running.parts));
-    let (begun, prepared) = join(begin, join_all(modifications.into_iter().map(prepare))).await;
-    match outcome(begun, prepared, token.as_ref()) {
-        Ok(transacted) => running.commit(transacted, answer).await,
-        Err(refused) => running.abort(refused, answer).await,
+impl WriteTransaction<'_> {
+    pub(super) async fn run(self, client: oneshot::Sender<Outcome>) {
+        let answer = |outcome: Outcome| {
+            self.cx.metrics.transactions.count(&outcome);
+            // The client may be gone. The decision stands regardless.
+            let _ = client.send(outcome);
+        };
+        let deadline_ms = (self.cx.wall)().saturating_add(self.time_left_ms().into());
+        let record = loop {
+            match self.begin(deadline_ms).await {
+                Ok(record) => break record,
+                Err(NotBegun::Answered(outcome)) => return answer(outcome),
+                Err(NotBegun::Retry(_)) if Instant::now() + RETRY_PAUSE < self.overdue_at => sleep(RETRY_PAUSE).await,
+                Err(NotBegun::Retry(error)) => return answer(Err(error)),
+            }
+        };
+        match self.prepare(&record, deadline_ms).await {
+            Ok(transacted) => self.commit(&record, transacted, answer).await,
+            // Release the items and the token first, so that the client's retry finds them free.
+            Err(outcome) if record.settle(Decision::Aborted).await => {
+                record.end(Decision::Aborted).await;
+                answer(outcome);
+            }
+            Err(outcome) => {
+                answer(outcome);
+                record.try_abort(self.cx.timeout_ms).await;
+            }
+        }
+    }
+
+    fn time_left_ms(&self) -> u32 {
+        millis_u32(self.overdue_at.saturating_duration_since(Instant::now()))
+    }
+
+    fn tables<'v>(&self, view: &'v View) -> impl Iterator<Item = &'v TableSchema> {
+        self.request.writes.iter().filter_map(|write| view.served_table(&write.table).ok())
+    }
+
+    async fn begin(&self, deadline_ms: u64) -> Result<Record<'_>, NotBegun> {
+        let view = self.cx.view();
+        if let Some(token) = &self.request.token {
+            self.check_former_tables(&view, token).await?;
+        }
+        let record = self.new_record(&view);
+        let begin =
+            TransactionRecord::begin_with_token(record.id, deadline_ms, &record.parts, record.fingerprint.clone());
+        match record.change(Step::Change(begin), self.time_left_ms()).await {
+            Ok(_) => Ok(record),
+            Err(error) => Err(self.not_begun(error).await),
+        }
+    }
+
+    fn new_record(&self, view: &View) -> Record<'_> {
+        let generation = view.transaction_tables().current_generation();
+        let token = self.request.token.as_ref();
+        let id = TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token);
+        let mut record = Record { cx: self.cx, trace: self.request.trace, id, parts: Vec::new(), fingerprint: None };
+        for write in &self.request.writes {
+            // The name may pass to another table before the item is settled.
+            let known = view.served_table(&write.table).ok().filter(|_| generation > 0);
+            let table = known.map_or_else(|| write.table.clone(), |known| known.storage_name().into_owned());
+            record.parts.push(Part { table, key: write.key.clone() });
+        }
+        match token {
+            Some(token) if generation == 0 => record.parts.push(place_of(token, TableSchema::transactions())),
+            Some(token) => record.fingerprint = Some(token.fingerprint.clone()),
+            None => {}
+        }
+        record
+    }
+
+    /// Checks that the request has not been run while an earlier transaction table was current.
+    async fn check_former_tables(&self, view: &View, token: &Token) -> Result<(), NotBegun> {
+        let generations = view.transaction_tables();
+        if self.tables(view).any(|table| table.id > generations.current.id) {
+            // One of its tables did not exist then.
+            return Ok(());
+        }
+        for former in generations.former {
+            let check = Step::Change(Token::check_unused((self.cx.wall)()));
+            let checked = self.cx.ask(self.request.trace, place_of(token, former), check, self.time_left_ms()).await;
+            if let Err(error) = checked {
+                return Err(self.not_begun(error).await);
+            }
+        }
+        Ok(())
+    }
+
+    /// Interprets a transaction table's refusal. It finishes an abandoned attempt that holds the
+    /// same token, because the client would otherwise have to wait for the recovery.
+    async fn not_begun(&self, error: ModifyError) -> NotBegun {
+        if matches!(error, ModifyError::Refused { .. } | ModifyError::NoSuchTable { .. }) {
+            // The generations have changed.
+            return NotBegun::Retry(aborted(&error));
+        }
+        if let Some(item) = present_item(&error)
+            && let Some(other) = TransactionRecord::of_item(&item)
+            && other.standing != Standing::Decided(Decision::Committed)
+        {
+            if other.standing == Standing::Pending && !other.id.is_overdue(other.deadline_ms, (self.cx.wall)()) {
+                return NotBegun::Answered(Err(TransactError::InProgress));
+            }
+            let _ = timeout_at(self.overdue_at, Record::found(self.cx, other, &item).recover()).await;
+            return NotBegun::Retry(TransactError::InProgress);
+        }
+        NotBegun::Answered(self.without_token(error))
+    }
+
+    /// Returns the answer to a request that has failed to take its token.
+    fn without_token(&self, error: ModifyError) -> Outcome {
+        match (self.request.token.as_ref().zip(present_item(&error)), error) {
+            (Some((token, stored)), _) if token.is_of(&stored) => Ok(Transacted { items: Vec::new() }),
+            (Some(_), _) => Err(TransactError::TokenOfAnother),
+            (None, ModifyError::InTransaction) => Err(TransactError::InProgress),
+            (None, ModifyError::Overloaded(overloaded)) => Err(overloaded.into()),
+            // An earlier attempt with this token may have been committed.
+            (None, error) if self.request.token.is_some() => Err(TransactError::Unknown { reason: error.to_string() }),
+            (None, error) => Err(aborted(&error)),
+        }
+    }
+
+    /// Prepares every item. The error is the client's answer, and means that nothing is written.
+    async fn prepare(&self, record: &Record<'_>, deadline_ms: u64) -> Result<Transacted, Outcome> {
+        let TransactWrite { trace, writes, token, .. } = &self.request;
+        let mut modifications: Vec<_> = writes.iter().map(|write| write.modification.clone()).collect();
+        if let Some(token) = token.as_ref().filter(|_| record.id.generation() == 0) {
+            let now_ms = (self.cx.wall)();
+            modifications.push(token.remember(now_ms, now_ms.saturating_add(TOKEN_LIFE_MS)));
+        }
+        let prepare = |(part, modification): (&Part, _)| {
+            let step = Step::Prepare { transaction: record.id, deadline_ms, modification };
+            self.cx.ask(*trace, part.clone(), step, self.time_left_ms())
+        };
+        let mut prepared = join_all(record.parts.iter().zip(modifications).map(prepare)).await;
+        match prepared.split_off(writes.len()).pop() {
+            Some(Err(of_token)) => Err(self.without_token(of_token)),
+            _ => all_prepared(prepared).map_err(Err),
+        }
+    }
+
+    async fn commit(&self, record: &Record<'_>, transacted: Transacted, answer: impl FnOnce(Outcome)) {
+        let commit = Step::Change(TransactionRecord::decide(record.id, Decision::Committed));
+        let (decision, outcome) = match record.change(commit, self.time_left_ms()).await {
+            Ok(_) => (Decision::Committed, Ok(transacted)),
+            // The commit may have been written despite the error.
+            Err(error) => match record.try_abort(self.time_left_ms()).await {
+                Some(Decision::Committed) => (Decision::Committed, Ok(transacted)),
+                Some(Decision::Aborted) => (Decision::Aborted, Err(aborted(&error))),
+                None => return answer(Err(TransactError::Unknown { reason: error.to_string() })),
+            },
+        };
+        let is_settled;
+        if self.feeds_a_stream() {
+            // A change enters the stream when it is settled, and the client may close that next.
+            is_settled = record.settle(decision).await;
+            answer(outcome);
+        } else {
+            answer(outcome);
+            is_settled = record.settle(decision).await;
+        }
+        if is_settled {
+            record.end(decision).await;
+        }
+    }
+
+    fn feeds_a_stream(&self) -> bool {
+        let view = self.cx.view();
+        let own: Vec<u32> = self.tables(&view).map(|table| table.id.0).collect();
+        TableSchema::streams_among(&view.tables).any(|(_, stream)| stream.is_open && own.contains(&stream.table))
     }
 }
 
-/// Returns the items to prepare, with their modifications. A token is one more item.
-fn steps(writes: &[TransactedWrite], token: Option<&Token>, now_ms: u64) -> Vec<(Part, Modification)> {
-    let write = |write: &TransactedWrite| {
-        (Part { table: write.table.clone(), key: write.key.clone() }, write.modification.clone())
-    };
-    let remembered = token.map(|token| {
-        let part = Part { table: TableSchema::transactions().name.to_string(), key: token.key().to_bytes() };
-        (part, token.remember(now_ms, now_ms.saturating_add(TOKEN_LIFE_MS)))
-    });
-    writes.iter().map(write).chain(remembered).collect()
+/// Returns where a transaction table keeps a token.
+fn place_of(token: &Token, table: &TableSchema) -> Part {
+    let generation = table.transaction_generation().expect("it is a transaction table");
+    Part { table: table.name.to_string(), key: token.key_in(generation).to_bytes() }
 }
 
-type Prepared = Result<Modified, ModifyError>;
+fn present_item(error: &ModifyError) -> Option<Item> {
+    let ModifyError::ConditionFailed { present: Some(present) } = error else { return None };
+    Item::from_bytes(present).ok()
+}
 
-/// Returns the result if every item is prepared. The last of `prepared` is the token's, if any.
-fn outcome(begun: Prepared, mut prepared: Vec<Prepared>, token: Option<&Token>) -> Result<Transacted, Refusal> {
-    if let Some(token) = token {
-        token_is_new(token, prepared.pop()).map_err(|error| Refusal { error })?;
-    }
+fn aborted(error: &ModifyError) -> TransactError {
+    TransactError::Aborted { reason: error.to_string() }
+}
+
+/// Returns the transaction's result if every item is prepared.
+fn all_prepared(prepared: Vec<StepReply>) -> Outcome {
     if let Some(error) = prepared.iter().find_map(|one| one.as_ref().err().and_then(as_a_whole)) {
-        return Err(Refusal { error });
+        return Err(error);
     }
     let reasons: Vec<Option<CancelReason>> = prepared.iter().map(|one| one.as_ref().err().map(reason)).collect();
     if reasons.iter().any(Option::is_some) {
-        return Err(Refusal { error: Err(TransactError::Cancelled { reasons }) });
+        return Err(TransactError::Cancelled { reasons });
     }
-    begun.map_err(|error| Refusal { error: Err(TransactError::Aborted { reason: error.to_string() }) })?;
     let items = prepared.into_iter().flatten().map(|Modified { old, new }| (old, new)).collect();
     Ok(Transacted { items })
 }
 
-/// The client's answer when nothing is written. It is `Ok` for a repeated request with a token.
-struct Refusal {
-    error: Result<Transacted, TransactError>,
-}
-
-/// Checks that the token is unused. The error holds the client's answer.
-fn token_is_new(token: &Token, prepared: Option<Prepared>) -> Result<(), Result<Transacted, TransactError>> {
-    match prepared {
-        Some(Ok(_)) | None => Ok(()),
-        Some(Err(ModifyError::InTransaction)) => Err(Err(TransactError::InProgress)),
-        Some(Err(ModifyError::ConditionFailed { present })) => {
-            let remembered = present.and_then(|bytes| Item::from_bytes(&bytes).ok());
-            let same = remembered.is_some_and(|remembered| token.is_of(&remembered));
-            Err(if same { Ok(Transacted { items: Vec::new() }) } else { Err(TransactError::TokenOfAnother) })
-        }
-        Some(Err(error)) => Err(Err(TransactError::Aborted { reason: error.to_string() })),
-    }
-}
-
 /// Returns the client's answer if this item's error fails the transaction as a whole.
-fn as_a_whole(error: &ModifyError) -> Option<Result<Transacted, TransactError>> {
+fn as_a_whole(error: &ModifyError) -> Option<TransactError> {
     let error = match error {
-        ModifyError::NoSuchTable { table } => TransactError::NoSuchTable { table: table.clone() },
+        ModifyError::NoSuchTable { table } => {
+            TransactError::NoSuchTable { table: TableSchema::shown_name(table).to_owned() }
+        }
         ModifyError::KeepsSiblings { .. } | ModifyError::InvalidKey { .. } => {
             TransactError::Invalid { reason: error.to_string() }
         }
@@ -146,9 +259,9 @@ fn as_a_whole(error: &ModifyError) -> Option<Result<Transacted, TransactError>> 
         | ModifyError::Write(_)
         | ModifyError::NotFirst
         | ModifyError::Stale(_)
-        | ModifyError::Link(_) => TransactError::Aborted { reason: error.to_string() },
+        | ModifyError::Link(_) => aborted(error),
     };
-    Some(Err(error))
+    Some(error)
 }
 
 fn reason(error: &ModifyError) -> CancelReason {
@@ -158,123 +271,4 @@ fn reason(error: &ModifyError) -> CancelReason {
         ModifyError::Refused { reason } => CancelReason::Refused { reason: reason.clone() },
         _ => CancelReason::Throttled,
     }
-}
-
-impl RunningTransaction {
-    async fn commit(self, transacted: Transacted, answer: TransactAnswer) {
-        let committed = self.change_record(TransactionRecord::commit()).await;
-        let (decision, told) = match committed {
-            Ok(_) => (Some(Decision::Committed), Ok(transacted)),
-            // The commit may have been written despite the error. Trying to abort reveals the
-            // decision.
-            Err(error) => match decide(self.change_record(TransactionRecord::abort()).await) {
-                Some(Decision::Committed) => (Some(Decision::Committed), Ok(transacted)),
-                Some(Decision::Aborted) => {
-                    (Some(Decision::Aborted), Err(TransactError::Aborted { reason: error.to_string() }))
-                }
-                None => (None, Err(TransactError::Unknown { reason: error.to_string() })),
-            },
-        };
-        self.cx.metrics.transactions.count(&told);
-        // The client may be gone. The decision stands regardless.
-        let _ = answer.send(told);
-        if let Some(decision) = decision {
-            settle_and_forget(&self.cx, self.trace, self.id, &self.parts, decision).await;
-        }
-    }
-
-    async fn abort(self, Refusal { error: told }: Refusal, answer: TransactAnswer) {
-        let aborted = decide(self.change_record(TransactionRecord::abort()).await);
-        self.cx.metrics.transactions.count(&told);
-        // Release the items before answering, so that the client's retry does not conflict with
-        // them.
-        let is_settled = settle(&self.cx, self.trace, self.id, &self.parts, Decision::Aborted).await;
-        let _ = answer.send(told);
-        if is_settled && aborted == Some(Decision::Aborted) {
-            forget(&self.cx, self.trace, self.id).await;
-        }
-    }
-
-    fn change_record(&self, modification: Modification) -> impl Future<Output = Prepared> + use<> {
-        let table = TableSchema::transactions().name.to_string();
-        self.modify(table, TransactionRecord::key(self.id).to_bytes(), Step::Change(modification))
-    }
-
-    fn modify(&self, table: String, key: Bytes, step: Step) -> impl Future<Output = Prepared> + use<> {
-        ask(&self.cx, self.trace, table, key, step, milliseconds_until(self.overdue_at))
-    }
-}
-
-/// Infers the transaction's decision from the reply to an abort.
-pub(crate) fn decide(aborted: Prepared) -> Option<Decision> {
-    match aborted {
-        Ok(_) => Some(Decision::Aborted),
-        Err(ModifyError::ConditionFailed { present: Some(record) }) => match standing(&record) {
-            Some(Standing::Decided(decision)) => Some(decision),
-            _ => None,
-        },
-        Err(_) => None,
-    }
-}
-
-/// Settles every item, and then deletes the transaction's record. If that fails,
-/// `TransactionRecovery` does it later.
-pub(crate) async fn settle_and_forget(
-    cx: &TransactionContext,
-    trace: TraceId,
-    id: TransactionId,
-    parts: &[Part],
-    decision: Decision,
-) {
-    if settle(cx, trace, id, parts, decision).await {
-        forget(cx, trace, id).await;
-    }
-}
-
-/// Returns whether every item is settled. Items of a dropped table count as settled.
-async fn settle(
-    cx: &TransactionContext,
-    trace: TraceId,
-    id: TransactionId,
-    parts: &[Part],
-    decision: Decision,
-) -> bool {
-    let step = Step::Settle { transaction: id, decision };
-    let ask_part = |part: &Part| {
-        let (table, key) = (part.table.clone(), part.key.clone());
-        ask(cx, trace, table, key, step.clone(), cx.timeout_ms)
-    };
-    let settled = join_all(parts.iter().map(ask_part)).await;
-    settled.iter().all(|one| match one {
-        Ok(_) | Err(ModifyError::NoSuchTable { .. }) => true,
-        Err(error) => {
-            debug!(%trace, transaction = %id, %error, "an item does not say yet what was decided");
-            false
-        }
-    })
-}
-
-async fn forget(cx: &TransactionContext, trace: TraceId, id: TransactionId) {
-    let (table, key) = (TableSchema::transactions().name.to_string(), TransactionRecord::key(id).to_bytes());
-    let step = Step::Change(TransactionRecord::forget());
-    if let Err(error) = ask(cx, trace, table, key, step, cx.timeout_ms).await {
-        debug!(%trace, transaction = %id, %error, "the record of a transaction that is over stays for now");
-    }
-}
-
-/// Sends a step for an item to its sequencer.
-pub(crate) fn ask(
-    cx: &TransactionContext,
-    trace: TraceId,
-    table: String,
-    key: Bytes,
-    step: Step,
-    timeout_ms: u32,
-) -> impl Future<Output = Prepared> + use<> {
-    let asked = cx.modify.send(Modify { trace, table, key, step, timeout_ms: Some(timeout_ms) });
-    async move { asked.await.unwrap_or(Err(ModifyError::Link(LinkError::Stopped))) }
-}
-
-fn milliseconds_until(instant: Instant) -> u32 {
-    millis_u32(instant.saturating_duration_since(Instant::now()))
 }

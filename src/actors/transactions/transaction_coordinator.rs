@@ -7,21 +7,24 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::record::TransactionContext;
 use super::transact_get::transact_get;
-use super::transact_write::{TransactionContext, transact_write};
+use super::transact_write::WriteTransaction;
 use crate::actors::coordinator::coordination::Permit;
 use crate::actors::node::WallClock;
 use crate::calendar::millis_u32;
-use crate::item::TransactionId;
 use crate::messages::Overloaded;
+use crate::messages::cluster::View;
+use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use crate::metrics::Metrics;
@@ -31,6 +34,10 @@ pub struct TransactionParts {
     /// Sends steps to their items' sequencers.
     pub modify: Recipient<Modify>,
     pub read: Recipient<ReadSurely>,
+    /// Confirms that a table has been dropped.
+    pub change_tables: Recipient<ChangeTables>,
+    /// The current view of the cluster.
+    pub views: watch::Receiver<Arc<View>>,
     pub wall: WallClock,
     /// The longest a request may take.
     pub request_timeout: Duration,
@@ -55,8 +62,14 @@ pub struct TransactionCoordinator {
 impl TransactionCoordinator {
     pub fn new(parts: TransactionParts) -> Self {
         let timeout_ms = millis_u32(parts.request_timeout);
-        let cx =
-            TransactionContext { modify: parts.modify, wall: parts.wall, timeout_ms, metrics: parts.metrics.clone() };
+        let cx = TransactionContext {
+            modify: parts.modify,
+            change_tables: parts.change_tables,
+            views: parts.views,
+            wall: parts.wall,
+            timeout_ms,
+            metrics: parts.metrics.clone(),
+        };
         Self {
             cx: Rc::new(cx),
             read: Rc::new(parts.read),
@@ -106,13 +119,13 @@ impl Handler<TransactWrite> for TransactionCoordinator {
     fn handle(&mut self, request: TransactWrite, _: &mut Self::Context) -> Self::Result {
         let admitted = check(&request).and_then(|()| Ok(self.admit(request.writes.len())?));
         let (cx, overdue_at) = (Rc::clone(&self.cx), self.overdue_at(request.timeout_ms));
-        let id = TransactionId::new((self.cx.wall)(), self.rng.random());
+        let drawn = self.rng.random();
         Box::pin(async move {
             let permit = admitted?;
             let (answer, answered) = oneshot::channel();
             // The transaction goes on after the answer.
             actix::spawn(async move {
-                transact_write(cx, id, request, overdue_at, answer).await;
+                WriteTransaction { cx: &cx, request, drawn, overdue_at }.run(answer).await;
                 drop(permit);
             });
             answered.await.unwrap_or(Err(TransactError::Unknown { reason: "the node is stopping".to_owned() }))
@@ -126,9 +139,10 @@ impl Handler<TransactGet> for TransactionCoordinator {
     fn handle(&mut self, request: TransactGet, _: &mut Self::Context) -> Self::Result {
         let admitted = self.admit(request.keys.len());
         let (read, overdue_at) = (Rc::clone(&self.read), self.overdue_at(request.timeout_ms));
+        let generation = self.cx.view().transaction_tables().current_generation();
         Box::pin(async move {
             let _permit = admitted?;
-            transact_get(read, request, overdue_at).await
+            transact_get(read, request, generation, overdue_at).await
         })
     }
 }

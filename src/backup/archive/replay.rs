@@ -50,11 +50,10 @@ impl Replay {
         let in_scratch = |error: io::Error| FolderError::Io { path: scratch.to_owned(), error };
         let (first, bytes) = head.heading.timeline.base_for(at_ms).ok_or_else(lacking)?;
         let (mut spill, mut cut, mut before) = (Spill::new(scratch, bytes, memory_bytes), Cut::default(), None);
-        let transactions = TableSchema::transactions().storage_name();
         for number in first.. {
             let segment = chain.read_next(number, &mut before)?;
             for change in segment.changes {
-                match (change.key.table() == transactions, change.at_ms <= at_ms) {
+                match (TableSchema::stores_transactions(change.key.table()), change.at_ms <= at_ms) {
                     (true, is_in_time) => cut.add_record(&change, is_in_time),
                     (false, true) => spill.add(change).map_err(in_scratch)?,
                     (false, false) => cut.add_later(change),

@@ -31,7 +31,7 @@ use super::{cursor, failure, search};
 use crate::dynamo::versions::context::Context;
 use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
-use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Modification, Step, TableId, TableSchema};
+use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Modification, Step, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
 use crate::messages::cluster::View;
@@ -248,7 +248,7 @@ impl KvRequest<'_> {
 
 /// Finds a table. The internal table of transactions is hidden from clients.
 fn known<'a>(view: &'a View, name: &str) -> Result<&'a TableSchema, KvError> {
-    let known = view.table(name).filter(|table| table.id != TableId::TRANSACTIONS);
+    let known = view.table(name).filter(|table| !table.is_hidden());
     known.ok_or_else(|| KvError::NoSuchTable { table: name.to_owned() })
 }
 

@@ -21,7 +21,9 @@ use crate::client::CallError;
 use crate::item::expression::{
     Comparator, Condition, DocumentPath, Operand, SetOperand, SetValue, Source, Test, Update, UpdateStyle,
 };
-use crate::item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema};
+use crate::item::{
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, TransactionTables,
+};
 use crate::messages::TraceId;
 use crate::messages::client::{Put, Scan};
 use crate::messages::metadata::{ChangeError, ChangeTables};
@@ -224,9 +226,18 @@ impl BankWorkload {
 
     /// Counts the unfinished transactions.
     async fn left_over(&mut self, node: usize) -> Option<usize> {
+        let known = self.stage.roster.newest();
+        let mut left = 0;
+        for table in TransactionTables::among(known.tables()).all() {
+            left += self.left_over_in(table, node).await?;
+        }
+        Some(left)
+    }
+
+    async fn left_over_in(&mut self, table: &TableSchema, node: usize) -> Option<usize> {
         let (mut left, mut cursor) = (0, None);
         loop {
-            let (trace, table) = (TraceId(self.rng.random()), TableSchema::transactions().name.to_string());
+            let (trace, table) = (TraceId(self.rng.random()), table.name.to_string());
             let scan = Scan { trace, table, cursor, until: None, limit: 1_000, r: None, timeout_ms: None };
             let reply = match self.ask(node, &scan).await? {
                 Ok(reply) => reply,

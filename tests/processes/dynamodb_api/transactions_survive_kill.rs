@@ -97,7 +97,7 @@ fn left_over(cluster: &Cluster) -> usize {
         let client = cluster.nodes[0].client().await;
         let (mut left, mut cursor) = (0, None);
         loop {
-            let (trace, table) = (TraceId::default(), TableSchema::transactions().name.to_string());
+            let (trace, table) = (TraceId::default(), format!("{}.generation-1", TableSchema::transactions().name));
             let scan = Scan { trace, table, cursor, until: None, limit: 1_000, r: None, timeout_ms: None };
             let reply = client.request(&scan).await.expect("a slice");
             left += reply.items.len();

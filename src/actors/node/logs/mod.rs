@@ -102,12 +102,17 @@ impl LeaderTable {
     fn of(metadata: &Metadata, table: &TableSchema) -> Option<Self> {
         let settings = &table.settings;
         let has_indexes = !settings.local_indexes.is_empty() || !settings.global_indexes.is_empty();
+        let is_archived = match table.transaction_generation() {
+            // A decision goes into the archives of the transaction's tables.
+            Some(_) => metadata.tables().iter().any(|other| other.archive_id().is_some()),
+            None => table.archive_id().is_some(),
+        };
         Some(Self {
             is_converting: table.leadership()?.conversion.is_some(),
             quorums: metadata.quorums(table)?,
             // A consistent read of a local index asks any majority, and does not wait for the log.
             is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),
-            awaits_records: has_indexes || table.archive_id().is_some(),
+            awaits_records: has_indexes || is_archived,
             stream: None,
         })
     }

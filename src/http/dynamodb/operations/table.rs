@@ -40,7 +40,7 @@ impl Table {
     /// Finds a table by name. Refuses tables that keep siblings, which this API cannot show.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
         let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
-        let at = at.ok().filter(|at| view.tables[*at].stream().is_none()).ok_or_else(ApiError::table_not_found)?;
+        let at = at.ok().filter(|at| !view.tables[*at].is_hidden()).ok_or_else(ApiError::table_not_found)?;
         refuse_siblings(&view.tables[at])?;
         Ok(Self { view, at })
     }

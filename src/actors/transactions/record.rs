@@ -1,0 +1,138 @@
+//! The steps that change a transaction's record and settle its items. Its coordinator takes them,
+//! and so does any node that finishes it in the coordinator's place.
+
+use std::sync::Arc;
+
+use actix::Recipient;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use tokio::sync::watch;
+use tracing::{debug, info, warn};
+
+use crate::actors::node::WallClock;
+use crate::actors::sequencer::modify_in_turn::decision_after_abort;
+use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};
+use crate::messages::cluster::View;
+use crate::messages::metadata::ChangeTables;
+use crate::messages::modify::{Modified, Modify, ModifyError};
+use crate::messages::{LinkError, TraceId};
+use crate::metadata::TableChange;
+use crate::metrics::Metrics;
+
+/// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
+pub(super) const TOKEN_LIFE_MS: u64 = 600_000;
+
+pub(super) type StepReply = Result<Modified, ModifyError>;
+
+/// How a transaction reaches its record and its items.
+#[derive(Clone)]
+pub(super) struct TransactionContext {
+    pub(super) modify: Recipient<Modify>,
+    pub(super) change_tables: Recipient<ChangeTables>,
+    pub(super) views: watch::Receiver<Arc<View>>,
+    pub(super) wall: WallClock,
+    /// The longest that one step may take once the transaction is decided, in ms.
+    pub(super) timeout_ms: u32,
+    pub(super) metrics: Metrics,
+}
+
+impl TransactionContext {
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.views.borrow())
+    }
+
+    /// Sends a step for an item to its sequencer.
+    pub(super) async fn ask(&self, trace: TraceId, item: Part, step: Step, timeout_ms: u32) -> StepReply {
+        let modify = Modify { trace, table: item.table, key: item.key, step, timeout_ms: Some(timeout_ms) };
+        self.modify.send(modify).await.unwrap_or(Err(LinkError::Stopped.into()))
+    }
+
+    /// Returns whether the change was applied.
+    pub(super) async fn change_tables(&self, change: TableChange) -> bool {
+        matches!(self.change_tables.send(ChangeTables { change }).await, Ok(Ok(_)))
+    }
+}
+
+/// One transaction, as its record describes it.
+pub(super) struct Record<'a> {
+    pub(super) cx: &'a TransactionContext,
+    pub(super) trace: TraceId,
+    pub(super) id: TransactionId,
+    pub(super) parts: Vec<Part>,
+    /// Set if the record also serves as an idempotency token.
+    pub(super) fingerprint: Option<Bytes>,
+}
+
+impl<'a> Record<'a> {
+    /// Takes up the `record` that was decoded from `item`.
+    pub(super) fn found(cx: &'a TransactionContext, record: TransactionRecord, item: &Item) -> Self {
+        let TransactionRecord { id, parts, .. } = record;
+        Self { cx, trace: TraceId((id.0 >> 64) as u64), id, parts, fingerprint: Token::fingerprint_in(item) }
+    }
+
+    pub(super) async fn change(&self, step: Step, timeout_ms: u32) -> StepReply {
+        let table = TableName::of_transactions(self.id.generation()).to_string();
+        let key = TransactionRecord::key(self.id).to_bytes();
+        self.cx.ask(self.trace, Part { table, key }, step, timeout_ms).await
+    }
+
+    /// Aborts the transaction unless it is decided. Returns its decision, if that is known now.
+    pub(super) async fn try_abort(&self, timeout_ms: u32) -> Option<Decision> {
+        let abort = Step::Change(TransactionRecord::decide(self.id, Decision::Aborted));
+        decision_after_abort(self.id, self.change(abort, timeout_ms).await)
+    }
+
+    /// Returns whether every item is settled.
+    pub(super) async fn settle(&self, decision: Decision) -> bool {
+        let failures = self.try_settle(decision).await;
+        if failures.is_empty() {
+            return true;
+        }
+        // The items of a dropped table need no settling, but this node may merely be behind.
+        let lacks_table = |error: &ModifyError| matches!(error, ModifyError::NoSuchTable { .. });
+        if failures.iter().all(lacks_table) && self.cx.change_tables(TableChange::barrier()).await {
+            let view = self.cx.view();
+            let is_dropped = |error: &ModifyError| match error {
+                ModifyError::NoSuchTable { table } => view.served_table(table).is_err(),
+                _ => false,
+            };
+            return failures.iter().all(is_dropped);
+        }
+        debug!(trace = %self.trace, transaction = %self.id, error = %failures[0], "an item is not settled yet");
+        false
+    }
+
+    async fn try_settle(&self, decision: Decision) -> Vec<ModifyError> {
+        let step = Step::Settle { transaction: self.id, decision };
+        let settle = |part: &Part| self.cx.ask(self.trace, part.clone(), step.clone(), self.cx.timeout_ms);
+        join_all(self.parts.iter().map(settle)).await.into_iter().filter_map(Result::err).collect()
+    }
+
+    /// Ends the record, once every item is settled. If that fails, `TransactionRecovery` does it.
+    pub(super) async fn end(&self, decision: Decision) {
+        let step = match (decision, self.fingerprint.clone()) {
+            (Decision::Committed, Some(fingerprint)) => {
+                let modification = TransactionRecord::reduce_to_token(self.id, fingerprint);
+                Step::ChangeWithTtl { modification, ttl_ms: TOKEN_LIFE_MS }
+            }
+            _ => Step::Change(TransactionRecord::delete(self.id)),
+        };
+        if let Err(error) = self.change(step, self.cx.timeout_ms).await {
+            debug!(trace = %self.trace, transaction = %self.id, %error, "a finished transaction's record stays for now");
+        }
+    }
+
+    /// Finishes a transaction that its coordinator has left behind.
+    pub(super) async fn recover(&self) {
+        // Try to abort even if the record was read as decided, because the reply is final.
+        let Some(decision) = self.try_abort(self.cx.timeout_ms).await else {
+            return warn!(transaction = %self.id, "an abandoned transaction cannot be decided yet");
+        };
+        let committed = decision == Decision::Committed;
+        info!(transaction = %self.id, committed, items = self.parts.len(), "finishing a transaction whose coordinator is gone");
+        self.cx.metrics.transactions.recovered.inc();
+        if self.settle(decision).await {
+            self.end(decision).await;
+        }
+    }
+}

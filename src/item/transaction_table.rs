@@ -1,0 +1,91 @@
+//! The hidden tables that hold the records of transactions.
+//!
+//! A record must survive whatever its items survive. So it lives in a leader table with as many
+//! replicas as the widest table has. When that number changes, a new *generation* of the table
+//! takes the new transactions, and the former one is dropped once it is empty. No record ever
+//! moves, and a transaction's id names its generation.
+//!
+//! Generation 0 is [`TableSchema::transactions`], which has the cluster's N, R and W and no leader.
+//! It serves clusters that are not upgraded yet, and those whose tables are all of that kind.
+
+use super::schema::{TableId, TableSchema};
+use super::table_name::TableName;
+
+const NAME_PREFIX: &str = "slipring.transactions.generation-";
+
+impl TableName {
+    /// Returns the name of the transaction table of this generation.
+    pub(crate) fn of_transactions(generation: u16) -> Self {
+        match generation {
+            0 => Self::transactions(),
+            _ => Self::new(format!("{NAME_PREFIX}{generation}")).expect("the prefix and digits are a valid name"),
+        }
+    }
+
+    /// Whether a transaction table may need this name.
+    pub(crate) fn is_reserved_for_transactions(&self) -> bool {
+        generation_in(self.as_str()).is_some()
+    }
+}
+
+fn generation_in(name: &str) -> Option<u16> {
+    name.strip_prefix(NAME_PREFIX)?.parse().ok()
+}
+
+impl TableSchema {
+    /// Returns a new transaction table with `n` replicas.
+    pub(crate) fn for_transactions(generation: u16, id: TableId, n: u8) -> Self {
+        let name = TableName::of_transactions(generation);
+        Self { name, id, n: Some(n), ..Self::transactions().clone().with_leader() }
+    }
+
+    /// Returns the generation of a transaction table, or `None` for any other table.
+    pub(crate) fn transaction_generation(&self) -> Option<u16> {
+        if self.id == TableId::TRANSACTIONS { Some(0) } else { generation_in(self.name.as_str()) }
+    }
+
+    /// Whether the table with this storage name holds the records of transactions.
+    pub(crate) fn stores_transactions(storage_name: &str) -> bool {
+        Self::stored_id(storage_name) == Some(TableId::TRANSACTIONS)
+            || generation_in(Self::shown_name(storage_name)).is_some()
+    }
+
+    /// Whether the cluster keeps this table for itself, so that clients never see it listed.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.stream().is_some() || self.transaction_generation().is_some()
+    }
+}
+
+/// The generations that may hold records.
+#[derive(Clone, Debug)]
+pub(crate) struct TransactionTables<'a> {
+    /// New transactions begin only here.
+    pub(crate) current: &'a TableSchema,
+    pub(crate) former: Vec<&'a TableSchema>,
+}
+
+impl<'a> TransactionTables<'a> {
+    /// Finds them among all tables of a cluster, which are sorted by name.
+    pub(crate) fn among(tables: &'a [TableSchema]) -> Self {
+        let first_name = TableSchema::transactions().name.as_str();
+        let start = tables.partition_point(|table| table.name.as_str() < first_name);
+        let similar = tables[start..].iter().take_while(|table| table.name.as_str().starts_with(first_name));
+        let mut former: Vec<_> = similar.filter(|table| table.transaction_generation().is_some()).collect();
+        former.sort_unstable_by_key(|table| table.transaction_generation());
+        let current = former.pop().unwrap_or_else(|| TableSchema::transactions());
+        Self { current, former }
+    }
+
+    pub(crate) fn current_generation(&self) -> u16 {
+        self.current.transaction_generation().expect("it is a transaction table")
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &'a TableSchema> {
+        self.former.iter().copied().chain([self.current])
+    }
+
+    /// Returns `None` if the generation has been dropped, or is not known here yet.
+    pub(crate) fn get(&self, generation: u16) -> Option<&'a TableSchema> {
+        self.all().find(|table| table.transaction_generation() == Some(generation))
+    }
+}
