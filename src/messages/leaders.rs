@@ -16,6 +16,7 @@ use thiserror::Error;
 use super::LinkError;
 use super::admin::AdminError;
 use super::replica::{StaleEpoch, StorageRefusal};
+use crate::dynamo::leaders::freshness::ReplicaProgress;
 use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -54,6 +55,8 @@ pub enum LogStep {
         fence: u64,
         from: NodeId,
     },
+    /// Any node asks how far the replica has come. It catches up if it lacks the `expected` entry.
+    Poll { fence: u64, expected: Position },
 }
 
 /// The reply to a [`LogStep`]. All that it states is on the replica's disk.
@@ -69,6 +72,8 @@ pub enum LogReply {
     },
     /// The prod was received.
     Noted,
+    /// The reply to a poll.
+    Progress(ReplicaProgress),
 }
 
 /// Why a replica did not take a [`LogStep`].
@@ -166,6 +171,15 @@ pub(crate) enum LeadError {
     Refused(StorageRefusal),
     /// The write may or may not be committed.
     Unknown,
+}
+
+/// Sends a [`LogStep::Poll`] to all replicas of a log. The reply is `None` unless all answer.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<Vec<ReplicaProgress>>")]
+pub(crate) struct PollReplicas {
+    pub(crate) log: LogId,
+    pub(crate) fence: u64,
+    pub(crate) expected: Position,
 }
 
 /// Counts a write of a leader table toward the hot keys.

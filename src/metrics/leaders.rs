@@ -25,6 +25,7 @@ pub(crate) struct LeaderMetrics {
     pub(crate) skips: Counter,
     pub(crate) majority_reads: Counter,
     pub(crate) waiting_reads: Counter,
+    pub(crate) single_replica_reads: Counter,
     pub(crate) partitions: Gauge,
     pub(crate) term: Gauge,
     pub(crate) uncommitted: Gauge,
@@ -43,6 +44,11 @@ impl LeaderMetrics {
             ("leader_skips", "Times that this node fell so far behind a log that it skipped entries", &metrics.skips),
             ("leader_majority_reads", "Writes for which this leader had to read a majority", &metrics.majority_reads),
             ("leader_waiting_reads", "Reads that waited for a write in flight", &metrics.waiting_reads),
+            (
+                "leader_single_replica_reads",
+                "Eventually consistent reads that needed only one replica, because all were up to date",
+                &metrics.single_replica_reads,
+            ),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let gauges = [

@@ -69,6 +69,7 @@ pub fn start_worker(
     let views = coordinator.views();
     let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes);
     let coordinator = coordinator.with_sequencer(sequencers[worker].clone().recipient());
+    let coordinator = coordinator.with_follower_reads(shards.iter().map(|shard| shard.clone().recipient()).collect());
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));

@@ -11,10 +11,12 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
 use tokio::time::{Instant, timeout_at};
 
+use super::follower_reads::FollowerReads;
 use super::read_routing::{PeerReads, ReadRouting};
 use super::write_gate::WriteGate;
 use crate::actors::node::WallClock;
 use crate::actors::views::Views;
+use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quantile::Quantile;
 use crate::dynamo::record_key::RecordKey;
@@ -127,7 +129,7 @@ enum Mode {
     Leader,
     /// A leader table with asynchronous followers.
     Asynchronous,
-    /// An eventually consistent read of a leader table, which any healthy replica may serve alone.
+    /// An eventually consistent read of a leader table, which a fresh replica may serve alone.
     FollowerRead,
 }
 
@@ -183,6 +185,8 @@ pub struct Coordination {
     pub rings: Recipient<HeardOfRing>,
     /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
+    /// Knows which replicas were fresh in `view`.
+    pub(crate) follower_reads: Option<Rc<FollowerReads>>,
     /// Takes the writes of leader tables.
     pub(crate) sequencer: Option<Recipient<Modify>>,
 }
@@ -200,12 +204,16 @@ impl Coordination {
         let sloppy = view.sloppy && !terms.strict;
         let (list, quorum) =
             replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node));
-        // A replica that is cut off, or that has just come back, may be far behind.
-        let is_healthy = || {
-            list.absent().is_empty() && !list.primaries().iter().any(|node| view.topology.sidelined().contains(node))
-        };
-        let is_enough = terms.mode == Mode::FollowerRead && is_healthy();
-        (list, quorum.wanting(is_enough.then_some(1), None))
+        let is_one_enough = terms.mode == Mode::FollowerRead && quorum.r() > 1 && self.is_fresh(table, partition);
+        (list, quorum.wanting(is_one_enough.then_some(1), None))
+    }
+
+    /// Whether every replica of a leader table's partition was complete a moment ago.
+    fn is_fresh(&self, table: &str, partition: PartitionId) -> bool {
+        let (Some(reads), Some(table)) = (&self.follower_reads, TableSchema::stored_id(table)) else { return false };
+        let is_fresh = reads.allows_single_replica(LogId { partition, table }, self.view.topology.fence(partition));
+        self.metrics.leaders.single_replica_reads.inc_by(u64::from(is_fresh));
+        is_fresh
     }
 
     /// The ring epoch that replica messages carry.
@@ -219,7 +227,8 @@ impl Coordination {
         self.metrics.stale_epochs.inc();
         self.rings.do_send(HeardOfRing { epoch });
         let view = timeout_at(self.deadline, self.views.of_epoch(epoch)).await.ok()?;
-        (Instant::now() < self.deadline).then(|| Rc::new(Self { view, is_newer: true, ..self.clone() }))
+        (Instant::now() < self.deadline)
+            .then(|| Rc::new(Self { view, is_newer: true, follower_reads: None, ..self.clone() }))
     }
 
     /// The table with this name.

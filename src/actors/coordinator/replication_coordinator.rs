@@ -24,6 +24,7 @@ use super::coordinate_put::{
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
+use super::follower_reads::FollowerReads;
 use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
@@ -55,7 +56,7 @@ use crate::messages::client::{
 };
 use crate::messages::cluster::{ReadView, View, ViewChanged};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
-use crate::messages::leaders::CountKey;
+use crate::messages::leaders::{CountKey, PollReplicas};
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
@@ -126,6 +127,7 @@ pub struct ReplicationCoordinator {
     page_budget: PageBudget,
     unfilled: Arc<Unfilled>,
     sequencer: Option<Recipient<Modify>>,
+    follower_reads: Option<Rc<FollowerReads>>,
     started: Instant,
     metrics: Metrics,
 }
@@ -150,6 +152,7 @@ impl ReplicationCoordinator {
             page_budget: PageBudget::default(),
             unfilled: Arc::default(),
             sequencer: None,
+            follower_reads: None,
             started: Instant::now(),
             metrics: parts.metrics,
         }
@@ -168,6 +171,11 @@ impl ReplicationCoordinator {
     /// Sets the sequencer through which plain writes of leader tables go.
     pub(crate) fn with_sequencer(self, sequencer: Recipient<Modify>) -> Self {
         Self { sequencer: Some(sequencer), ..self }
+    }
+
+    /// Lets single replicas answer eventually consistent reads, once these shards have polled them.
+    pub(crate) fn with_follower_reads(self, shards: Vec<Recipient<PollReplicas>>) -> Self {
+        Self { follower_reads: Some(FollowerReads::new(shards)), ..self }
     }
 
     /// Subscribes to the views that this coordinator receives.
@@ -195,6 +203,7 @@ impl ReplicationCoordinator {
             rings: self.rings.clone(),
             permit: Rc::new(permit),
             sequencer: self.sequencer.clone(),
+            follower_reads: self.follower_reads.clone(),
         }))
     }
 
@@ -661,6 +670,7 @@ impl Handler<ViewChanged> for ReplicationCoordinator {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.routing.view_changed(&view);
+        self.follower_reads = self.follower_reads.as_deref().map(FollowerReads::for_next_view);
         self.views.replace(Arc::clone(&view));
         self.told.send_replace(Arc::clone(&view));
         self.view = view;

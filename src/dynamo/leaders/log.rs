@@ -216,6 +216,8 @@ pub(crate) struct PartitionLog {
     committed: u64,
     /// The entries up to this index may be trimmed once they are applied.
     released: u64,
+    /// No skip has gone beyond this position.
+    skipped_to: Position,
     saved: Saved,
 }
 
@@ -231,8 +233,14 @@ impl PartitionLog {
             entries: entries.into_iter().map(|(_, entry)| entry).collect(),
             committed: head.applied,
             released: head.base.index,
+            skipped_to: head.base,
             saved: Saved { promised, head, last, intact: last },
         })
+    }
+
+    /// Returns the log of a replica that has lost it, and so knows nothing about its records.
+    pub(crate) fn lost() -> Self {
+        Self { head: Head { is_complete: false, ..Head::default() }, ..Self::default() }
     }
 
     pub(crate) fn promised(&self) -> Ballot {
@@ -263,13 +271,16 @@ impl PartitionLog {
         self.bytes
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.head.is_complete
+    /// Returns the last entry up to which the records include every write, or `None` if the
+    /// replica has skipped entries and not fetched their records since.
+    pub(crate) fn complete_through(&self) -> Option<Position> {
+        self.head.is_complete.then(|| self.applied())
     }
 
-    /// Records whether the replica's records include all that was applied or skipped.
-    pub(crate) fn set_complete(&mut self, is_complete: bool) {
-        self.head.is_complete = is_complete;
+    /// Records that the replica has fetched the records of a majority. It began at `base`, so they
+    /// do not cover a later skip.
+    pub(crate) fn fetched(&mut self, base: Position) {
+        self.head.is_complete |= self.skipped_to <= base;
     }
 
     /// Returns the position with this index, if it is the base or an entry of the log.
@@ -378,6 +389,7 @@ impl PartitionLog {
         self.cut_after(0);
         self.head = Head { base, applied: base.index, is_complete: false };
         (self.committed, self.released) = (base.index, base.index);
+        self.skipped_to = base;
         dropped
     }
 

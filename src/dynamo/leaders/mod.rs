@@ -23,9 +23,8 @@
 //! 3. **Commit.** An entry of the leader's own ballot is committed once a majority has stored it,
 //!    and with it all earlier ones. Copies of entries of older ballots are never counted.
 //! 4. **Trim.** An entry is deleted once a majority has applied it. A follower that still lacks it
-//!    gets a hint, and skips ahead to the base. Its records are then *incomplete*, so as a leader
-//!    it reads items from a majority until it has fetched what it missed. An entry with
-//!    changes for a stream also waits until the stream has them.
+//!    gets a hint, and skips ahead to the base. An entry with changes for a stream also waits until
+//!    the stream has them.
 //! 5. **Read.** A consistent read asks a majority. Each replica first waits until the entries for
 //!    that key that it holds are applied or discarded. A change that writes nothing, such as a
 //!    failed condition, is confirmed by committing an empty entry.
@@ -41,6 +40,24 @@
 //! read sees every write that was acknowledged, or read, before it began. It sees only records, so
 //! nothing that it returns is ever undone. No step reads a clock.
 //!
+//! # Complete replicas
+//!
+//! Because of skips, holding a log does not mean holding its data. So each replica stores one fact
+//! in the same batch as its records: they are *complete through* its applied entry, or they are
+//! not. Applying an entry keeps that true, and a skip makes it false. A new or lost disk has an
+//! empty log, which is complete through nothing, and must skip. A rolled-back disk counts as lost.
+//!
+//! There is one way back: to fetch the records of a majority, with no skip in between. A majority
+//! had applied every skipped entry, and the two share a replica. Hints and repair make that fetch
+//! short, but prove nothing. Whatever relies on one replica's records relies on this fact:
+//!
+//! - A leader builds a write on its own record only if it is complete. Otherwise it reads a
+//!   majority.
+//! - A replica answers a read alone only if it is complete through a recent entry (`freshness`).
+//! - A move ends only after each replica that the next majorities depend on has made the same
+//!   fetch: the new ones, and all of them if the replicas get fewer. `ring::transfer` does that for
+//!   all tables of the partition at once, and the metadata log records it.
+//!
 //! # When the replicas change
 //!
 //! A ballot begins with the partition's fence, so each step of a move takes a new one. While the
@@ -51,6 +68,7 @@
 
 pub mod candidate;
 pub mod feed;
+pub(crate) mod freshness;
 pub mod leader;
 pub mod log;
 #[cfg(test)]

@@ -107,7 +107,9 @@ impl Narrator {
     fn log_step(&self, step: &LogStep, [from, to]: [&str; 2]) -> String {
         let Append { entries, previous, committed, .. } = match step {
             LogStep::Promise { ballot, .. } => return format!("{from} asks {to} to follow it, with ballot {ballot}."),
-            LogStep::Prod { .. } => return format!("{from} asks {to} what became of the entries that it holds."),
+            LogStep::Poll { .. } | LogStep::Prod { .. } => {
+                return format!("{from} asks {to} what became of the entries that it holds.");
+            }
             LogStep::Append { append, .. } => append,
         };
         let last = previous.index + entries.len() as u64;
@@ -151,7 +153,7 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<S
         Operation::StepPartitionLog => said::<StepPartitionLog>(frame, |reply| match reply {
             LogReply::Promised(_) => "it follows no earlier leader from now on".to_owned(),
             LogReply::Stored { matched, .. } => format!("it has the log up to entry {matched} on its disk"),
-            LogReply::Noted => "it will see to it".to_owned(),
+            LogReply::Noted | LogReply::Progress(_) => "it will see to it".to_owned(),
         }),
         _ => None,
     };

@@ -190,12 +190,17 @@ mod tests {
     #[test]
     fn a_log_is_loaded_as_it_was_saved() {
         let (storage, mut log) = stored();
-        let state = |log: &PartitionLog| (log.promised(), log.tail(), log.applied(), log.is_complete());
+        let state = |log: &PartitionLog| (log.promised(), log.tail(), log.applied(), log.complete_through());
         assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
         append(&mut log, 2, 3, 1);
         log.release(2);
         assert_eq!((log.trim().len(), log.last().index), (1, 4), "it has lost entries at both ends");
-        log.set_complete(false);
+        save(&storage, ID, &mut log);
+        assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
+        let before_skip = log.base();
+        log.adopt(Tail { base: Position { index: 9, ..log.last() }, entries: Vec::new() });
+        log.fetched(before_skip);
+        assert_eq!(log.complete_through(), None, "a fetch from before the skip completes nothing");
         save(&storage, ID, &mut log);
         assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
     }

@@ -140,6 +140,10 @@ impl Handler<Together<StepPartitionLog>> for Node {
             let taken = match step {
                 LogStep::Promise { ballot, last } => self.promise(id, ballot, last),
                 LogStep::Append { append, is_paused } => self.accept(id, append, is_paused),
+                LogStep::Poll { fence, expected } => {
+                    answers.give(at, self.polled(id, fence, expected).map(LogReply::Progress));
+                    continue;
+                }
                 LogStep::Prod { fence, from } => {
                     answers.give(at, self.prodded(id, fence, &from));
                     continue;

@@ -8,7 +8,7 @@ use actix::{Handler, Message, MessageResult, ResponseFuture};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::replica::{Fetch, Log, Role, Until, Waiter};
+use super::replica::{Log, Role, Until, Waiter};
 use super::{Node, TICK};
 use crate::actors::node::lookups::Demand;
 use crate::actors::node::node_parts::{Found, StorageKey};
@@ -23,15 +23,12 @@ use crate::dynamo::versions::minter::Ground;
 use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::messages::leaders::{
-    FetchRecords, LeadError, LeaderRead, LedLog, LogError, LogReply, LogStep, ProposeWrite, ReadAsLeader,
-    StepPartitionLog, SurveyLogs,
+    LeadError, LeaderRead, LedLog, LogError, LogReply, LogStep, ProposeWrite, ReadAsLeader, StepPartitionLog,
+    SurveyLogs,
 };
 use crate::messages::replica::Slot;
 use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
-
-/// The pause before a leader tries again to complete its records.
-const FETCH_PAUSE: Duration = Duration::from_secs(5);
 
 /// The longest that the acknowledgement of a write waits for its stream. A healthy stream thus
 /// shows a write at once, after the client's earlier ones. A stream that is down only delays it.
@@ -57,15 +54,6 @@ struct Sent {
 enum Request {
     Promise { voter: usize },
     Append(Receipt),
-}
-
-/// The leader of this ballot has fetched the records of these replicas.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct Fetched {
-    id: LogId,
-    ballot: Ballot,
-    sources: Vec<NodeId>,
 }
 
 impl Node {
@@ -168,36 +156,15 @@ impl Node {
         if let Some((_, written)) = state.last_write(0, |written| written == key) {
             return Ok(LeaderRead { ballot, latest: Some(written.clone()), stream });
         }
-        let is_converting = self.logs.tables.get(&id.table).is_none_or(|table| table.is_converting);
         let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
-        let latest = match (is_converting || is_unfilled, state.is_complete()) {
-            (false, true) => latest.ok(),
-            (false, false) => {
-                self.complete_records(id);
-                None
-            }
-            (true, _) => None,
-        };
+        let is_complete = self.complete_through(id).is_some();
+        if !is_complete {
+            self.complete_records(id);
+        }
+        let latest = latest.ok().filter(|_| is_complete && !is_unfilled);
         self.metrics.leaders.majority_reads.inc_by(u64::from(latest.is_none()));
         let latest = latest.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default());
         Ok(LeaderRead { ballot, latest, stream })
-    }
-
-    /// Fetches the records of the entries that this leader has skipped, in the background.
-    fn complete_records(&mut self, id: LogId) {
-        let (Some(attached), Some(address)) = (&self.logs.attached, self.logs.address.clone()) else { return };
-        let Some(Log { role: Role::Leader(leader), fetch, .. }) = self.logs.all.get_mut(&id) else { return };
-        match *fetch {
-            Fetch::Running => return,
-            Fetch::FailedAt(failed) if failed.elapsed() < FETCH_PAUSE => return,
-            Fetch::Idle | Fetch::FailedAt(_) => *fetch = Fetch::Running,
-        }
-        let (ballot, sources) = (leader.ballot(), leader.followers().map(|(node, _)| node.clone()).collect());
-        let fetched = attached.fetch.send(FetchRecords { partition: id.partition, tables: vec![id.table], sources });
-        actix::spawn(async move {
-            let sources = fetched.await.unwrap_or_default();
-            address.upgrade().inspect(|node| node.do_send(Fetched { id, ballot, sources }));
-        });
     }
 
     /// Appends a write, and answers once its fate is known.
@@ -334,25 +301,6 @@ impl Handler<Replied> for Node {
             (Role::Follower | Role::Candidate(_), ..) => {}
         }
         self.progressed(id);
-    }
-}
-
-impl Handler<Fetched> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Fetched { id, ballot, sources }: Fetched, _: &mut Self::Context) {
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
-        log.fetch = Fetch::FailedAt(Instant::now());
-        // A leader skips nothing within one ballot, and all that it skipped before is in the
-        // records of a majority.
-        let Role::Leader(leader) = &log.role else { return };
-        let (voters, local) = (leader.voters(), self.ring.local());
-        let is_fetched = |voter: usize| voters.nodes()[voter] == *local || sources.contains(&voters.nodes()[voter]);
-        if leader.ballot() == ballot && voters.is_majority(is_fetched) {
-            log.fetch = Fetch::Idle;
-            log.state.set_complete(true);
-            self.logs.save(id);
-        }
     }
 }
 

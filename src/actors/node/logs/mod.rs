@@ -11,6 +11,7 @@
 //! Handlers only change a log and `touch` it. `Advance` queues behind the messages that have
 //! arrived meanwhile, so their changes share a sync. The ticks stop when all logs are empty.
 
+mod completeness;
 mod disk;
 mod feed;
 mod flush;
@@ -35,6 +36,7 @@ use tracing::error;
 use super::Node;
 use super::node_parts::StorageKey;
 use crate::actors::bridge::links::LinksChanged;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::{Accepted, LogId};
 use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
@@ -63,6 +65,8 @@ const QUIET_TICKS: u32 = 10;
 pub(super) struct Logs {
     all: BTreeMap<LogId, Log>,
     tables: BTreeMap<TableId, LeaderTable>,
+    /// Says which messages the peers understand.
+    feature_level: FeatureLevel,
     /// The open and the closed streams.
     streams: BTreeMap<TableId, StreamSettings>,
     /// The logs that the next `Advance` looks at.
@@ -159,6 +163,7 @@ impl Logs {
     }
 
     fn follow_tables(&mut self, metadata: &Metadata) {
+        self.feature_level = metadata.feature_level();
         let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
         (self.tables, self.streams) = (tables.collect(), BTreeMap::new());
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {

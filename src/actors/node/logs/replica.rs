@@ -53,7 +53,7 @@ impl Role {
     }
 }
 
-/// A leader's attempts to complete its records.
+/// A replica's attempts to complete its records.
 #[derive(Clone, Copy, Default)]
 pub(super) enum Fetch {
     #[default]
@@ -122,8 +122,7 @@ impl Log {
     /// `stored` is `None` for a damaged log.
     pub(super) fn loaded(stored: Option<PartitionLog>) -> Self {
         let is_damaged = stored.is_none();
-        let mut state = stored.unwrap_or_default();
-        state.set_complete(state.is_complete() && !is_damaged);
+        let state = stored.unwrap_or_else(PartitionLog::lost);
         Self { readable: state.applied(), state, is_damaged, ..Self::default() }
     }
 

@@ -217,7 +217,7 @@ impl Replica {
         let (wanted, floor) = (record_key(key), world.history.floor(key));
         let logged = self.log.last_write(0, |written| *written == wanted).map(|(_, siblings)| version(siblings));
         let pending = self.flush.as_ref().map_or(0, |flush| flush.records[key]);
-        let is_current = self.log.is_complete() && self.disk.serves(key);
+        let is_current = self.log.complete_through().is_some() && self.disk.serves(key);
         let seen = logged.or(is_current.then_some(self.disk.records[key].max(pending)));
         if new_version.is_none() && logged.is_none() && world.makes(Mistake::UnconfirmedRead) {
             return seen.map_or(Ok(()), |seen| world.history.show(key, seen, floor));
@@ -433,7 +433,8 @@ impl Replica {
         let Some(Flush { changes, log, records, hints, replies }) = self.flush.take() else { return Ok(()) };
         self.disk.write(changes);
         self.disk.records = merged(self.disk.records, records);
-        let state = |log: &PartitionLog| (log.promised(), log.tail(), log.applied(), log.is_complete(), log.bytes());
+        let state =
+            |log: &PartitionLog| (log.promised(), log.tail(), log.applied(), log.complete_through(), log.bytes());
         ensure(state(&self.disk.load()?) == state(&log), "the disk equals the log after each flush")?;
         hints.into_iter().for_each(|(follower, records)| world.send(follower, Message::Hint(records)));
         self.readable = log.applied();
@@ -543,9 +544,9 @@ impl Replica {
 
     /// Completes a leader's records with those of replicas that are a majority together with it.
     pub(super) fn complete(&mut self, records: Records) {
-        if matches!(self.role, Role::Leader(_)) && !self.log.is_complete() {
+        if matches!(self.role, Role::Leader(_)) && self.log.complete_through().is_none() {
             self.disk.records = merged(self.disk.records, records);
-            self.log.set_complete(true);
+            self.log.fetched(self.log.base());
             self.save();
         }
     }
