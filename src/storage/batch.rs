@@ -157,6 +157,11 @@ impl Batch {
         puts.nth(self.reserve_puts).is_none()
     }
 
+    /// Whether the batch puts any record, be it a tombstone.
+    pub(crate) fn stores_records(&self) -> bool {
+        self.writes.iter().any(|write| matches!(write, Write::Put { space: Space::Records, .. }))
+    }
+
     /// Number of writes.
     #[must_use]
     pub const fn len(&self) -> usize {

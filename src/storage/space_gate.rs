@@ -41,8 +41,11 @@ pub(super) struct SpaceRequest {
     /// Bytes that the batch will take in the journal, and again in a table.
     pub(super) batch_bytes: u64,
     /// Whether the batch may use half of the reserve. Deletes may, because a full device could not
-    /// be emptied otherwise. So may the ceiling of a sequencer's clock.
+    /// be emptied otherwise. So may the metadata log, and what else frees space.
     pub(super) may_use_reserve: bool,
+    /// Records get only a quarter, so that a table can still be dropped after a flood of
+    /// tombstones.
+    pub(super) stores_records: bool,
     /// Write buffers that have yet to be flushed, and room that a running reclaim may take.
     pub(super) pending_bytes: u64,
 }
@@ -74,7 +77,11 @@ impl SpaceGate {
         let reading = self.current(now, probe)?;
         let free = reading.free_bytes.saturating_sub(self.admitted_bytes).saturating_sub(request.pending_bytes);
         let has_room = |kept: u64| free >= kept.saturating_add(request.batch_bytes * 2);
-        let kept = if request.may_use_reserve { self.reserve(reading) / 2 } else { self.kept_from_puts(reading) };
+        let kept = match (request.may_use_reserve, request.stores_records) {
+            (false, _) => self.kept_from_puts(reading),
+            (true, true) => self.reserve(reading) / 4 * 3,
+            (true, false) => self.reserve(reading) / 2,
+        };
         if !request.may_use_reserve {
             self.closed = !has_room(kept);
         }
@@ -147,7 +154,7 @@ mod tests {
     }
 
     fn put(batch_bytes: u64, pending_bytes: u64) -> SpaceRequest {
-        SpaceRequest { batch_bytes, may_use_reserve: false, pending_bytes }
+        SpaceRequest { batch_bytes, may_use_reserve: false, stores_records: false, pending_bytes }
     }
 
     #[test]
@@ -252,5 +259,15 @@ mod tests {
         let mut gate = SpaceGate::new(None);
         let error = gate.admit(at(0), put(0, 0), &|| Err(io::Error::other("gone"))).unwrap_err();
         assert!(error.must_stop());
+    }
+
+    #[test]
+    fn tombstones_leave_part_of_the_reserve_to_the_metadata_log() {
+        let admits = |free_bytes, stores_records| {
+            let request = SpaceRequest { may_use_reserve: true, stores_records, ..put(0, 0) };
+            let probe = move || Ok(SpaceReading { free_bytes, device_bytes: 1_000 });
+            SpaceGate::new(Some(100)).admit(Duration::ZERO, request, &probe).is_ok()
+        };
+        assert_eq!([admits(80, true), admits(70, true), admits(70, false)], [true, false, true]);
     }
 }

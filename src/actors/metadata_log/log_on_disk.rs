@@ -148,7 +148,9 @@ impl LogOnDisk {
         self.push(batch, then);
     }
 
-    fn push(&mut self, batch: Batch, then: Option<u64>) {
+    fn push(&mut self, mut batch: Batch, then: Option<u64>) {
+        // Dropping a table is the way out of a full disk. Compaction bounds the size of this log.
+        batch.allow_reserve();
         self.queue.push_back(Queued { batch, then, entries: self.entries });
         self.write_next();
     }

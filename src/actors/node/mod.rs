@@ -301,8 +301,8 @@ impl Node {
             return;
         }
         let mut batch = std::mem::take(&mut self.gathered);
+        let may_use_reserve = batch.may_use_reserve();
         self.delete_stale_marks(&mut batch);
-        // Deletes carry no timestamps, and a full disk accepts them only without puts.
         let bears_stamps = !batch.only_deletes();
         if bears_stamps && self.minter.raise_ceiling().is_some() {
             self.ceiling_write = CeilingWrite::begun();
@@ -312,10 +312,12 @@ impl Node {
                 ([CEILING_KEY_PREFIX, self.shard.to_string().as_bytes()].concat(), self.minter.ceiling());
             batch.put(Space::Meta, Bytes::from(key), Bytes::copy_from_slice(&ceiling.as_u64().to_be_bytes()));
         }
-        // Do not add puts to a batch that only deletes hints and marks, because a full disk would
-        // then refuse it. A deleted record does change the trees.
+        // A batch that only deletes hints and marks changes no tree.
         if !batch.only_deletes() || batch.writes().iter().any(|write| write.space() == Space::Records) {
             self.trees.join(&mut batch, self.pending.last_ticket());
+        }
+        if may_use_reserve {
+            batch.allow_reserve();
         }
         self.committer.submit(self.pending.last_ticket(), batch);
     }

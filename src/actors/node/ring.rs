@@ -173,7 +173,7 @@ impl Node {
             return;
         }
         let key = Bytes::from([EPOCH_KEY_PREFIX, self.shard.to_string().as_bytes()].concat());
-        self.gathered.put(Space::Meta, key.clone(), Bytes::copy_from_slice(&epoch.to_be_bytes()));
+        self.gathered.put_into_reserve(Space::Meta, key.clone(), Bytes::copy_from_slice(&epoch.to_be_bytes()));
         // A promise must survive a crash, whatever `storage.durability` says for records.
         self.gathered.demand_sync();
         let ticket = self.pending.add(StorageKey { space: Space::Meta, key }, None);

@@ -95,6 +95,8 @@ impl Node {
 
     fn end_sweep(&mut self) {
         let Some(sweep) = self.sweep.take().filter(|sweep| !sweep.has_missed) else { return };
+        // A full disk takes the deletions, but not together with the mark.
+        self.send_off();
         self.put_meta(self.mark_key(), sweep.began_with.to_bytes());
     }
 

@@ -84,6 +84,10 @@ pub(super) async fn lead_shard(
                 answers.give(at, leading.as_ref().map(drop).ok_or(FeedError::NotReady));
             }
         }
+        if ticks && leading.is_none() {
+            // The feeds may have failed because the disk is full of blocks that are due to go.
+            leading = Leading::begin(&cx, &stored, retention).await.ok();
+        }
         if let Some(present) = &mut leading {
             match present.tend(ticks, ends).await {
                 Ok(()) if present.shard.head().ended_ms.is_some() => on_end(),

@@ -471,6 +471,11 @@ impl PartitionLog {
         self.saved.head.base.index + 1..=self.saved.last
     }
 
+    /// Returns the entries that are not on their way to the disk yet.
+    pub(crate) fn unsaved(&self) -> impl Iterator<Item = &Entry> {
+        self.after(self.saved.intact).map(|(_, entry)| entry)
+    }
+
     /// Returns what has changed since the last call. If the disk refuses it, the log must be loaded
     /// again.
     pub(crate) fn take_changes(&mut self) -> Changes {

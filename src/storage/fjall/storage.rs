@@ -114,6 +114,7 @@ impl FjallStorage {
         let request = SpaceRequest {
             batch_bytes: framed as u64,
             may_use_reserve: batch.may_use_reserve(),
+            stores_records: batch.stores_records(),
             pending_bytes: engine.database.write_buffer_size() + engine.reclaimer.claimed_bytes(),
         };
         self.gate.lock().unwrap_or_else(PoisonError::into_inner).admit(self.opened_at.elapsed(), request, &**self.probe)

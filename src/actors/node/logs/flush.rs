@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Node;
-use super::disk;
 use super::replica::{Log, Reply, Role};
+use super::reserve::may_use_reserve;
+use super::{Node, disk};
 use crate::actors::node::WriteBase;
 use crate::actors::node::lookups::Demand;
 use crate::actors::node::node_parts::{Found, StorageKey};
@@ -44,8 +44,8 @@ struct Flushed {
     replies: Vec<Reply>,
     /// The indexes of the entries that the batch deletes.
     removed: Vec<u64>,
-    /// Whether the batch stores a write that was not on this disk in any form.
-    has_new_writes: bool,
+    /// Whether a full disk still takes all new entries.
+    may_use_reserve: bool,
 }
 
 impl Flush {
@@ -80,7 +80,7 @@ impl Node {
         if self.gathered.is_empty() {
             return logs.into_iter().for_each(|flushed| self.log_written(flushed));
         }
-        if !logs.iter().any(|flushed| flushed.has_new_writes) {
+        if logs.iter().all(|flushed| flushed.may_use_reserve) {
             self.gathered.allow_reserve();
         }
         self.logs.flush = Some(Flush { ticket: self.pending.add(disk::any_key(), None), logs, deletions });
@@ -116,6 +116,8 @@ impl Node {
         if *is_damaged {
             disk::delete_damaged(self.storage.as_ref(), id, state, &mut self.gathered);
         }
+        let stores_stream = self.logs.streams.contains_key(&id.table);
+        let may_use_reserve = state.unsaved().all(|entry| may_use_reserve(entry, state.promised(), stores_stream));
         let mut followers = Vec::new();
         if let Role::Leader(leader) = role {
             if is_alone {
@@ -130,13 +132,12 @@ impl Node {
         let writes = state.apply(|key| replaced.get(key).cloned());
         replaced.release(state);
         let (trimmed, changes) = (state.trim(), state.take_changes());
-        let has_new_writes = is_alone || changes.added.iter().any(|(_, entry)| entry.write.is_some());
         let (promised, last, applied) = (state.promised(), state.last(), state.applied());
         *awaits_disk = applied.index < state.committed();
         // The last reply waits for the rest, because it tells the leader how far they are applied.
         let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk))).collect();
         disk::write(id, &changes, &mut self.gathered);
-        let flushed = Flushed { id, promised, last, applied, replies, removed: changes.removed, has_new_writes };
+        let flushed = Flushed { id, promised, last, applied, replies, removed: changes.removed, may_use_reserve };
         writes.into_iter().for_each(|(key, siblings, committed)| self.apply_write(&key, &siblings, committed));
         followers.into_iter().for_each(|(follower, stored)| self.keep_hints(follower, stored, &trimmed));
         Some(flushed)

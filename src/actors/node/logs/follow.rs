@@ -5,6 +5,7 @@ use actix::{Handler, ResponseFuture};
 
 use super::Node;
 use super::replica::Role;
+use super::reserve::may_use_reserve;
 use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
@@ -49,20 +50,28 @@ impl Node {
         stuck.is_some_and(|log| self.disk_reads.is_overloaded() || log.state.bytes() > self.log_max_bytes() / 2)
     }
 
+    /// Returns the place of the first entry that this replica cannot take now, and why.
+    fn first_refused(&self, id: LogId, append: &Append, is_paused: bool) -> Option<(usize, LogError)> {
+        let is_busy = (self.keeps_all && !is_paused) || self.is_behind_with(id);
+        let refusal = if is_busy { LogError::NotReady } else { self.logs.check_room().err()?.into() };
+        let log = self.logs.all.get(&id);
+        let stores_stream = self.logs.streams.contains_key(&id.table);
+        let is_refused = |(index, entry): (u64, &Entry)| {
+            let is_new_write = entry.write.is_some() && !log.is_some_and(|log| log.state.holds(index, entry));
+            is_new_write && (is_busy || !may_use_reserve(entry, append.ballot, stores_stream))
+        };
+        let indexes = append.previous.index.saturating_add(1)..=u64::MAX;
+        Some((indexes.zip(&append.entries).position(is_refused)?, refusal))
+    }
+
     fn accept(&mut self, id: LogId, mut append: Append, is_paused: bool) -> Result<Durable, LogError> {
         self.check_fence(id, append.ballot.fence)?;
-        let refusal = match self.logs.check_room() {
-            Err(full) => Some(full.into()),
-            Ok(()) => ((self.keeps_all && !is_paused) || self.is_behind_with(id)).then_some(LogError::NotReady),
-        };
-        let log = self.logs.all.entry(id).or_default();
         // A replica that takes no new writes must still learn the fate of those that it holds.
-        let is_new_write = |(index, entry): (u64, &Entry)| !log.state.holds(index, entry) && entry.write.is_some();
-        let refused = refusal.and_then(|refusal| {
-            let first = (append.previous.index.saturating_add(1)..).zip(&append.entries).position(is_new_write)?;
+        let refused = self.first_refused(id, &append, is_paused).map(|(first, refusal)| {
             append.entries.truncate(first);
-            Some(refusal)
+            refusal
         });
+        let log = self.logs.all.entry(id).or_default();
         let accepted = log.state.accept(append);
         log.yield_if_outvoted();
         log.quiet_ticks = 0;

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::replica::{Log, Role, Until, Waiter};
+use super::reserve::may_use_reserve;
 use super::{Node, TICK};
 use crate::actors::node::lookups::Demand;
 use crate::actors::node::node_parts::{Found, StorageKey};
@@ -193,12 +194,14 @@ impl Node {
     /// record that it will replace.
     fn propose(&mut self, propose: ProposeWrite, committed: Option<Found>) -> Result<Until, LeadError> {
         let ProposeWrite { log: id, key, ballot, seen, change, changes, may_be_asynchronous, .. } = propose;
-        if change.is_some() {
-            self.logs.check_room().map_err(LeadError::Refused)?;
-        }
         let tenure = self.ring.up_to_date().ok_or(LeadError::Retry)?.tenure(id.partition);
         let write = change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change })));
         let entry = Entry { ballot, write, captured: changes };
+        if let Err(full) = self.logs.check_room()
+            && !may_use_reserve(&entry, ballot, self.logs.streams.contains_key(&id.table))
+        {
+            return Err(LeadError::Refused(full));
+        }
         let (max_bytes, table) = (self.log_max_bytes(), *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?);
         let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.logs.all.get_mut(&id) else {
             return Err(LeadError::Retry);

@@ -20,6 +20,7 @@ mod lead;
 mod reads;
 mod replaced;
 mod replica;
+mod reserve;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
