@@ -74,6 +74,8 @@ pub enum LogReply {
     Noted,
     /// The reply to a poll.
     Progress(ReplicaProgress),
+    /// The prod was received, but the leader cannot commit this entry of its own, nor a later one.
+    Stalled(Position),
 }
 
 /// Why a replica did not take a [`LogStep`].

@@ -12,7 +12,7 @@ use super::voters::Voters;
 use crate::dynamo::node_id::NodeId;
 
 /// An entry is *overdue* after this many ticks. It is then trimmed without waiting for slow
-/// followers. If it is still uncommitted, writes are no longer acknowledged asynchronously.
+/// followers. If it is still uncommitted, the log is *stalled*.
 const OVERDUE_TICKS: usize = 20;
 
 /// A log is *quiet* after this many ticks without a new entry. Until then, commits and trims wait
@@ -172,9 +172,17 @@ impl Leader {
         self.marks.front().copied().filter(|_| self.marks.len() >= OVERDUE_TICKS).unwrap_or(0)
     }
 
-    /// Whether the followers are so far behind that an asynchronous write must wait for them.
+    /// Whether the followers are so far behind that a write is refused, or with asynchronous
+    /// followers waits for them.
     pub(crate) fn is_stalled(&self, log: &PartitionLog) -> bool {
         log.committed() < self.overdue()
+    }
+
+    /// Returns the first entry of this ballot that is not committed, if the log is stalled. No read
+    /// that has begun needs it or a later one.
+    pub(crate) fn first_stalled(&self, log: &PartitionLog) -> Option<Position> {
+        let (index, _) = log.after(log.committed()).find(|(_, entry)| entry.ballot == self.ballot)?;
+        self.is_stalled(log).then_some(Position { ballot: self.ballot, index })
     }
 
     /// Returns the last index that may be trimmed. With `is_crowded`, no follower is waited for.

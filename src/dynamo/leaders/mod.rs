@@ -40,6 +40,10 @@
 //! read sees every write that was acknowledged, or read, before it began. It sees only records, so
 //! nothing that it returns is ever undone. No step reads a clock.
 //!
+//! A replica stops waiting for an entry if, after the read has begun, the leader that wrote it says
+//! that it is uncommitted, and the replica has promised no higher ballot. It was then in no
+//! majority that committed the entry before the read. So a write that cannot commit blocks no read.
+//!
 //! # Complete replicas
 //!
 //! Because of skips, holding a log does not mean holding its data. So each replica stores one fact

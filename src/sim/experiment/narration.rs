@@ -153,7 +153,7 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<S
         Operation::StepPartitionLog => said::<StepPartitionLog>(frame, |reply| match reply {
             LogReply::Promised(_) => "it follows no earlier leader from now on".to_owned(),
             LogReply::Stored { matched, .. } => format!("it has the log up to entry {matched} on its disk"),
-            LogReply::Noted | LogReply::Progress(_) => "it will see to it".to_owned(),
+            LogReply::Noted | LogReply::Progress(_) | LogReply::Stalled(_) => "it will see to it".to_owned(),
         }),
         _ => None,
     };

@@ -7,8 +7,8 @@ use actix::{Handler, Message, ResponseFuture};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use super::Node;
 use super::replica::Fetch;
-use crate::actors::node::Node;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::freshness::ReplicaProgress;
 use crate::dynamo::leaders::log::{LogId, Position};

@@ -1,11 +1,12 @@
 //! A replica's side of a log: it answers leaders, prods them, and copies logs for a node that has
 //! lost its own.
 
-use actix::{Handler, ResponseFuture};
+use actix::{Handler, Message, ResponseFuture, WeakAddr};
 
 use super::Node;
 use super::replica::Role;
 use super::reserve::may_use_reserve;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
@@ -18,6 +19,15 @@ const COPY_OVERHEAD_BYTES: usize = 64;
 
 /// Makes the reply to a step from the applied index, once the log is on disk.
 type Durable = Box<dyn FnOnce(u64) -> LogReply>;
+
+/// The leader has answered a prod that was sent after the read with this number began.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct LeaderStalled {
+    id: LogId,
+    first: Position,
+    last_read: u64,
+}
 
 impl Node {
     /// Checks that this node may vote in the log, and agrees with the sender on its replicas.
@@ -93,7 +103,16 @@ impl Node {
             leader.prodded(&log.state, from);
             self.progressed(id);
         }
-        Ok(LogReply::Noted)
+        let stalled = self.first_stalled(id).filter(|_| self.logs.feature_level >= FeatureLevel::FAILURE_RECOVERY);
+        Ok(stalled.map_or(LogReply::Noted, LogReply::Stalled))
+    }
+
+    /// As the leader, returns the entry from which on reads need not wait. With asynchronous
+    /// followers there is none, because uncommitted writes may have been acknowledged.
+    pub(super) fn first_stalled(&self, id: LogId) -> Option<Position> {
+        let log = self.logs.all.get(&id)?;
+        let Role::Leader(leader) = &log.role else { return None };
+        if self.logs.tables.get(&id.table)?.is_asynchronous { None } else { leader.first_stalled(&log.state) }
     }
 
     /// Has the entries that this node holds decided and applied as soon as possible.
@@ -112,8 +131,17 @@ impl Node {
         {
             let step = LogStep::Prod { fence, from: self.ring.local().clone() };
             self.metrics.leaders.messages.inc();
+            let address = self.logs.address.clone();
+            let last_read = self.logs.last_read;
             // A prod that fails is repeated.
-            peer.do_send(Together { requests: vec![StepPartitionLog { log: id, step }], answers: Answers::ignored() });
+            let answers = Answers::new(move |_, reply| {
+                if let Ok(LogReply::Stalled(first)) = reply
+                    && let Some(node) = address.as_ref().and_then(WeakAddr::upgrade)
+                {
+                    node.do_send(LeaderStalled { id, first, last_read });
+                }
+            });
+            peer.do_send(Together { requests: vec![StepPartitionLog { log: id, step }], answers });
         }
         self.logs.touch(id);
     }
@@ -166,6 +194,16 @@ impl Handler<Together<StepPartitionLog>> for Node {
                 Err(refused) => answers.give(at, Err(refused)),
             }
         }
+    }
+}
+
+impl Handler<LeaderStalled> for Node {
+    type Result = ();
+
+    fn handle(&mut self, LeaderStalled { id, first, last_read }: LeaderStalled, _: &mut Self::Context) {
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        log.pass_over(first, last_read);
+        self.logs.touch(id);
     }
 }
 

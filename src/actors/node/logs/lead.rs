@@ -206,7 +206,7 @@ impl Node {
         let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.logs.all.get_mut(&id) else {
             return Err(LeadError::Retry);
         };
-        if leader.ballot() != ballot || self.keeps_all {
+        if leader.ballot() != ballot || self.keeps_all || (leader.is_stalled(state) && !table.is_asynchronous) {
             return Err(LeadError::Retry);
         }
         if state.bytes() + entry.bytes() > max_bytes / 2 {

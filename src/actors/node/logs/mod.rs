@@ -83,6 +83,8 @@ pub(super) struct Logs {
     flush: Option<Flush>,
     /// The last refusal of a full disk, and until when new writes are turned away because of it.
     full_disk: Option<(StorageRefusal, Instant)>,
+    /// Numbers the reads that wait for a log.
+    last_read: u64,
     is_advancing: bool,
     is_ticking: bool,
     address: Option<WeakAddr<Node>>,
@@ -349,7 +351,11 @@ impl Node {
 
     /// Lets the requests go on that wait for this log, if they can or must.
     fn wake(&mut self, id: LogId) {
+        let stalled = self.first_stalled(id);
         let Some(log) = self.logs.all.get_mut(&id).filter(|log| !log.waiters.is_empty()) else { return };
+        if let Some(first) = stalled {
+            log.pass_over(first, self.logs.last_read);
+        }
         for (waiter, outcome) in log.take_due(Instant::now()) {
             if outcome == Err(LeadError::Unknown) {
                 self.metrics.leaders.undecided_writes.inc();

@@ -71,7 +71,7 @@ impl Node {
         Some(Awaited { id, position: written.max(applied)? })
     }
 
-    /// Runs `read` once the entry, if any, is in the records or discarded.
+    /// Runs `read` once the entry, if any, is in the records, discarded or stalled.
     pub(in crate::actors::node) fn read_after(
         &mut self,
         awaited: Option<Awaited>,
@@ -81,20 +81,16 @@ impl Node {
         let Some(awaited) = awaited else { return read(self, Ok(())) };
         self.metrics.leaders.waiting_reads.inc();
         let wait = if patience == Patience::Consistent { LONG_WAIT } else { BRIEF_WAIT };
-        self.wait_for(awaited, wait, move |node, is_decided| {
+        self.logs.last_read += 1;
+        let until = Until::Harmless { position: awaited.position, read: self.logs.last_read };
+        self.wait_for(awaited.id, until, wait, move |node, is_decided| {
             let may_read = is_decided || patience == Patience::Eventual;
             read(node, if may_read { Ok(()) } else { Err(LinkError::TimedOut.into()) });
         });
     }
 
-    fn wait_for(
-        &mut self,
-        Awaited { id, position }: Awaited,
-        wait: Duration,
-        then: impl FnOnce(&mut Self, bool) + 'static,
-    ) {
-        let waiter =
-            Waiter::new(Until::Readable(position), Instant::now() + wait, |node, outcome| then(node, outcome.is_ok()));
+    fn wait_for(&mut self, id: LogId, until: Until, wait: Duration, then: impl FnOnce(&mut Self, bool) + 'static) {
+        let waiter = Waiter::new(until, Instant::now() + wait, |node, outcome| then(node, outcome.is_ok()));
         self.logs.all.entry(id).or_default().waiters.push(waiter);
         self.prod(id);
     }
@@ -105,9 +101,9 @@ impl Handler<DrainLogs> for Node {
 
     fn handle(&mut self, DrainLogs(wait): DrainLogs, _: &mut Self::Context) -> Self::Result {
         let awaited: Vec<Awaited> = self.logs.all.keys().filter_map(|id| self.awaited(*id, |_| true)).collect();
-        let drain = |awaited| {
+        let drain = |Awaited { id, position }| {
             let (answers, drained) = Answers::to_one();
-            self.wait_for(awaited, wait, move |_, is_decided| answers.give(0, is_decided));
+            self.wait_for(id, Until::Readable(position), wait, move |_, is_decided| answers.give(0, is_decided));
             drained
         };
         let drained = join_all(awaited.into_iter().map(drain));

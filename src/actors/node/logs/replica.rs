@@ -82,6 +82,9 @@ pub(super) enum Until {
     Leading,
     /// The entry is in the records on disk, or discarded.
     Readable(Position),
+    /// Like `Readable`, or the entry is known to have been uncommitted after the read with this
+    /// number began.
+    Harmless { position: Position, read: u64 },
     /// A proposed entry is on the leader's disk, or committed.
     Stored(Position),
     /// A proposed entry is committed.
@@ -112,7 +115,7 @@ impl Waiter {
 
     fn failure(&self) -> LeadError {
         match self.until {
-            Until::Leading | Until::Readable(_) | Until::Fed(_) => LeadError::Retry,
+            Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => LeadError::Retry,
             Until::Stored(_) | Until::Committed(_) | Until::Applied { .. } => LeadError::Unknown,
         }
     }
@@ -134,6 +137,22 @@ impl Log {
     pub(super) fn yield_if_outvoted(&mut self) {
         if self.role.ballot().is_some_and(|ballot| ballot < self.state.promised()) {
             self.role = Role::Follower;
+        }
+    }
+
+    /// Stops the reads up to `last_read` from waiting for the entries from `stalled` on. Their
+    /// leader was asked after these reads began, and had not committed them.
+    pub(super) fn pass_over(&mut self, stalled: Position, last_read: u64) {
+        if self.state.promised() != stalled.ballot || self.state.position(stalled.index) != Some(stalled) {
+            return;
+        }
+        let Some(before) = self.state.position(stalled.index.saturating_sub(1)) else { return };
+        for waiter in &mut self.waiters {
+            if let Until::Harmless { position, read } = &mut waiter.until
+                && *read <= last_read
+            {
+                *position = before.min(*position);
+            }
         }
     }
 
@@ -159,7 +178,7 @@ impl Log {
                 Role::Candidate(_) => None,
                 Role::Follower => Some(Err(LeadError::Retry)),
             },
-            Until::Readable(position) => {
+            Until::Readable(position) | Until::Harmless { position, .. } => {
                 (self.readable.index >= position.index || self.readable.ballot > position.ballot).then_some(Ok(()))
             }
             Until::Stored(position) => {
