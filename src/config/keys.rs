@@ -106,7 +106,8 @@ declare_config! {
             unit "", within Rule::Address,
             choose "Set it if others reach this node at a different address, as with 0.0.0.0, containers, NAT or DNS \
                 names.";
-        /// The largest frame that the bridge accepts. A larger one closes the connection.
+        /// The largest frame that the bridge accepts. A larger one closes the connection. Between
+        /// members, the limit is at least 8 MiB, which fits any write of a leader table.
         frame_max_bytes: usize = 16 << 20,
             unit "bytes", within Rule::Integer { min: MIB, max: 64 * MIB },
             choose "Use the same value on every node. It limits the memory of one connection, and must fit the \

@@ -21,6 +21,10 @@ const HEADER_BYTES: usize = 1 + 2 + 8;
 /// The setting that bounds a frame, as errors name it.
 pub(crate) const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
 
+/// Members exchange frames of this size whatever that setting says. A log that could not send one
+/// of its entries would never commit again.
+pub(crate) const PEER_FRAME_MIN_BYTES: usize = 8 << 20;
+
 /// A payload whose arrays and maps are nested this deep is refused.
 const DEPTH_MAX: usize = 64;
 

@@ -4,7 +4,7 @@
 //! This gives five to six times the throughput of one write per frame.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::BytesMut;
@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 
-use super::frame::{Frame, FrameError, FrameKind, Payload, PayloadError, encode_payload};
+use super::frame::{Frame, FrameError, FrameKind, PEER_FRAME_MIN_BYTES, Payload, PayloadError, encode_payload};
 use super::transport::send;
 
 /// Reading requests pauses while more than this many bytes of replies are queued.
@@ -29,7 +29,7 @@ pub struct Outbox {
 
 struct Shared {
     buffer: Mutex<BytesMut>,
-    frame_max_bytes: usize,
+    frame_max_bytes: AtomicUsize,
     closed: AtomicBool,
     /// The number of replies pushed so far.
     replies: AtomicU64,
@@ -45,13 +45,22 @@ impl Outbox {
         Self {
             shared: Arc::new(Shared {
                 buffer: Mutex::new(BytesMut::new()),
-                frame_max_bytes,
+                frame_max_bytes: AtomicUsize::new(frame_max_bytes),
                 closed: AtomicBool::new(false),
                 replies: AtomicU64::new(0),
                 filled: Notify::new(),
                 taken: Notify::new(),
             }),
         }
+    }
+
+    /// Raises the limit for a connection between two members, before any frame is read.
+    pub(crate) fn allow_peer_frames(&self) {
+        self.shared.frame_max_bytes.fetch_max(PEER_FRAME_MIN_BYTES, Ordering::Relaxed);
+    }
+
+    fn frame_max_bytes(&self) -> usize {
+        self.shared.frame_max_bytes.load(Ordering::Relaxed)
     }
 
     /// Queues a frame. A closed outbox discards it.
@@ -76,7 +85,7 @@ impl Outbox {
         if self.is_closed() {
             return Ok(());
         }
-        encode_payload(&mut buffer, kind, operation, id, payload, self.shared.frame_max_bytes)?;
+        encode_payload(&mut buffer, kind, operation, id, payload, self.frame_max_bytes())?;
         if kind == FrameKind::Reply {
             self.shared.replies.fetch_add(1, Ordering::Relaxed);
         }
@@ -160,7 +169,7 @@ pub async fn read_batches(
     outbox: &Outbox,
     hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
-    read_frames(reader, outbox.shared.frame_max_bytes, Some(outbox), hand_on).await
+    read_frames(reader, outbox.frame_max_bytes(), Some(outbox), hand_on).await
 }
 
 /// Like [`read_batches`], for the side that sends the requests. It keeps reading however full
@@ -170,7 +179,7 @@ pub(crate) async fn read_replies(
     outbox: &Outbox,
     hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
-    read_frames(reader, outbox.shared.frame_max_bytes, None, hand_on).await
+    read_frames(reader, outbox.frame_max_bytes(), None, hand_on).await
 }
 
 async fn read_frames(

@@ -37,6 +37,7 @@ use crate::messages::cluster::{PeerDown, PeerUp, View};
 use crate::messages::detection::LinkMeasured;
 use crate::messages::together::Together;
 use crate::storage::ReadError;
+use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 use crate::wire::operation::BridgeRequest;
 use crate::wire::transport::Connector;
 
@@ -134,7 +135,7 @@ fn start_links(
         cluster: blueprint.founded.identity.clone(),
         secret: blueprint.secret.clone(),
         worker,
-        frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
+        frame_max_bytes: blueprint.config.bridge.frame_max_bytes.max(PEER_FRAME_MIN_BYTES),
         inflight_max: blueprint.config.limits.peer_inflight,
         request_timeout: blueprint.request_timeout(),
         register: Arc::clone(&blueprint.connected),

@@ -274,6 +274,7 @@ impl ListenerState {
     ) {
         let guest = match &hello.role {
             Role::Peer { member, directory } if hello.cluster_uuid.is_some() => {
+                outbox.allow_peer_frames();
                 Some(Registered::enter(self, member, *directory))
             }
             // A node that is still looking for its cluster needs only the handshake.

@@ -23,6 +23,7 @@ use crate::messages::leaders::LeadError;
 use crate::messages::replica::{Slot, StorageRefusal, StoredRecord, WriteReplica};
 use crate::messages::storage::StorageFailed;
 use crate::storage::Batch;
+use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 /// After a full disk has refused a batch, new writes are turned away for this long. The batches
 /// without them may use the reserve, so that the entries in flight still become readable.
@@ -61,9 +62,9 @@ impl Flush {
 }
 
 impl Node {
-    /// The most bytes of entries in one log. All of them must fit into one frame.
+    /// The most bytes of entries in one log. All of them must fit into one frame of any member.
     pub(super) fn log_max_bytes(&self) -> usize {
-        usize::try_from(self.limits.siblings_max_bytes / 2).unwrap_or(usize::MAX)
+        usize::try_from(self.limits.siblings_max_bytes / 2).unwrap_or(usize::MAX).min(PEER_FRAME_MIN_BYTES / 2)
     }
 
     /// Submits the unsaved and the deleted logs, unless the previous batch is still being written.

@@ -30,6 +30,7 @@ use crate::messages::leaders::{
 use crate::messages::replica::Slot;
 use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
+use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 /// The longest that the acknowledgement of a write waits for its stream. A healthy stream thus
 /// shows a write at once, after the client's earlier ones. A stream that is down only delays it.
@@ -197,6 +198,7 @@ impl Node {
         let tenure = self.ring.up_to_date().ok_or(LeadError::Retry)?.tenure(id.partition);
         let write = change.map(|change| (key, self.mint_above(&seen, Change { tenure, ..change })));
         let entry = Entry { ballot, write, captured: changes };
+        debug_assert!(entry.bytes() < PEER_FRAME_MIN_BYTES / 2, "an entry holds at most three large images");
         if let Err(full) = self.logs.check_room()
             && !may_use_reserve(&entry, ballot, self.logs.streams.contains_key(&id.table))
         {
