@@ -12,6 +12,7 @@ pub(crate) struct StreamMetrics {
     pub(crate) read: Counter,
     pub(crate) trimmed: Counter,
     pub(crate) evicted: Counter,
+    pub(crate) abandoned: Counter,
     pub(crate) bytes: Gauge,
     pub(crate) backlog: Gauge,
     pub(crate) stalled: Gauge,
@@ -29,6 +30,11 @@ impl StreamMetrics {
                 &metrics.trimmed,
             ),
             ("stream_early_trims", "Trims that streams.max_bytes has caused before their time", &metrics.evicted),
+            (
+                "stream_abandoned_writes",
+                "Writes that a stream lacks because it was turned off while its shard was down",
+                &metrics.abandoned,
+            ),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let gauges = [
@@ -45,7 +51,7 @@ impl StreamMetrics {
         (stalled > 0).then(|| {
             format!(
                 "{backlog} write(s) in {stalled} partition(s) cannot reach their stream, and such a partition refuses \
-                 writes once its log is full: see `streams`"
+                 writes once its log is full: see `streams`, or give them up with `alter TABLE --no-stream`"
             )
         })
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use actix::{Handler, Message};
+use tracing::warn;
 
 use super::Node;
 use super::replica::{Log, Role};
@@ -62,6 +63,17 @@ impl Node {
         let shard = shard_key(stream.0, shard_fed_by(id.partition, settings.shards), 0);
         let (source, target) = (id.partition, ring.partition_of(&shard.partition_bytes()));
         Some(((id, last), FeedShard { stream, source, target, entries, failures: feed.failures(), hops: 0 }))
+    }
+
+    /// Makes room in a full log at the expense of the streams that have been turned off.
+    pub(super) fn abandon_closed_streams(&mut self, id: LogId) {
+        let open = self.logs.tables.get(&id.table).and_then(|table| table.stream).map(|(open, _)| open);
+        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        let writes = log.feed.abandon(&log.state, |stream| Some(stream) != open);
+        if writes > 0 {
+            self.metrics.streams.abandoned.inc_by(writes);
+            warn!(table = id.table.0, partition = %id.partition, writes, "a stream that was turned off will lack its last changes: its shard is down, and they blocked the table");
+        }
     }
 
     /// A ballot that has committed an entry holds all entries that will ever be committed before

@@ -216,6 +216,7 @@ impl Node {
             self.logs.unsaved.insert(id);
         }
         if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
+            self.abandon_closed_streams(id);
             self.logs.touch(id);
             return Err(LeadError::Retry);
         }
