@@ -3,7 +3,8 @@
 //! `orders` means this cluster's own archives, so that a restore or an export never silently takes
 //! another cluster's items. `orders@UUID` means those of the cluster with that UUID. A cluster that
 //! has neither the table nor an archive of it may use the plain name if only one cluster has
-//! archives of it, because that is how the successor of a lost cluster gets its tables back.
+//! archives of it, because that is how the successor of a lost cluster gets its tables back. A
+//! table that it has restored keeps the archives of its original until it has one of its own.
 
 /// `TABLE` or `TABLE@UUID`.
 pub(super) struct ArchiveName<'a> {

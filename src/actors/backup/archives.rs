@@ -18,9 +18,9 @@ use super::error::{ArchiveError, BackupError};
 use super::mount_guard::open_to_write;
 use super::own_log;
 use crate::backup::archive::{Chain, Head, Heading, Timeline};
-use crate::backup::{Folder, FolderError};
+use crate::backup::{BackupName, Folder, FolderError};
 use crate::calendar::utc;
-use crate::item::{Archiving, SettingChange, TableId, TableSchema};
+use crate::item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
 use crate::messages::archive::{ArchiveSummary, ListArchives};
 use crate::messages::metadata::ChangeTables;
 use crate::metadata::TableChange;
@@ -270,19 +270,41 @@ pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<
         }
     }
     if let Some(name) = &name {
-        keep_one_cluster(backups, name, &mut found);
+        keep_one_cluster(backups, name, &mut found).await;
     }
     found.sort_by_key(|archive| (is_on(backups, archive.id), archive.head.heading.timeline.written_ms));
     failure.filter(|_| found.is_empty()).map_or(Ok(found), Err)
 }
 
-fn keep_one_cluster(backups: &Backups, name: &ArchiveName<'_>, found: &mut Vec<OpenArchive>) {
+async fn keep_one_cluster(backups: &Backups, name: &ArchiveName<'_>, found: &mut Vec<OpenArchive>) {
     // Every cluster has `kv`, and a table that is being restored may be the target of this archive.
     let counts = |table: &TableSchema| table.id != TableId::BUILT_IN && !table.settings.later.is_restoring;
     let has_table = backups.view().table(name.table).is_some_and(counts);
     let owners: Vec<&str> = found.iter().map(|archive| archive.head.heading.cluster.as_str()).collect();
-    let cluster = name.cluster(&backups.parts.cluster, has_table, &owners);
+    let mut home = backups.parts.cluster.clone();
+    if !owners.is_empty() && !owners.contains(&home.as_str()) {
+        home = restored_from(backups, name.table, found).await.unwrap_or(home);
+    }
+    let cluster = name.cluster(&home, has_table, &owners);
     found.retain(|archive| archive.head.heading.cluster == cluster);
+}
+
+/// Returns the cluster from whose table of the same name this table was restored.
+async fn restored_from(backups: &Backups, table: &str, archives: &[OpenArchive]) -> Option<String> {
+    let origin = backups.view().table(table)?.settings.later.restore.as_ref()?.origin.clone();
+    match origin.source {
+        _ if origin.table.as_str() != table => None,
+        RestoreSource::Backup(name) => {
+            let name: BackupName = name.parse().ok()?;
+            let location = backups.location().ok()?;
+            let manifest = backups.blocking(move || location.open()?.manifest(&name)).await;
+            Some(manifest.ok()?.ok()?.cluster)
+        }
+        RestoreSource::Archive(id) => {
+            archives.iter().find(|archive| archive.id == id).map(|archive| archive.head.heading.cluster.clone())
+        }
+        RestoreSource::Import(_) => None,
+    }
 }
 
 /// The ids of the archives that other clusters have written, each with its cluster.
