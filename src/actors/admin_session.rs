@@ -11,7 +11,9 @@ use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
 use tokio::time::Instant;
 
 use super::cluster_time::ClusterTime;
+use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
+use crate::actors::disk_usage::DiskUsage;
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::load::Balance;
 use crate::dynamo::node_id::NodeId;
@@ -27,7 +29,7 @@ use crate::messages::load::DescribeImbalance;
 use crate::messages::metadata::{DescribeMetadata, MetadataStatus};
 use crate::messages::repair::{DescribeRepair, RepairStatus};
 use crate::metrics::Metrics;
-use crate::storage::Storage;
+use crate::storage::{Storage, Usage};
 
 /// How often the polled gauges are refreshed.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,6 +53,8 @@ pub struct AdminParts {
     pub time: Arc<ClusterTime>,
     /// Reports disk usage.
     pub storage: Arc<dyn Storage>,
+    /// Where the calls run that may wait for the storage.
+    pub aside: Blocking,
     pub cluster_name: String,
     pub cluster_uuid: uuid::Uuid,
     /// `storage.durability`.
@@ -64,20 +68,25 @@ const IN_MEMORY: &str = "none: all data is in memory, and is lost when the node 
 /// The actor that serves status and metrics.
 pub struct AdminSession {
     parts: AdminParts,
+    usage: DiskUsage,
     started: Instant,
 }
 
 impl AdminSession {
     /// The reported uptime counts from this call.
     pub fn new(parts: AdminParts) -> Self {
-        Self { parts, started: Instant::now() }
+        Self { usage: DiskUsage::of(&parts.storage, parts.aside), parts, started: Instant::now() }
     }
 
-    fn measure(&self) {
+    fn measure(&self) -> impl Future<Output = ()> + use<> {
         self.parts.time.look();
-        let usage = self.parts.storage.usage();
-        self.parts.metrics.disk(usage.used_bytes, usage.free_bytes, usage.refuses_puts);
-        self.parts.metrics.engine(usage.journal_bytes, usage.reopenings);
+        let usage = self.usage.clone().read();
+        let metrics = self.parts.metrics.clone();
+        async move {
+            let usage = usage.await;
+            metrics.disk(usage.used_bytes, usage.free_bytes, usage.refuses_puts);
+            metrics.engine(usage.journal_bytes, usage.reopenings);
+        }
     }
 }
 
@@ -86,8 +95,8 @@ impl Actor for AdminSession {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        self.measure();
-        ctx.run_interval(GAUGE_INTERVAL, |session, _| session.measure());
+        actix::spawn(self.measure());
+        ctx.run_interval(GAUGE_INTERVAL, |session, _| drop(actix::spawn(session.measure())));
     }
 }
 
@@ -96,6 +105,7 @@ impl Handler<DescribeStatus> for AdminSession {
 
     fn handle(&mut self, _: DescribeStatus, _: &mut Self::Context) -> Self::Result {
         let (parts, uptime_s) = (self.parts.clone(), self.started.elapsed().as_secs());
+        let usage = self.usage.clone().read();
         Box::pin(async move {
             let view = parts.view.send(ReadView).await.map_err(|_| AdminError::Stopping)?;
             let hints = parts.hints.send(CountHints).await.map_err(|_| AdminError::Stopping)?;
@@ -103,7 +113,7 @@ impl Handler<DescribeStatus> for AdminSession {
             let repair = parts.repair.send(DescribeRepair).await.map_err(|_| AdminError::Stopping)??;
             let metadata = parts.metadata.send(DescribeMetadata).await.map_err(|_| AdminError::Stopping)??;
             let imbalance = parts.imbalance.send(DescribeImbalance).await.map_err(|_| AdminError::Stopping)?;
-            let mut status = status(&parts, &view, hints, uptime_s);
+            let mut status = status(&parts, &view, hints, usage.await, uptime_s);
             status.warnings.extend(parts.register.doubles().iter().map(warning_of_double));
             status.warnings.extend(warnings_of_clocks(&parts.time.errors()));
             status.warnings.extend(warning_of_metadata(&metadata));
@@ -120,16 +130,19 @@ impl Handler<DescribeStatus> for AdminSession {
 }
 
 impl Handler<ReadMetrics> for AdminSession {
-    type Result = Result<String, AdminError>;
+    type Result = ResponseFuture<Result<String, AdminError>>;
 
     fn handle(&mut self, _: ReadMetrics, _: &mut Self::Context) -> Self::Result {
-        self.measure();
-        Ok(self.parts.metrics.render())
+        let measured = self.measure();
+        let metrics = self.parts.metrics.clone();
+        Box::pin(async move {
+            measured.await;
+            Ok(metrics.render())
+        })
     }
 }
 
-fn status(parts: &AdminParts, view: &View, hints: Vec<HintsPending>, uptime_s: u64) -> Status {
-    let usage = parts.storage.usage();
+fn status(parts: &AdminParts, view: &View, hints: Vec<HintsPending>, usage: Usage, uptime_s: u64) -> Status {
     let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     let members = view.members.len();
     let effective = view.quorum.in_cluster_of(view.ring().owners());

@@ -18,6 +18,7 @@ use crate::actors::backup::backup_manager::{BackupManager, BackupParts, BackupPe
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::links::{FollowLinks, Links};
 use crate::actors::cluster_time::ClusterTime;
+use crate::actors::disk_usage::DiskUsage;
 use crate::actors::failure_detector::{DetectorParts, FailureDetector};
 use crate::actors::hints::hand_over::HintShard;
 use crate::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
@@ -168,6 +169,7 @@ pub fn start_control(
         register: Arc::clone(&blueprint.connected),
         time: Arc::clone(&blueprint.time),
         storage: Arc::clone(&blueprint.storage),
+        aside: blueprint.aside,
         cluster_name: blueprint.founded.identity.name.clone(),
         cluster_uuid: blueprint.founded.identity.uuid,
         durability: match blueprint.config.storage.durability {
@@ -206,7 +208,8 @@ fn start_sideliner(
 ) -> Addr<Sideliner> {
     let sideliner =
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
-    let sideliner = sideliner.with_storage(Arc::clone(&blueprint.storage), Arc::clone(&blueprint.unfilled));
+    let usage = DiskUsage::of(&blueprint.storage, blueprint.aside);
+    let sideliner = sideliner.with_storage(usage, Arc::clone(&blueprint.unfilled));
     let disk = DiskWatch::new(blueprint.readers.clone(), Arc::clone(&blueprint.commit), blueprint.metrics.clone());
     let sideliner = sideliner.with_disk_watch(disk).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
@@ -274,6 +277,7 @@ fn start_garbage_collector(blueprint: &Blueprint, view: &Arc<View>, shards: &[Sh
         walk_interval: Duration::from_secs(config.walk_interval_s),
         tombstones_min_age: Duration::from_secs(config.tombstones_min_age_s),
         settling_time: settling_time(blueprint.request_timeout()),
+        aside: blueprint.aside,
         storage: Arc::clone(&blueprint.storage),
         wall: Arc::clone(&blueprint.wall),
         metrics: blueprint.metrics.clone(),
@@ -361,6 +365,7 @@ fn start_planner(
         connector: Rc::clone(connector),
         log: log.clone().recipient(),
         storage: Arc::clone(&blueprint.storage),
+        aside: blueprint.aside,
         bytes_per_s: blueprint.config.anti_entropy.bytes_per_s,
         seed,
     };

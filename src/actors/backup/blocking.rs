@@ -15,7 +15,7 @@ pub use Blocking as Aside;
 
 impl Blocking {
     /// Runs `work`. Returns `None` if it panicked.
-    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    pub(crate) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         match self {
             Self::Threads => {
                 // With a box, tokio's code for a task is compiled for each result, not each caller.

@@ -239,6 +239,7 @@ impl Backups {
         let snapshots = Rc::new(Snapshots::new(
             storage,
             parts.readers.clone(),
+            parts.aside,
             gate,
             (parts.shards.clone(), parts.draining.clone()),
             Arc::clone(&parts.unfilled),

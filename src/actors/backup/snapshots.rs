@@ -19,6 +19,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
 use crate::actors::unfilled::Unfilled;
@@ -51,6 +52,8 @@ const SLICE_BYTES: usize = 2 * 1024 * 1024;
 pub(super) struct Snapshots {
     storage: Arc<dyn Storage>,
     readers: Option<Arc<dyn Readers>>,
+    /// Takes and releases snapshots, which waits for the write in progress.
+    aside: Blocking,
     frame_max_bytes: usize,
     gate: Arc<WriteGate>,
     shards: Vec<Recipient<DeleteNothing>>,
@@ -71,6 +74,7 @@ impl Snapshots {
     pub(super) fn new(
         storage: Arc<dyn Storage>,
         readers: Option<Arc<dyn Readers>>,
+        aside: Blocking,
         gate: Arc<WriteGate>,
         (shards, logs): (Vec<Recipient<DeleteNothing>>, Vec<Recipient<DrainLogs>>),
         unfilled: Arc<Unfilled>,
@@ -79,6 +83,7 @@ impl Snapshots {
         Self {
             storage,
             readers,
+            aside,
             frame_max_bytes,
             gate,
             shards,
@@ -126,9 +131,14 @@ impl Snapshots {
             self.release(oldest);
         }
         let unfilled = self.unfilled.partitions();
-        self.storage.hold(number).map_err(unreadable)?;
         self.held.borrow_mut().insert(number, HeldSnapshot { last_read: Instant::now(), unfilled });
-        Ok(())
+        let storage = Arc::clone(&self.storage);
+        let taken = self.aside.run(move || storage.hold(number)).await.ok_or(LinkError::Stopped)?;
+        if self.paused_for.get() != Some(number) {
+            self.release(number);
+            return Err(HeldError::GoneOn);
+        }
+        taken.map_err(unreadable)
     }
 
     /// Resumes writes. Returns whether they were still paused for this snapshot.
@@ -173,7 +183,8 @@ impl Snapshots {
 
     pub(super) fn release(&self, number: u64) {
         self.held.borrow_mut().remove(&number);
-        self.storage.release(number);
+        let storage = Arc::clone(&self.storage);
+        actix::spawn(self.aside.run(move || storage.release(number)));
     }
 
     /// Releases the snapshots that have not been read for `UNREAD_MAX`.

@@ -8,13 +8,17 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use actix::{
+    Actor, ActorFutureExt as _, Context, Handler, Recipient, ResponseActFuture, ResponseFuture, WrapFuture as _,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::timeout;
 use tracing::info;
 
 use super::founding::{LocalIdentity, ask_node};
+use crate::actors::backup::blocking::Blocking;
+use crate::actors::disk_usage::DiskUsage;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::ClusterIdentity;
@@ -38,6 +42,8 @@ pub struct PlannerParts {
     pub log: Recipient<ChangeRing>,
     /// Used to estimate the size of a copy of a partition.
     pub storage: Arc<dyn Storage>,
+    /// Where the calls run that may wait for the storage.
+    pub aside: Blocking,
     /// `anti_entropy.bytes_per_s`: how fast partitions are fetched.
     pub bytes_per_s: u64,
     /// Seeds the nonces.
@@ -48,6 +54,7 @@ pub struct PlannerParts {
 pub struct Planner {
     parts: Rc<PlannerParts>,
     metadata: Option<Arc<Metadata>>,
+    usage: DiskUsage,
     rng: StdRng,
 }
 
@@ -55,7 +62,8 @@ impl Planner {
     /// The planner knows no members until it receives the metadata.
     pub fn new(parts: PlannerParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
-        Self { parts: Rc::new(parts), metadata: None, rng }
+        let usage = DiskUsage::of(&parts.storage, parts.aside);
+        Self { parts: Rc::new(parts), metadata: None, usage, rng }
     }
 
     fn plan(&self) -> Result<(Plan, RingChange), ChangeError> {
@@ -63,11 +71,11 @@ impl Planner {
         Ok(metadata.plan()?)
     }
 
-    fn describe(&self) -> Result<PlanDescription, ChangeError> {
+    fn describe(&self, used_bytes: u64) -> Result<PlanDescription, ChangeError> {
         let (plan, commit) = self.plan()?;
         let RingChange::Commit { planned_at, .. } = commit else { return Err(ChangeError::NoLeader) };
         let copies_here = plan.nodes.get(&self.parts.local.member.member.id).map_or(0, |[before, _]| before.copies);
-        let bytes_per_copy = self.parts.storage.usage().used_bytes / u64::from(copies_here.max(1));
+        let bytes_per_copy = used_bytes / u64::from(copies_here.max(1));
         let bytes = bytes_per_copy * plan.fetches.len() as u64;
         let fetches_of = |node: &NodeId| plan.fetches.iter().filter(|(_, fetcher)| fetcher == node).count();
         // Nodes fetch in parallel, so the busiest one determines the duration.
@@ -165,10 +173,11 @@ impl Handler<StageNode> for Planner {
 }
 
 impl Handler<DescribePlan> for Planner {
-    type Result = Result<PlanDescription, ChangeError>;
+    type Result = ResponseActFuture<Self, Result<PlanDescription, ChangeError>>;
 
     fn handle(&mut self, _: DescribePlan, _: &mut Self::Context) -> Self::Result {
-        self.describe()
+        let usage = self.usage.clone().read().into_actor(self);
+        Box::pin(usage.map(|usage, planner, _| planner.describe(usage.used_bytes)))
     }
 }
 

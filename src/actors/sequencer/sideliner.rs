@@ -20,6 +20,7 @@ use tracing::{info, warn};
 use super::disk_watch::DiskWatch;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
+use crate::actors::disk_usage::DiskUsage;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
@@ -33,7 +34,6 @@ use crate::messages::ring::ChangeRing;
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
-use crate::storage::Storage;
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -58,7 +58,7 @@ pub struct Sideliner {
     /// Dropped when a stopping node has nothing left to hand over.
     handing_over: Option<oneshot::Sender<()>>,
     /// Tells whether the disk is full.
-    storage: Option<Arc<dyn Storage>>,
+    usage: Option<DiskUsage>,
     is_full: bool,
     disk: Option<DiskWatch>,
     /// Whether the disk hangs or fails.
@@ -90,7 +90,7 @@ impl Sideliner {
             busy: false,
             is_stopping: false,
             handing_over: None,
-            storage: None,
+            usage: None,
             is_full: false,
             disk: None,
             is_faulty: false,
@@ -102,9 +102,9 @@ impl Sideliner {
         }
     }
 
-    /// Makes the node resign while this storage is full, or lacks the logs of a lost disk.
-    pub(crate) fn with_storage(self, storage: Arc<dyn Storage>, unfilled: Arc<Unfilled>) -> Self {
-        Self { storage: Some(storage), unfilled, ..self }
+    /// Makes the node resign while its storage is full, or lacks the logs of a lost disk.
+    pub(crate) fn with_storage(self, usage: DiskUsage, unfilled: Arc<Unfilled>) -> Self {
+        Self { usage: Some(usage), unfilled, ..self }
     }
 
     /// Makes the node resign while its disk hangs or fails.
@@ -112,9 +112,10 @@ impl Sideliner {
         Self { disk: Some(disk), ..self }
     }
 
-    fn check_disk(&mut self) {
-        let storage = self.storage.as_ref().filter(|_| self.view.has_leader_tables());
-        self.is_full = storage.is_some_and(|storage| storage.usage().refuses_puts);
+    fn check_disk(&mut self, ctx: &mut Context<Self>) {
+        if let Some(usage) = self.usage.clone().filter(|_| self.view.has_leader_tables()) {
+            ctx.spawn(usage.read().into_actor(self).map(|usage, sideliner, _| sideliner.is_full = usage.refuses_puts));
+        }
         self.is_faulty = self.disk.as_mut().is_some_and(DiskWatch::finds_trouble);
     }
 
@@ -238,7 +239,7 @@ impl Actor for Sideliner {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         ctx.run_interval(LOOK_INTERVAL, Self::look);
-        ctx.run_interval(DISK_INTERVAL, |sideliner, _| sideliner.check_disk());
+        ctx.run_interval(DISK_INTERVAL, Self::check_disk);
     }
 }
 

@@ -20,6 +20,7 @@ use tracing::debug;
 
 use super::collect_tombstones::{Members, collect};
 use super::sweeper::Sweeper;
+use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::links::LinksChanged;
 use crate::actors::node::WallClock;
 use crate::dynamo::node_id::NodeId;
@@ -70,6 +71,8 @@ pub struct GarbageParts {
     pub settling_time: Duration,
     /// For reclaiming disk space.
     pub storage: Arc<dyn Storage>,
+    /// Where the calls run that may wait for the storage.
+    pub aside: Blocking,
     pub wall: WallClock,
     pub metrics: Metrics,
 }
@@ -121,7 +124,7 @@ impl GarbageCollector {
                 disturbances: Cell::new(0),
             },
             walkers: parts.walkers,
-            sweeper: Rc::new(Sweeper::new(parts.sweepers, parts.storage, parts.walk_interval)),
+            sweeper: Rc::new(Sweeper::new(parts.sweepers, parts.storage, parts.aside, parts.walk_interval)),
             walk_interval: parts.walk_interval,
             min_age: parts.tombstones_min_age,
             wall: parts.wall,

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
+use crate::actors::backup::blocking::Blocking;
 use crate::messages::garbage::SweepRecords;
 use crate::storage::Storage;
 
@@ -35,6 +36,7 @@ const RECLAIM_ATTEMPTS: u32 = 60;
 pub(super) struct Sweeper {
     shards: Vec<Recipient<SweepRecords>>,
     storage: Arc<dyn Storage>,
+    aside: Blocking,
     interval: Duration,
     /// Wakes each shard's task when there is something to sweep.
     news: Vec<Notify>,
@@ -43,9 +45,14 @@ pub(super) struct Sweeper {
 }
 
 impl Sweeper {
-    pub(super) fn new(shards: Vec<Recipient<SweepRecords>>, storage: Arc<dyn Storage>, interval: Duration) -> Self {
+    pub(super) fn new(
+        shards: Vec<Recipient<SweepRecords>>,
+        storage: Arc<dyn Storage>,
+        aside: Blocking,
+        interval: Duration,
+    ) -> Self {
         let news = shards.iter().map(|_| Notify::new()).collect();
-        Self { shards, storage, interval, news, is_reclaiming: Cell::new(false) }
+        Self { shards, storage, aside, interval, news, is_reclaiming: Cell::new(false) }
     }
 
     /// Starts a sweep of every shard without waiting for the interval.
@@ -93,7 +100,8 @@ impl Sweeper {
             return;
         }
         for _ in 0..RECLAIM_ATTEMPTS {
-            if self.storage.collect_garbage() {
+            let storage = Arc::clone(&self.storage);
+            if self.aside.run(move || storage.collect_garbage()).await == Some(true) {
                 break;
             }
             sleep(RECLAIM_INTERVAL).await;

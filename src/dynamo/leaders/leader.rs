@@ -77,10 +77,6 @@ impl Leader {
         self.ballot
     }
 
-    pub(crate) fn voters(&self) -> &Voters {
-        &self.voters
-    }
-
     /// Whether this node is the only replica.
     pub(crate) fn is_alone(&self) -> bool {
         self.replicas.len() == 1

@@ -107,7 +107,8 @@ impl Narrator {
     fn log_step(&self, step: &LogStep, [from, to]: [&str; 2]) -> String {
         let Append { entries, previous, committed, .. } = match step {
             LogStep::Promise { ballot, .. } => return format!("{from} asks {to} to follow it, with ballot {ballot}."),
-            LogStep::Poll { .. } | LogStep::Prod { .. } => {
+            LogStep::Poll { .. } => return format!("{from} asks {to} how far its log has come."),
+            LogStep::Prod { .. } => {
                 return format!("{from} asks {to} what became of the entries that it holds.");
             }
             LogStep::Append { append, .. } => append,
@@ -153,7 +154,9 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<S
         Operation::StepPartitionLog => said::<StepPartitionLog>(frame, |reply| match reply {
             LogReply::Promised(_) => "it follows no earlier leader from now on".to_owned(),
             LogReply::Stored { matched, .. } => format!("it has the log up to entry {matched} on its disk"),
-            LogReply::Noted | LogReply::Progress(_) | LogReply::Stalled(_) => "it will see to it".to_owned(),
+            LogReply::Progress(progress) => format!("its log ends at entry {}", progress.last.index),
+            LogReply::Stalled(first) => format!("it cannot commit entry {}", first.index),
+            LogReply::Noted => "it will see to it".to_owned(),
         }),
         _ => None,
     };

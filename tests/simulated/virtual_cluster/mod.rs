@@ -13,6 +13,7 @@ use actix::{Actor, Addr, AsyncContext as _, Context, Handler, Recipient};
 use slipring::actors::anti_entropy::repair_marks::MarksWritten;
 use slipring::actors::anti_entropy::repair_recipients::RepairRecipients;
 use slipring::actors::anti_entropy::{AntiEntropy, AntiEntropyParts};
+use slipring::actors::backup::blocking::Blocking;
 use slipring::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
 use slipring::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
 use slipring::actors::hints::hand_over::HintShard;
@@ -20,8 +21,7 @@ use slipring::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
 use slipring::actors::indexes::index_lag::IndexLag;
 use slipring::actors::load::load_monitor::{LoadMonitor, LoadParts};
 use slipring::actors::node::{Committed, Node, NodeLimits, NodeParts, WallClock};
-use slipring::actors::tombstones::garbage_collector::GarbageRecipients;
-use slipring::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts};
+use slipring::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use slipring::config::ReadOrder;
 use slipring::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
 use slipring::dynamo::anti_entropy::tree_log::{SLOTS, TREE_PREFIX, TreeLog};
@@ -316,6 +316,7 @@ impl VirtualCluster {
             let clock = Arc::clone(&self.clock);
             let peers = self.relays(at).into_iter().map(|(name, relay)| (name, GarbageRecipients::of(&relay)));
             let parts = GarbageParts {
+                aside: Blocking::AtOnce,
                 view: Arc::new(View { local: self.names[at].clone(), ..self.view.clone() }),
                 walkers: vec![self.nodes[at].clone().recipient()],
                 sweepers: vec![self.nodes[at].clone().recipient()],
