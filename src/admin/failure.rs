@@ -371,6 +371,8 @@ fn refused_exit(error: &ChangeError) -> Exit {
             | CommandError::NotCancelled { .. }
             | CommandError::StillOwns { .. }
             | CommandError::OneGoes
+            | CommandError::NothingMoves
+            | CommandError::NotLost { .. }
             | CommandError::ExchangeAlone
             | CommandError::BadExchange { .. }
             | CommandError::Setting { .. }

@@ -92,6 +92,8 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
             ClusterCommand::Join { .. }
             | ClusterCommand::Leave { .. }
             | ClusterCommand::Replace(_)
+            | ClusterCommand::Remove { .. }
+            | ClusterCommand::DeclareLost { .. }
             | ClusterCommand::Weight { .. }
             | ClusterCommand::Rebalance
             | ClusterCommand::Commit

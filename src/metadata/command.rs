@@ -1,5 +1,7 @@
 //! The commands that change the metadata.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::membership::StagedChange;
@@ -186,6 +188,50 @@ pub enum RingChange {
     /// A node sidelines itself. This is void unless the ring still has this epoch, and unless
     /// every partition keeps a sequencer.
     Resign { node: NodeId, epoch: u64 },
+    /// Lets the running move do without these nodes, which will not come back with their disks.
+    DeclareLost { nodes: BTreeSet<NodeId> },
+}
+
+impl RingChange {
+    /// Returns the feature level that all members need to apply this change.
+    pub(crate) fn required_level(&self) -> FeatureLevel {
+        match self {
+            Self::Stage(
+                StagedChange::Join(_)
+                | StagedChange::Leave { .. }
+                | StagedChange::Replace { .. }
+                | StagedChange::Reweigh { .. }
+                | StagedChange::Exchange { .. },
+            )
+            | Self::Abort
+            | Self::Commit { .. }
+            | Self::Arrived { .. }
+            | Self::Release { .. }
+            | Self::Sideline { .. }
+            | Self::Cancel { .. }
+            | Self::Dismiss { .. }
+            | Self::Readdress { .. } => FeatureLevel::BASE,
+            Self::SidelineAt { .. } | Self::Resign { .. } => FeatureLevel::LEADER_TABLES,
+            Self::Stage(StagedChange::Remove { .. }) | Self::DeclareLost { .. } => FeatureLevel::FAILURE_RECOVERY,
+        }
+    }
+
+    /// Returns the nodes that must be down for this change, given the changes that are staged.
+    pub(crate) fn gives_up<'a>(&'a self, staged: &'a [StagedChange]) -> Vec<&'a NodeId> {
+        let added = match self {
+            Self::DeclareLost { nodes } => return nodes.iter().collect(),
+            Self::Stage(change) => Some(change),
+            Self::Commit { .. } => None,
+            _ => return Vec::new(),
+        };
+        let added = added.filter(|added| !staged.contains(added));
+        let losses: Vec<_> = staged.iter().chain(added).filter(|change| change.dead().is_some()).collect();
+        match losses[..] {
+            // The other replicas make up for one node, so it may be replaced while it runs.
+            [StagedChange::Replace { .. }] => Vec::new(),
+            _ => losses.into_iter().filter_map(StagedChange::dead).collect(),
+        }
+    }
 }
 
 /// One change of the metadata.

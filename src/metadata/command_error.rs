@@ -55,7 +55,9 @@ pub enum CommandError {
     #[error("what is staged, or the ring, has changed since it was planned: look at `cluster plan` again")]
     PlanIsOld,
     /// The partitions of the last commit are still moving. Wait until they have settled.
-    #[error("partitions are still moving since the last commit: wait until `tasks` shows none")]
+    #[error(
+        "partitions are still moving since the last commit: wait until `tasks` shows none, or use `cluster declare-lost` if the move waits for a dead node"
+    )]
     RingMoves,
     /// The move cannot be cancelled, and continues.
     #[error("move-{began} cannot be cancelled: {reason}")]
@@ -110,6 +112,14 @@ pub enum CommandError {
     /// Some member may not understand the change.
     #[error("this needs feature level {needed}, but the cluster has {present}: upgrade and start all members first")]
     UpgradeNeeded { needed: u16, present: u16 },
+    /// Nodes are declared lost only during a move.
+    #[error("no partitions are moving: use `cluster replace` or `cluster remove` for a lost node")]
+    NothingMoves,
+    /// A node that is running is not given up, because it may hold the only copy of some writes.
+    #[error(
+        "{node} is running, so it is not lost: use `cluster leave` to remove it, or `cluster abort` if its loss is staged"
+    )]
+    NotLost { node: NodeId },
 }
 
 impl From<SchemaError> for CommandError {

@@ -60,6 +60,8 @@ pub enum StagedChange {
         /// the node is lost first.
         automatic: bool,
     },
+    /// A member that will not come back is removed, and the others take over what it owns.
+    Remove { dead: NodeId },
 }
 
 impl StagedChange {
@@ -67,7 +69,7 @@ impl StagedChange {
     pub fn nodes(&self) -> Vec<&NodeId> {
         match self {
             Self::Join(newcomer) => vec![&newcomer.known.member.id],
-            Self::Leave { node } | Self::Reweigh { node, .. } => vec![node],
+            Self::Leave { node } | Self::Remove { dead: node } | Self::Reweigh { node, .. } => vec![node],
             Self::Replace { dead, with } => vec![dead, &with.known.member.id],
             Self::Exchange { .. } => Vec::new(),
         }
@@ -77,16 +79,21 @@ impl StagedChange {
     pub fn newcomer(&self) -> Option<&Enrolled> {
         match self {
             Self::Join(newcomer) | Self::Replace { with: newcomer, .. } => Some(newcomer),
-            Self::Leave { .. } | Self::Reweigh { .. } | Self::Exchange { .. } => None,
+            Self::Leave { .. } | Self::Remove { .. } | Self::Reweigh { .. } | Self::Exchange { .. } => None,
         }
     }
 
     /// Returns the member that is removed, if any.
     pub fn goes(&self) -> Option<&NodeId> {
         match self {
-            Self::Leave { node } | Self::Replace { dead: node, .. } => Some(node),
+            Self::Leave { node } | Self::Remove { dead: node } | Self::Replace { dead: node, .. } => Some(node),
             Self::Join(_) | Self::Reweigh { .. } | Self::Exchange { .. } => None,
         }
+    }
+
+    /// Returns the member that is removed without handing over its copies, if any.
+    pub(crate) fn dead(&self) -> Option<&NodeId> {
+        self.goes().filter(|_| !matches!(self, Self::Leave { .. }))
     }
 
     /// Whether it only exchanges owners.
@@ -135,9 +142,7 @@ pub(super) fn next_members(present: &[Member], staged: &[StagedChange]) -> Vec<M
 
 /// The nodes whose copies are not waited for.
 pub(super) fn lost(staged: &[StagedChange]) -> BTreeSet<NodeId> {
-    let dead =
-        |change: &StagedChange| if let StagedChange::Replace { dead, .. } = change { Some(dead.clone()) } else { None };
-    staged.iter().filter_map(dead).collect()
+    staged.iter().filter_map(StagedChange::dead).cloned().collect()
 }
 
 /// Plans the staged changes. A replacement inherits the lost node's partitions before the claim

@@ -226,6 +226,7 @@ impl Metadata {
                 self.topology.epoch() == *epoch && self.topology.can_spare(node) && self.sideline(node, true)
             }
             Command::ChangeRing(RingChange::Cancel { began }) => self.cancel(*began)?,
+            Command::ChangeRing(RingChange::DeclareLost { nodes }) => self.declare_lost(nodes)?,
             Command::ChangeRing(RingChange::Arrived { node, ring_epoch, partitions }) => {
                 self.arrived(node, *ring_epoch, partitions)
             }
@@ -300,12 +301,15 @@ impl Metadata {
         }
         if let StagedChange::Leave { node }
         | StagedChange::Replace { dead: node, .. }
+        | StagedChange::Remove { dead: node }
         | StagedChange::Reweigh { node, .. } = change
             && self.topology.ring().member(node).is_none()
         {
             return Err(CommandError::NotAMember { node: node.clone() });
         }
-        if change.goes().is_some() && self.staged.iter().any(|staged| staged.goes().is_some()) {
+        let going: Vec<_> = self.staged.iter().chain([change]).filter(|staged| staged.goes().is_some()).collect();
+        let are_all_dead = going.iter().all(|staged| staged.dead().is_some());
+        if going.len() > 1 && !(are_all_dead && self.feature_level >= FeatureLevel::FAILURE_RECOVERY) {
             return Err(CommandError::OneGoes);
         }
         if matches!(change, StagedChange::Reweigh { weight: 0, .. }) {
@@ -314,7 +318,9 @@ impl Metadata {
         let staged: Vec<StagedChange> = self.staged.iter().filter(others).chain([change]).cloned().collect();
         let (ring, left) =
             (self.topology.ring(), membership::next_members(self.topology.ring().members(), &staged).len());
-        if left < ring.n().min(ring.members().len()) {
+        // A dead member keeps no copy anyway.
+        let fewest = if are_all_dead { 1 } else { ring.n().min(ring.members().len()) };
+        if left < fewest {
             return Err(CommandError::TooFewMembers { members: left, n: ring.n() });
         }
         self.staged = staged;
@@ -402,8 +408,19 @@ impl Metadata {
         }
         self.weigh(topology.ring());
         self.staged.clear();
-        self.topology = Arc::new(topology);
+        self.set_topology(topology);
         Ok(true)
+    }
+
+    /// Lets the running move do without these nodes. The caller raises the revision.
+    pub(crate) fn declare_lost(&mut self, nodes: &BTreeSet<NodeId>) -> Result<bool, CommandError> {
+        if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
+            return Err(CommandError::NotAMember { node: node.clone() });
+        }
+        if self.topology.transition().is_none() {
+            return Err(CommandError::NothingMoves);
+        }
+        Ok(Arc::make_mut(&mut self.topology).declare_lost(nodes))
     }
 
     fn arrived(&mut self, node: &NodeId, ring_epoch: u64, partitions: &[PartitionId]) -> bool {
@@ -427,11 +444,11 @@ impl Metadata {
         changed
     }
 
-    /// Installs the topology, and removes replaced nodes once the move has finished. A leaving node
-    /// is dismissed separately, after it has handed over its hints.
+    /// Installs the topology, and removes lost nodes that own nothing once the move has finished. A
+    /// leaving node is dismissed separately, after it has handed over its hints.
     fn set_topology(&mut self, topology: Topology) {
         if let (Some(moving), None) = (self.topology.transition(), topology.transition()) {
-            self.members.retain(|node, _| !moving.lost().contains(node));
+            self.members.retain(|node, _| !moving.lost().contains(node) || topology.ring().member(node).is_some());
         }
         self.topology = Arc::new(topology);
     }

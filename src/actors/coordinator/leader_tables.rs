@@ -54,8 +54,9 @@ pub(super) async fn write_at_leader(
 }
 
 fn put_error(cx: &Coordination, key: &RecordKey, error: ModifyError) -> PutError {
-    let quorum = cx.view.quorum_for(cx.view.stored_table(key.table()));
-    let leader = cx.view.topology.sequencer(key.partition(), quorum.n()).unwrap_or(&cx.view.local);
+    let table = cx.view.stored_table(key.table());
+    let quorum = cx.view.quorum_for(table);
+    let leader = cx.view.sequencer(key.partition(), table).unwrap_or(&cx.view.local);
     let needed = u32::try_from(quorum.w()).unwrap_or(u32::MAX);
     let at_leader = |reason, outcome| {
         let failures = vec![ReplicaFailure { node: leader.clone(), reason }];
@@ -102,7 +103,7 @@ pub(super) async fn await_leader(
     if !terms.awaits_leader() {
         return Ok(());
     }
-    let n = terms.quorum.in_cluster_of(cx.view.ring().owners()).n();
+    let n = terms.quorum.n();
     let leader = cx.view.topology.sequencer(partition, n).filter(|leader| cx.view.reachable.contains(*leader));
     let recipient = leader.and_then(|leader| cx.replicas.of(leader, partition)).map(|replica| &replica.scan);
     let (epoch, table, range) = (cx.epoch(), table.to_owned(), KeyRange::default());

@@ -13,8 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, MailboxError, Recipient};
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -132,10 +131,9 @@ impl Walk<'_> {
     fn is_due_here(&self) -> bool {
         let view = self.parts.views.borrow();
         let Some(table) = view.tables.iter().find(|table| table.id == self.table.id) else { return false };
-        let n = view.quorum_for(Some(table)).n();
         table.settings.ttl_attribute.as_deref() == Some(self.attribute)
             && !table.settings.later.is_restoring
-            && view.topology.sequencer(self.partition, n) == Some(&view.local)
+            && view.sequencer(self.partition, Some(table)) == Some(&view.local)
     }
 
     /// Reads from one replica only, because each delete checks the item again.

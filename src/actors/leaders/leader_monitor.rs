@@ -93,7 +93,7 @@ fn rows(view: &View, asked: &DescribeLeaders, led: Vec<LedLog>) -> Vec<LeaderRow
     let is_asked = |table: &&TableSchema| asked.table.as_deref().is_none_or(|name| name == table.name.as_str());
     let (mut rows, mut by_n) = (Vec::new(), BTreeMap::new());
     for table in view.listed_tables().filter(|table| table.has_leader()).filter(is_asked) {
-        let n = view.quorum_for(Some(table)).n();
+        let n = view.declared(Some(table)).n();
         for (leader, &(partitions, term)) in &*by_n.entry(n).or_insert_with(|| appointments(view, n, asked.partition)) {
             let is_here = leader.as_ref() == Some(&view.local);
             let logs = is_here.then(|| summary(by_table.get(&table.id).map_or(&[], Vec::as_slice)));
@@ -116,7 +116,7 @@ impl Handler<ViewChanged> for LeaderMonitor {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
-        let all = view.has_leader_tables().then(|| appointments(&view, view.quorum_for(None).n(), None));
+        let all = view.has_leader_tables().then(|| appointments(&view, view.quorum.n(), None));
         let (partitions, term) = all.and_then(|mut all| all.remove(&Some(view.local.clone()))).unwrap_or_default();
         let conversions = view.tables.iter().filter_map(TableSchema::leadership).filter(|it| it.conversion.is_some());
         let gauges = &self.metrics.leaders;

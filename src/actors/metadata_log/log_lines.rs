@@ -107,6 +107,7 @@ fn ring_event(change: &RingChange) -> Event<'_> {
         RingChange::Sideline { node, sidelined: false } | RingChange::SidelineAt { node, sidelined: false, .. } => {
             Event::about_node("node restored as a sequencer", node)
         }
+        RingChange::DeclareLost { .. } => Event::new("nodes declared lost: the move goes on without their copies"),
         RingChange::Cancel { .. } => Event::new("move of partitions cancelled"),
         RingChange::Dismiss { node } => Event::about_node("member removed", node),
         RingChange::Readdress { node, address } => {
@@ -120,6 +121,7 @@ fn staged_event(change: &StagedChange) -> Event<'_> {
         StagedChange::Join(joining) => Event::about_node("join staged", &joining.known.member.id),
         StagedChange::Leave { node } => Event::about_node("leave staged", node),
         StagedChange::Replace { dead, .. } => Event::about_node("replacement staged", dead),
+        StagedChange::Remove { dead } => Event::about_node("removal of a lost node staged", dead),
         StagedChange::Reweigh { node, .. } => Event::about_node("weight change staged", node),
         StagedChange::Exchange { owners, .. } => {
             Event { partitions: Some(owners.len()), ..Event::new("rebalance staged") }

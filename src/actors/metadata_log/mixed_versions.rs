@@ -39,8 +39,10 @@ fn check_level(needed: FeatureLevel, metadata: &Metadata) -> Result<(), CommandE
     Ok(())
 }
 
-/// Refuses a change of the ring that would lose writes at the cluster's feature level.
+/// Refuses a change of the ring that is unknown, or would lose writes, at the cluster's feature
+/// level.
 pub(super) fn check_ring_change(change: &RingChange, metadata: &Metadata) -> Result<(), CommandError> {
+    check_level(change.required_level(), metadata)?;
     if let RingChange::Cancel { began } = change
         && metadata.feature_level() < FeatureLevel::SAFE_SHRINKING
         && metadata.topology().shrinks_if_cancelled()

@@ -430,6 +430,15 @@ impl MetadataLog {
         id.is_some_and(|id| self.group.electorate().rank(id) == Rank::Voter)
     }
 
+    /// Makes the checks that the log cannot repeat on every node.
+    fn check_ring_change(&self, change: &RingChange) -> Result<(), CommandError> {
+        let given_up = change.gives_up(self.told.staged());
+        if let Some(node) = given_up.into_iter().find(|node| self.view.reachable.contains(node)) {
+            return Err(CommandError::NotLost { node: node.clone() });
+        }
+        mixed_versions::check_ring_change(change, &self.told)
+    }
+
     fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
         Box::pin(change_metadata(self.proposer(ctx), Propose { number: self.rng.random(), command }))
     }
@@ -629,7 +638,7 @@ impl Handler<ChangeRing> for MetadataLog {
     type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, ChangeRing { change }: ChangeRing, ctx: &mut Self::Context) -> Self::Result {
-        if let Err(refused) = mixed_versions::check_ring_change(&change, &self.told) {
+        if let Err(refused) = self.check_ring_change(&change) {
             return Box::pin(std::future::ready(Err(refused.into())));
         }
         self.change(Command::ChangeRing(change), ctx)

@@ -23,6 +23,7 @@ use super::MetadataLog;
 use super::catch_up::ask_the_furthest;
 use super::log_recipients::LogRecipients;
 use crate::consensus::{LEAP, LogGroup, LogRole, Majority, VoterState, may_begin_anew};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::metadata::{ChangeError, RecoverError, RecoverMetadata, Recovery};
 use crate::metadata::Command;
@@ -60,7 +61,7 @@ impl Handler<Decide> for MetadataLog {
 
     fn handle(&mut self, Decide(request): Decide, ctx: &mut Self::Context) -> Self::Result {
         let confirmed = self.survey(&request.lost).and_then(|recovery| {
-            let begun = request.confirm.map(|node| self.go_on_alone(&node, ctx)).transpose()?;
+            let begun = request.confirm.map(|node| self.go_on_alone(&node, &request.lost, ctx)).transpose()?;
             Ok((recovery, begun))
         });
         Box::pin(async move {
@@ -136,13 +137,18 @@ impl MetadataLog {
     fn go_on_alone(
         &mut self,
         confirmed: &NodeId,
+        lost: &[NodeId],
         ctx: &Context<Self>,
     ) -> Result<ResponseFuture<Result<u64, ChangeError>>, RecoverError> {
         if *confirmed != self.view.local {
             return Err(RecoverError::OtherNode { node: self.view.local.clone() });
         }
         let (id, seed) = (self.rng.random(), self.rng.random());
-        let metadata = self.told.anew(&self.view.local, id, LEAP);
+        let mut metadata = self.told.anew(&self.view.local, id, LEAP);
+        if metadata.feature_level() >= FeatureLevel::FAILURE_RECOVERY {
+            // This is refused if no move is running, which could wait for these nodes.
+            let _ = metadata.declare_lost(&lost.iter().cloned().collect());
+        }
         let begun = self.group.anew(id, metadata.to_bytes());
         let group = LogGroup::recover(id, begun.clone(), seed).map_err(|reason| {
             error!(reason, "the metadata log could not be recreated");

@@ -81,7 +81,7 @@ impl LeaderLog<'_> {
         let quorums = view.quorums(self.key.table(), None, None);
         let is_reachable = |node: &NodeId| view.reachable.contains(node);
         let (list, quorum) = replicas_of(&view.topology, self.key.partition(), quorums, false, is_reachable);
-        let is_lost = |node: &&NodeId| view.topology.transition().is_some_and(|moving| moving.lost().contains(*node));
+        let is_lost = |node: &&NodeId| view.topology.is_lost(node);
         if list.reading().len()
             >= quorum.w().min(list.primaries().len() - list.primaries().iter().filter(is_lost).count())
         {

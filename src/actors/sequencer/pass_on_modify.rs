@@ -136,8 +136,7 @@ pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, Modi
 
 /// Returns the sequencer of a key.
 pub(crate) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result<NodeId, ModifyError> {
-    let quorum = view.quorum_for(Some(table(view, modify)?));
-    let node = view.topology.sequencer(key.partition(), quorum.n());
+    let node = view.sequencer(key.partition(), Some(table(view, modify)?));
     node.cloned().ok_or(ModifyError::Link(LinkError::Unreachable))
 }
 

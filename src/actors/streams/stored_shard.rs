@@ -57,7 +57,7 @@ impl StoredShard {
 
     pub(super) fn leader<'a>(&self, view: &'a View) -> Option<&'a NodeId> {
         let (table, _) = view.stream(self.stream())?;
-        view.topology.sequencer(self.log.partition, view.quorum_for(Some(table)).n())
+        view.sequencer(self.log.partition, Some(table))
     }
 
     pub(super) fn record_key(&self, number: u64) -> RecordKey {

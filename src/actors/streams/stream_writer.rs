@@ -125,7 +125,7 @@ impl StreamWriter {
             let _ = led.jobs.send(Job::Feed(feed, answers.clone(), at));
             return;
         }
-        let leader = self.view.topology.sequencer(feed.target, self.view.quorum_for(Some(table)).n()).cloned();
+        let leader = self.view.sequencer(feed.target, Some(table)).cloned();
         let misses = if feed.hops == 0 && leader.as_ref() != Some(&self.view.local) { feed.failures } else { 0 };
         let next = leader.map(|leader| next_hop(&self.view, leader, misses as usize % (2 * self.view.members.len())));
         let Some(next) = next.and_then(|next| self.recipients(&next, feed.target)).filter(|_| feed.hops < HOPS_MAX)
@@ -150,10 +150,10 @@ impl StreamWriter {
     fn drain(&self, id: TableId, number: u16, led: &Led) {
         let Some((_, stream)) = self.view.stream(id) else { return };
         let table = TableId(stream.table);
-        let n = self.view.quorum_for(self.view.table_with_id(table)).n();
+        let schema = self.view.table_with_id(table);
         let feeds = |partition: &PartitionId| shard_fed_by(*partition, stream.settings.shards) == number;
         let asked = self.view.ring().partition_ids().filter(feeds).map(|partition| {
-            let leader = self.view.topology.sequencer(partition, n);
+            let leader = self.view.sequencer(partition, schema);
             let drain = leader.and_then(|leader| self.recipients(leader, partition)).map(|logs| logs.drain.clone());
             async move { ask(drain.as_ref(), DrainFeed { log: LogId { partition, table }, stream: id }).await }
         });

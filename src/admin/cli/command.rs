@@ -241,6 +241,20 @@ pub enum ClusterCommand {
     },
     /// Stage replacing a dead member with a node that waits to be joined
     Replace(ReplaceArguments),
+    /// Stage removing a dead member without a replacement
+    Remove {
+        /// The member that will not come back; its copies are lost
+        dead: String,
+    },
+    /// Let the running move go on without nodes that have died
+    DeclareLost {
+        /// Nodes that cannot be reached, and will not come back with their disks
+        #[arg(value_name = "NODE", value_delimiter = ',', required = true)]
+        nodes: Vec<String>,
+        /// Do it, instead of only showing what may be lost
+        #[arg(long)]
+        confirm: bool,
+    },
     /// Stage a larger or smaller share of the data for a member
     Weight {
         /// Its name

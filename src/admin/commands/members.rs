@@ -1,15 +1,17 @@
 //! `cluster …`: change the members.
 
+use std::collections::BTreeSet;
+
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{ClusterCommand, RecoverArguments, ReplaceArguments};
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
+use crate::admin::view::loss::LossView;
 use crate::admin::view::plan::{NothingStagedView, PlanView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
 use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
 use crate::messages::admin::DescribeStatus;
 use crate::messages::balancing::{Rebalance, Verdict};
 use crate::messages::metadata::RecoverMetadata;
@@ -26,6 +28,8 @@ pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: For
         ClusterCommand::Weight { node: name, weight } => {
             stage(session, StagedChange::Reweigh { node: node(name)?, weight: *weight }, format).await
         }
+        ClusterCommand::Remove { dead } => stage(session, StagedChange::Remove { dead: node(dead)? }, format).await,
+        ClusterCommand::DeclareLost { nodes, confirm } => declare_lost(session, nodes, *confirm, format).await,
         ClusterCommand::Rebalance => rebalance(session, format).await,
         ClusterCommand::Plan => plan(session, format).await,
         ClusterCommand::Commit => commit(session, format).await,
@@ -58,23 +62,33 @@ async fn stage(session: &Session, change: StagedChange, format: Format) -> Resul
 
 async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
-    let loss = loss_by_replacement(session, &plan.staged).await?;
+    let loss = warnings_of_loss(session, &plan.staged).await?;
     let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
 }
 
-/// Warns if a node is to be replaced that holds the only copy of some items.
-async fn loss_by_replacement(session: &Session, staged: &[StagedChange]) -> Result<Option<String>, Failure> {
-    let Some(StagedChange::Replace { dead, .. }) = staged.iter().find(|it| matches!(it, StagedChange::Replace { .. }))
-    else {
-        return Ok(None);
-    };
-    let (tables, [default_n, ..]) = (session.tables().await?, session.link.ask(&DescribeStatus).await?.quorum);
-    let unreplicated: Vec<&TableSchema> = tables.iter().filter(|table| table.n.unwrap_or(default_n) == 1).collect();
-    Ok((!unreplicated.is_empty()).then(|| {
-        let names = TableSchema::list_briefly(&unreplicated);
-        format!("warning: tables with N = 1 ({names}) have no other replica of the items on {dead}, which are lost or revert to older versions: if its disk is intact, start it and use `cluster leave`")
-    }))
+/// Warns of the acknowledged writes that may be lost with the dead nodes of a plan.
+async fn warnings_of_loss(session: &Session, staged: &[StagedChange]) -> Result<Vec<String>, Failure> {
+    let dead: Vec<String> = staged.iter().filter_map(StagedChange::dead).map(NodeId::to_string).collect();
+    Ok(if dead.is_empty() { Vec::new() } else { loss(session, dead).await?.warnings })
+}
+
+async fn loss(session: &Session, dead: Vec<String>) -> Result<LossView, Failure> {
+    let tables = session.tables().await?;
+    let status = session.link.ask(&DescribeStatus).await?;
+    Ok(LossView::of(dead, &tables, status.quorum))
+}
+
+async fn declare_lost(session: &Session, names: &[String], confirm: bool, format: Format) -> Result<Answer, Failure> {
+    let nodes = names.iter().map(|name| node(name)).collect::<Result<BTreeSet<_>, _>>()?;
+    let loss = loss(session, nodes.iter().map(NodeId::to_string).collect()).await?;
+    if !confirm {
+        let note = format!("nothing has changed yet: `cluster declare-lost {} --confirm` does this", names.join(","));
+        return Ok(Answer::of(&loss, format).note(note));
+    }
+    session.link.change(&ChangeRing { change: RingChange::DeclareLost { nodes } }).await?;
+    let note = "if a lost node was joining, use `task cancel` now; once `tasks` shows none, replace or remove the lost nodes that are still members";
+    Ok(Answer::of(&LossView { done: true, ..loss }, format).note(note))
 }
 
 /// Stages a rebalancing. Having nothing to balance is not an error.
@@ -91,7 +105,7 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
 /// Commits the current plan, and shows it.
 async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
-    let loss = loss_by_replacement(session, &plan.staged).await?;
+    let loss = warnings_of_loss(session, &plan.staged).await?;
     session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;
     let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
     Ok(answer.note("partitions begin to move: `watch 2 tasks` shows how far they are"))
@@ -103,7 +117,7 @@ async fn recover(session: &Session, arguments: &RecoverArguments, format: Format
     let told = session.link.change(&RecoverMetadata { lost, confirm }).await?;
     let note = match (told.is_done, arguments.lost.join(",").as_str()) {
         (true, _) => {
-            "members and tables can be changed again; `cluster replace` gives the partitions of lost nodes to new ones"
+            "members and tables can be changed again; `cluster replace` gives the partitions of lost nodes to new ones, and `cluster remove` to the survivors"
                 .to_owned()
         }
         (false, "") => format!("nothing has changed yet: `cluster recover --confirm {}` does this", told.node),

@@ -9,6 +9,7 @@ pub mod index;
 pub mod item;
 pub mod leaders;
 pub mod links;
+pub(crate) mod loss;
 pub mod metadata;
 pub mod metrics;
 pub mod place;

@@ -90,6 +90,7 @@ impl From<PlanDescription> for PlanView {
 fn sentence(change: &StagedChange) -> String {
     match change {
         StagedChange::Join(newcomer) => format!("{} at {} joins", newcomer.known.member.id, newcomer.known.address),
+        StagedChange::Remove { dead } => format!("{dead} is removed, and its copies are lost"),
         StagedChange::Leave { node } => format!("{node} leaves"),
         StagedChange::Replace { dead, with } => {
             format!(

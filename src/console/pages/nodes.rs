@@ -9,7 +9,7 @@ use crate::admin::commands::run::nodes;
 use crate::admin::view::cluster::NodesView;
 use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::forms::{Dialog, button, field, opener, order, subject};
+use crate::console::html::forms::{Dialog, button, field, flag, opener, order, subject};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::error;
@@ -32,7 +32,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             @if is_up {
                 (opener("Weight", "weight", node)) (opener("Leave", "leave", node))
             } @else {
-                (opener("Replace", "replace", node))
+                (opener("Replace", "replace", node)) (opener("Remove", "remove", node))
+                (opener("Declare lost", "declare-lost", node))
             }
         }
     };
@@ -99,6 +100,13 @@ fn dialogs() -> Markup {
         (Dialog::new("replace", "Replace a dead node", "cluster replace").around("Stage", &html! {
             (subject("Node that will not come back"))
             (field("Bridge address of its successor", "--with").required().placeholder("db4:7400").hint(hint)) (staged)
+        }))
+        (Dialog::new("remove", "Remove a dead node", "cluster remove").around("Stage", &html! {
+            (subject("Node that will not come back")) p { "The other members take over its partitions." } (staged)
+        }))
+        (Dialog::new("declare-lost", "Finish a move without a node", "cluster declare-lost").around("Continue", &html! {
+            (subject("Node that will not come back"))
+            (flag("Give up its copies now, instead of only showing what may be lost", "--confirm"))
         }))
     }
 }

@@ -18,8 +18,7 @@ use crate::dynamo::ring::topology::Topology;
 
 /// The replicas from which `local` has to fetch a partition, for tables of up to `widest` replicas.
 pub fn sources<'a>(topology: &'a Topology, local: &NodeId, partition: PartitionId, widest: usize) -> Vec<&'a NodeId> {
-    let is_lost = |node: &NodeId| topology.transition().is_some_and(|moving| moving.lost().contains(node));
-    topology.holders(partition, widest).into_iter().filter(|node| *node != local && !is_lost(node)).collect()
+    topology.holders(partition, widest).into_iter().filter(|node| *node != local && !topology.is_lost(node)).collect()
 }
 
 /// The replicas from which one partition has been fetched.

@@ -26,13 +26,12 @@ impl Voters {
     pub(crate) fn of(topology: &Topology, partition: PartitionId, Quorums { before, now }: Quorums) -> Self {
         let (of_reading, of_other) =
             if topology.phase(partition) == Phase::Copying { (before, now) } else { (now, before) };
-        let is_lost = |node: &NodeId| topology.transition().is_some_and(|moving| moving.lost().contains(node));
         let mut voters = Self { nodes: Vec::new(), rings: Vec::new() };
         let mut add = |ring: &Ring, quorum: Quorum| {
             let quorum = quorum.in_cluster_of(ring.owners());
             let replicas: Vec<&NodeId> = ring.primaries(partition, quorum.n()).collect();
-            // With one or two replicas, a majority would include the one that is being replaced.
-            let needed = quorum.w().min(replicas.iter().filter(|node| !is_lost(node)).count());
+            // If a majority would include a lost replica, all the others take its place.
+            let needed = quorum.w().min(replicas.iter().filter(|node| !topology.is_lost(node)).count());
             let members = replicas.into_iter().map(|node| voters.enrol(node)).collect();
             voters.rings.push(Majority { members, needed });
         };

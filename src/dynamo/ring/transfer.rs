@@ -106,12 +106,16 @@ impl Transfers {
     ) -> Vec<PartitionId> {
         let Some(moving) = topology.transition() else { return Vec::new() };
         let widest = quorums.iter().map(|quorum| quorum.n_now).max().unwrap_or(1);
+        let survivors =
+            |partition| topology.holders(partition, moving.widest()).into_iter().filter(|node| !topology.is_lost(node));
         let decides = |partition: PartitionId| {
-            let mut replicas = topology.ring().primaries(partition, widest);
+            // If all replicas are lost, the next node on the ring decides for them.
+            let candidates = if survivors(partition).next().is_some() { widest } else { usize::MAX };
+            let mut replicas = topology.ring().primaries(partition, candidates);
             replicas.find(|node| *node == local || is_reachable(node)) == Some(local)
         };
-        // A single node has no comparison to learn from, and serves old and new reads alike.
-        let is_alone = topology.nodes().len() == 1;
+        // A single replica has no comparison to learn from, and serves old and new reads alike.
+        let is_alone = |partition| survivors(partition).all(|node| node == local);
         let is_free = |partition: PartitionId| {
             let fence = topology.fence(partition);
             let has_adopted =
@@ -124,7 +128,7 @@ impl Transfers {
             })
         };
         let switched = topology.moving().filter(|partition| topology.phase(*partition) == Phase::Switched);
-        switched.filter(|partition| decides(*partition) && (is_alone || is_free(*partition))).collect()
+        switched.filter(|partition| decides(*partition) && (is_alone(*partition) || is_free(*partition))).collect()
     }
 }
 

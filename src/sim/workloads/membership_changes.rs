@@ -430,6 +430,7 @@ impl MembershipWorkload {
 fn briefly(change: &StagedChange) -> String {
     match change {
         StagedChange::Join(newcomer) => format!("join of {}", newcomer.known.member.id),
+        StagedChange::Remove { dead } => format!("removal of {dead}"),
         StagedChange::Leave { node } => format!("leave of {node}"),
         StagedChange::Replace { dead, with } => format!("{} in the place of {dead}", with.known.member.id),
         StagedChange::Reweigh { node, weight } => format!("weight {weight} for {node}"),

@@ -99,7 +99,7 @@ fn arguments(command: &str) -> &'static str {
         "restore" => "TABLE --as TABLE",
         "index create" => "TABLE any --key a",
         "backup create" | "backup restore" => "any --table TABLE",
-        "backup show" | "backup verify" | "cluster leave" => "any",
+        "backup show" | "backup verify" | "cluster leave" | "cluster remove" | "cluster declare-lost" => "any",
         "backup delete" => "any --confirm any",
         "task show" | "task cancel" | "task retry" => "move-1",
         "cluster join" => "no-port",

@@ -62,7 +62,7 @@ impl Node {
     /// Returns the node that the metadata appoints as the log's leader, and the partition's fence.
     pub(super) fn appointed(&self, id: LogId) -> Option<(NodeId, u64)> {
         let (topology, table) = (self.ring.up_to_date()?, self.logs.tables.get(&id.table)?);
-        let n = table.quorums.now.in_cluster_of(topology.ring().owners()).n();
+        let n = table.quorums.now.n();
         Some((topology.sequencer(id.partition, n)?.clone(), topology.fence(id.partition)))
     }
 

@@ -36,6 +36,8 @@
 //!  Settled      Copying      the old ring lacks what has been written since
 //! ```
 
+mod lost;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -144,7 +146,7 @@ pub struct Transition {
     levels: Vec<Level>,
     /// The old N, R and W of the tables whose N changes, by table number.
     resized: BTreeMap<u32, [u8; 3]>,
-    /// Old replicas that are lost, so the move does not wait for their copies.
+    /// Nodes that are lost, so the move does not wait for their copies.
     lost: BTreeSet<NodeId>,
     /// For partitions that are still copying, the new replicas that are already complete.
     arrived: BTreeMap<PartitionId, BTreeSet<NodeId>>,
@@ -342,6 +344,7 @@ impl Topology {
         self.newcomers(partition)
             .into_iter()
             .filter(|node| !arrived.is_some_and(|arrived| arrived.contains(*node)))
+            .filter(|node| !self.does_without(node, partition))
             .collect()
     }
 
@@ -406,12 +409,17 @@ impl Topology {
         let levels: Vec<Level> = moving.levels.iter().map(|level| level.reversed()).collect();
         let levels = with_shrinking(levels, &self.ring, &back, features);
         let settled = self.ring.partition_ids().filter(|partition| self.phase(*partition) == Phase::Settled);
-        let lost = settled
+        // Cancelling a plain replacement says that the node is back. Other losses are final.
+        let stays_lost = moving.lost.iter().any(|node| self.ring.member(node).is_some());
+        let needed = settled
+            .filter(|partition| !stays_lost || self.strands(*partition, &self.ring, &back, &levels))
             .flat_map(|partition| newcomers(&self.ring, &back, &levels, partition))
             .find(|node| moving.lost.contains(*node));
-        if let Some(node) = lost {
+        let has_no_survivor = stays_lost && back.members().iter().all(|member| self.is_lost(&member.id));
+        if let Some(node) = needed.or(has_no_survivor.then(|| &back.members()[0].id)) {
             return Err(CancelError::Lost { node: node.clone() });
         }
+        let lost = if stays_lost { moving.lost.clone() } else { BTreeSet::new() };
         self.epoch += 1;
         let phase = |stays: bool, slot: usize| match before[slot] {
             Phase::Settled if !stays => Phase::Copying,
@@ -419,7 +427,8 @@ impl Topology {
             Phase::Copying | Phase::Settled => Phase::Settled,
         };
         self.turn_to(back, levels, phase, |from, phases, levels| {
-            let (moving, lost, arrived) = (unsettled(&phases), BTreeSet::new(), BTreeMap::new());
+            let moving = unsettled(&phases);
+            let arrived = BTreeMap::new();
             Transition { began, returns: true, from, phases, moving, levels, resized, lost, arrived }
         });
         Ok(())
