@@ -191,6 +191,9 @@ fn warnings(view: &View, effective: Quorum, read_only: bool, hints: &[HintsPendi
         let partitions_are = if left == 1 { "partition is" } else { "partitions are" };
         warnings.push(format!("{left} {partitions_are} moving: see `tasks`"));
     }
+    if !view.topology.substitutes().is_empty() {
+        warnings.push("some partitions have substitute leaders, because links are down: see `links`".to_owned());
+    }
     if read_only {
         warnings.push("the disk is full: writes are refused until there is space, reads go on".to_owned());
     }

@@ -8,6 +8,7 @@ use super::membership::StagedChange;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
+use crate::dynamo::ring::topology::Substitutes;
 use crate::item::{ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema};
 
 /// How to change a table's N, R or W.
@@ -190,6 +191,8 @@ pub enum RingChange {
     Resign { node: NodeId, epoch: u64 },
     /// Lets the running move do without these nodes, which will not come back with their disks.
     DeclareLost { nodes: BTreeSet<NodeId> },
+    /// Replaces all substitute sequencers. This is void unless the ring still has this epoch.
+    Substitute { substitutes: Substitutes, epoch: u64 },
 }
 
 impl RingChange {
@@ -212,7 +215,9 @@ impl RingChange {
             | Self::Dismiss { .. }
             | Self::Readdress { .. } => FeatureLevel::BASE,
             Self::SidelineAt { .. } | Self::Resign { .. } => FeatureLevel::LEADER_TABLES,
-            Self::Stage(StagedChange::Remove { .. }) | Self::DeclareLost { .. } => FeatureLevel::FAILURE_RECOVERY,
+            Self::Stage(StagedChange::Remove { .. }) | Self::DeclareLost { .. } | Self::Substitute { .. } => {
+                FeatureLevel::FAILURE_RECOVERY
+            }
         }
     }
 

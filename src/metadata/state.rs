@@ -225,6 +225,9 @@ impl Metadata {
             Command::ChangeRing(RingChange::Resign { node, epoch }) => {
                 self.topology.epoch() == *epoch && self.topology.can_spare(node) && self.sideline(node, true)
             }
+            Command::ChangeRing(RingChange::Substitute { substitutes, epoch }) => {
+                self.topology.epoch() == *epoch && Arc::make_mut(&mut self.topology).substitute(substitutes)
+            }
             Command::ChangeRing(RingChange::Cancel { began }) => self.cancel(*began)?,
             Command::ChangeRing(RingChange::DeclareLost { nodes }) => self.declare_lost(nodes)?,
             Command::ChangeRing(RingChange::Arrived { node, ring_epoch, partitions }) => {

@@ -22,11 +22,13 @@ pub(crate) struct LeaderMetrics {
     pub(crate) messages: Counter,
     pub(crate) applied_writes: Counter,
     pub(crate) undecided_writes: Counter,
+    pub(crate) late_writes: Counter,
     pub(crate) skips: Counter,
     pub(crate) majority_reads: Counter,
     pub(crate) waiting_reads: Counter,
     pub(crate) single_replica_reads: Counter,
     pub(crate) partitions: Gauge,
+    pub(crate) substitutes: Gauge,
     pub(crate) term: Gauge,
     pub(crate) uncommitted: Gauge,
     pub(crate) conversions: Gauge,
@@ -41,6 +43,7 @@ impl LeaderMetrics {
             ("leader_messages", "Messages that this node has sent for the logs of leader tables", &metrics.messages),
             ("leader_applied_writes", "Committed writes that this node has applied", &metrics.applied_writes),
             ("leader_undecided_writes", "Writes whose outcome this leader could not tell", &metrics.undecided_writes),
+            ("leader_late_writes", "Writes that timed out while this node was their leader", &metrics.late_writes),
             ("leader_skips", "Times that this node fell so far behind a log that it skipped entries", &metrics.skips),
             ("leader_majority_reads", "Writes for which this leader had to read a majority", &metrics.majority_reads),
             ("leader_waiting_reads", "Reads that waited for a write in flight", &metrics.waiting_reads),
@@ -54,6 +57,11 @@ impl LeaderMetrics {
         let gauges = [
             ("leader_partitions", "Partitions that this node leads; 0 without leader tables", &metrics.partitions),
             ("leader_term", "The highest term among the partitions that this node leads", &metrics.term),
+            (
+                "leader_substitutes",
+                "Partitions of the cluster that another replica leads, because their leader is cut off",
+                &metrics.substitutes,
+            ),
             ("leader_uncommitted_entries", "Entries that no majority has stored yet", &metrics.uncommitted),
             ("leader_conversions", "Tables that are being converted to leader tables", &metrics.conversions),
         ];

@@ -26,6 +26,7 @@ use crate::actors::indexes::gsi_indexer::{GsiIndexer, IndexPeer, IndexShard, Ind
 use crate::actors::indexes::index_lag::IndexLag;
 use crate::actors::leaders::converter::{Converter, ConverterParts};
 use crate::actors::leaders::leader_monitor::LeaderMonitor;
+use crate::actors::leaders::substitutor::{Substitutor, SubstitutorParts};
 use crate::actors::load::load_balancer::{BalancerParts, LoadBalancer};
 use crate::actors::load::load_monitor::{LoadMonitor, LoadParts};
 use crate::actors::membership::belonging::{Belonging, BelongingParts};
@@ -135,6 +136,7 @@ pub fn start_control(
     ring.do_send(Subscribe(transfer.clone().recipient()));
     let sideliner = start_sideliner(blueprint, view, &log, &links, &detector);
     ring.do_send(Subscribe(sideliner.clone().recipient()));
+    start_substitutor(view, &log, &detector);
     let seed = rng.random();
     let repair = start_anti_entropy(blueprint, view, shards, &handoff_address, &transfer, (repair_context, seed))?;
     links.do_send(FollowLinks::new(repair.clone().recipient(), RepairPeer::of));
@@ -210,13 +212,28 @@ fn start_sideliner(
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
     let usage = DiskUsage::of(&blueprint.storage, blueprint.aside);
     let sideliner = sideliner.with_storage(usage, Arc::clone(&blueprint.unfilled));
-    let disk = DiskWatch::new(blueprint.readers.clone(), Arc::clone(&blueprint.commit), blueprint.metrics.clone());
+    let disk = DiskWatch::new(
+        blueprint.readers.clone(),
+        Arc::clone(&blueprint.commit),
+        blueprint.request_timeout(),
+        blueprint.metrics.clone(),
+    );
     let sideliner = sideliner.with_disk_watch(disk).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
     // The log needs this too, because the silent peer may be its leader.
     detector.do_send(FollowSilence(log.clone().recipient()));
     detector.do_send(FollowSilence(sideliner.clone().recipient()));
     sideliner
+}
+
+fn start_substitutor(view: &View, log: &Addr<MetadataLog>, detector: &Addr<FailureDetector>) {
+    let parts = SubstitutorParts {
+        local: view.local.clone(),
+        links: detector.clone().recipient(),
+        status: log.clone().recipient(),
+        log: log.clone().recipient(),
+    };
+    log.do_send(FollowMetadata(Substitutor::new(parts).start().recipient()));
 }
 
 /// Starts the converter and the monitor of leader tables.

@@ -121,6 +121,7 @@ impl Handler<ViewChanged> for LeaderMonitor {
         let conversions = view.tables.iter().filter_map(TableSchema::leadership).filter(|it| it.conversion.is_some());
         let gauges = &self.metrics.leaders;
         gauges.partitions.set(partitions.into());
+        gauges.substitutes.set(i64::try_from(view.topology.substitutes().len()).unwrap_or(i64::MAX));
         gauges.term.set(term.cast_signed());
         gauges.conversions.set(i64::try_from(conversions.count()).unwrap_or(i64::MAX));
         self.view = view;

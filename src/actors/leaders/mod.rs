@@ -2,3 +2,4 @@
 
 pub(crate) mod converter;
 pub(crate) mod leader_monitor;
+pub(crate) mod substitutor;

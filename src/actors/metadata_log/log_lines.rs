@@ -108,6 +108,10 @@ fn ring_event(change: &RingChange) -> Event<'_> {
             Event::about_node("node restored as a sequencer", node)
         }
         RingChange::DeclareLost { .. } => Event::new("nodes declared lost: the move goes on without their copies"),
+        RingChange::Substitute { substitutes, .. } => Event {
+            partitions: Some(substitutes.len()),
+            ..Event::new("substitutes set for leaders that are cut off from their replicas")
+        },
         RingChange::Cancel { .. } => Event::new("move of partitions cancelled"),
         RingChange::Dismiss { node } => Event::about_node("member removed", node),
         RingChange::Readdress { node, address } => {

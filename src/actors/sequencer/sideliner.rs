@@ -145,7 +145,12 @@ impl Sideliner {
         }
         let is_held = |partition| topology.holds(local, partition, topology.ring().n());
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
-        let is_fit = !self.is_full && !self.is_faulty && !lacks_logs && !is_cut_off(topology, local, &self.answering());
+        // If all disks are slow, the cluster is overloaded, and further failovers make that worse.
+        let has_another_resigned =
+            topology.sidelined().iter().any(|node| node != local && self.view.reachable.contains(node));
+        let is_slow = self.disk.as_mut().is_some_and(|disk| disk.is_too_slow(now_ms)) && !has_another_resigned;
+        let has_bad_disk = self.is_full || self.is_faulty || is_slow || lacks_logs;
+        let is_fit = !has_bad_disk && !is_cut_off(topology, local, &self.answering());
         // No other node can lead a partition that has one replica.
         let is_needed = topology.sidelined().contains(local)
             && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
@@ -224,7 +229,9 @@ async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
             info!(%node, "a sequencer is reachable again and takes back its partitions");
         }
         _ => {
-            info!("this node resigns as a leader: it is stopping, lacks a majority, or has a full, new or faulty disk")
+            info!(
+                "this node resigns as a leader: it is stopping, lacks a majority, or has a full, new, slow or faulty disk"
+            )
         }
     }
     // The mailbox is closed only when the process is ending.

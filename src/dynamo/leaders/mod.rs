@@ -75,6 +75,7 @@ pub mod feed;
 pub(crate) mod freshness;
 pub mod leader;
 pub mod log;
+pub(crate) mod substitutes;
 #[cfg(test)]
 mod tests;
 pub mod voters;

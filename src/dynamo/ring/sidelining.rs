@@ -105,6 +105,31 @@ impl Fitness {
     }
 }
 
+/// A disk counts as slow for this long after its last slow write.
+const SLOW_FOR_MS: u64 = 10_000;
+
+/// Judges whether a leader's own disk keeps it from committing in time. Late writes alone may be
+/// the fault of its followers, and a slow disk alone does no harm while they commit without it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CommitPace {
+    slow_until_ms: u64,
+    late_writes: u64,
+    is_too_slow: bool,
+}
+
+impl CommitPace {
+    /// `late_writes` counts the writes that have ever timed out here. `now_ms` must be monotonic.
+    pub(crate) fn is_too_slow(&mut self, has_slow_write: bool, late_writes: u64, now_ms: u64) -> bool {
+        if has_slow_write {
+            self.slow_until_ms = now_ms + SLOW_FOR_MS;
+        }
+        // A node that has resigned has no late writes, so it stays unfit while its disk is slow.
+        self.is_too_slow = now_ms < self.slow_until_ms && (self.is_too_slow || late_writes > self.late_writes);
+        self.late_writes = late_writes;
+        self.is_too_slow
+    }
+}
+
 /// Whether this node cannot reach a majority of some partition's replicas, although the cluster
 /// takes a majority for alive.
 pub(crate) fn is_cut_off(topology: &Topology, local: &NodeId, reachable: &BTreeSet<NodeId>) -> bool {
@@ -249,5 +274,13 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_leader_is_too_slow_from_a_late_write_until_its_disk_recovers() {
+        let mut pace = super::CommitPace::default();
+        let looks = [(false, 1, 0), (true, 1, 1_000), (false, 2, 2_000), (true, 2, 9_000), (false, 2, 19_000)];
+        let verdicts = looks.map(|(has_slow_write, late, now_ms)| pace.is_too_slow(has_slow_write, late, now_ms));
+        assert_eq!(verdicts, [false, false, true, true, false]);
     }
 }

@@ -356,7 +356,11 @@ impl Node {
         if let Some(first) = stalled {
             log.pass_over(first, self.logs.last_read);
         }
-        for (waiter, outcome) in log.take_due(Instant::now()) {
+        let now = Instant::now();
+        for (waiter, outcome) in log.take_due(now) {
+            if waiter.is_late_write(now) {
+                self.metrics.leaders.late_writes.inc();
+            }
             if outcome == Err(LeadError::Unknown) {
                 self.metrics.leaders.undecided_writes.inc();
             }

@@ -113,6 +113,11 @@ impl Waiter {
         self.go_on(node, Err(failed));
     }
 
+    /// Whether this is a write whose time is up.
+    pub(super) fn is_late_write(&self, now: Instant) -> bool {
+        now >= self.deadline && !matches!(self.until, Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_))
+    }
+
     fn failure(&self) -> LeadError {
         match self.until {
             Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => LeadError::Retry,

@@ -20,9 +20,9 @@
 //! the cluster shrinks below a table's N, the remaining ones copy it as if they were new.
 //!
 //! Writes that depend on an item's value are serialized by the partition's *sequencer*. That is the
-//! first replica in the walk that is not *sidelined* for being unreachable. When the sequencer
-//! changes, a new *tenure* begins and the fence rises. From then on no quorum accepts the former
-//! sequencer's writes.
+//! first replica in the walk that is not *sidelined* for being unreachable, unless it has a
+//! *substitute* because it cannot reach a majority. When the sequencer changes, a new *tenure*
+//! begins and the fence rises. From then on no quorum accepts the former sequencer's writes.
 //!
 //! A [cancelled](Topology::cancel) move runs in reverse, with the two rings swapped. Until a
 //! partition is settled, every write reaches W old replicas. So only settled partitions have to be
@@ -82,7 +82,11 @@ pub struct Topology {
     sidelined: BTreeSet<NodeId>,
     /// The epoch in which each partition's current sequencer took over.
     tenures: Vec<u64>,
+    substitutes: Substitutes,
 }
+
+/// The replicas that are sequencers out of turn, by partition and by the N of the tables.
+pub type Substitutes = BTreeMap<(PartitionId, usize), NodeId>;
 
 /// A table's number of replicas under the old and the new ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -189,6 +193,7 @@ impl Topology {
             transition: None,
             sidelined: BTreeSet::new(),
             tenures: vec![epoch; slots],
+            substitutes: Substitutes::new(),
         }
     }
 
@@ -215,6 +220,11 @@ impl Topology {
     /// Returns the partition's sequencer for a table with `n` replicas, or `None` if all of them
     /// are sidelined.
     pub fn sequencer(&self, partition: PartitionId, n: usize) -> Option<&NodeId> {
+        self.substitutes.get(&(partition, n)).or_else(|| self.regular_sequencer(partition, n))
+    }
+
+    /// Returns the first replica that is not sidelined.
+    pub(crate) fn regular_sequencer(&self, partition: PartitionId, n: usize) -> Option<&NodeId> {
         let mut primaries = self.rings(partition).reading.primaries(partition, n);
         primaries.find(|node| !self.sidelined.contains(*node))
     }
@@ -248,7 +258,39 @@ impl Topology {
         };
         self.epoch += 1;
         self.begin_tenures(&before);
+        if sidelined {
+            let mut others = self.substitutes.clone();
+            others.retain(|_, substitute| substitute != node);
+            self.install_substitutes(others);
+        }
         true
+    }
+
+    pub(crate) fn substitutes(&self) -> &Substitutes {
+        &self.substitutes
+    }
+
+    /// Replaces all substitutes. Returns whether anything changed.
+    pub(crate) fn substitute(&mut self, substitutes: &Substitutes) -> bool {
+        let changes = *substitutes != self.substitutes;
+        if changes {
+            self.epoch += 1;
+            self.install_substitutes(substitutes.clone());
+        }
+        changes
+    }
+
+    /// Installs those of the `next` substitutes that are replicas, each with a new tenure.
+    fn install_substitutes(&mut self, mut next: Substitutes) {
+        next.retain(|&(partition, n), node| {
+            partition.0 < self.ring.partitions()
+                && self.rings(partition).reading.primaries(partition, n).any(|replica| replica == node)
+        });
+        let previous = std::mem::take(&mut self.substitutes);
+        for (partition, _) in previous.keys().chain(next.keys()).filter(|key| previous.get(key) != next.get(key)) {
+            self.begin_tenure(*partition);
+        }
+        self.substitutes = next;
     }
 
     /// Whether every partition would still have a sequencer if this node were sidelined.
@@ -278,10 +320,18 @@ impl Topology {
     fn begin_tenures(&mut self, before: &[Option<NodeId>]) {
         let changed = self.ring.partition_ids().zip(before);
         let changed = changed.filter(|(partition, before)| self.sequencer(*partition, usize::MAX) != before.as_ref());
-        let slots: Vec<usize> = changed.map(|(partition, _)| self.slot(partition)).collect();
-        for slot in slots {
-            (self.tenures[slot], self.fences[slot]) = (self.epoch, self.epoch);
+        let changed: Vec<PartitionId> = changed.map(|(partition, _)| partition).collect();
+        for partition in changed {
+            self.begin_tenure(partition);
         }
+        // A substitute may have ceased to be a replica.
+        self.install_substitutes(self.substitutes.clone());
+    }
+
+    fn begin_tenure(&mut self, partition: PartitionId) {
+        let slot = self.slot(partition);
+        self.tenures[slot] = self.epoch;
+        self.fences[slot] = self.epoch;
     }
 
     pub fn phase(&self, partition: PartitionId) -> Phase {
@@ -443,6 +493,8 @@ impl Topology {
         phase: impl Fn(bool, usize) -> Phase,
         transition: impl FnOnce(Arc<Ring>, Vec<Phase>, Vec<Level>) -> Transition,
     ) {
+        // A table whose N changes must not get another sequencer within one tenure.
+        self.install_substitutes(Substitutes::new());
         let before = self.sequencers();
         let (from, to) = (Arc::clone(&self.ring), to.at_epoch(self.epoch));
         let mut phases = Vec::with_capacity(self.fences.len());
@@ -605,6 +657,8 @@ struct TopologyRecord {
     sidelined: BTreeSet<NodeId>,
     #[serde(default)]
     tenures: Vec<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    substitutes: Vec<((PartitionId, usize), NodeId)>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -621,18 +675,20 @@ struct TransitionRecord {
 
 impl From<Topology> for TopologyRecord {
     fn from(topology: Topology) -> Self {
-        let Topology { epoch, ring, fences, transition, sidelined, tenures } = topology;
+        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes } = topology;
+        let substitutes = substitutes.into_iter().collect();
         let record = |Transition { began, returns, from, phases, levels, resized, lost, arrived, .. }| {
             TransitionRecord { began, returns, from: Ring::clone(&from), phases, levels, resized, lost, arrived }
         };
         let transition = transition.map(record);
-        Self { epoch, ring: Ring::clone(&ring), fences, transition, sidelined, tenures }
+        Self { epoch, ring: Ring::clone(&ring), fences, transition, sidelined, tenures, substitutes }
     }
 }
 
 impl From<TopologyRecord> for Topology {
     fn from(record: TopologyRecord) -> Self {
-        let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures } = record;
+        let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures, substitutes } = record;
+        let substitutes = substitutes.into_iter().collect();
         let partitions = ring.partitions() as usize;
         // Missing entries get the current epoch, so that damage refuses too many requests, not too
         // few.
@@ -653,7 +709,7 @@ impl From<TopologyRecord> for Topology {
             arrived,
         };
         let transition = transition.filter(fits).map(moving);
-        Self { epoch, ring: Arc::new(ring), fences, transition, sidelined, tenures }
+        Self { epoch, ring: Arc::new(ring), fences, transition, sidelined, tenures, substitutes }
     }
 }
 

@@ -1,0 +1,99 @@
+//! Proposes substitutes for the leaders that are cut off from their replicas, while this node leads
+//! the metadata log.
+//!
+//! The failure detector knows the links of all nodes, and `dynamo::leaders::substitutes` decides.
+//! If this actor dies, so does the process, and the next leader of the log takes over.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+
+use crate::dynamo::failure_detection::link_matrix::LinkCell;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::leaders::substitutes::needed_substitutes;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::topology::Substitutes;
+use crate::item::TableSchema;
+use crate::messages::detection::DescribeLinks;
+use crate::messages::metadata::{DescribeMetadata, MetadataChanged};
+use crate::messages::ring::ChangeRing;
+use crate::metadata::{Metadata, RingChange};
+
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The dependencies of a [`Substitutor`].
+#[derive(Clone)]
+pub(crate) struct SubstitutorParts {
+    pub(crate) local: NodeId,
+    pub(crate) links: Recipient<DescribeLinks>,
+    /// Reports which node leads the log.
+    pub(crate) status: Recipient<DescribeMetadata>,
+    /// Takes the proposals.
+    pub(crate) log: Recipient<ChangeRing>,
+}
+
+pub(crate) struct Substitutor {
+    parts: SubstitutorParts,
+    /// `None` while the cluster has no use for substitutes.
+    metadata: Option<Arc<Metadata>>,
+    /// The result of the last check. Two in a row must agree, because reports arrive one by one.
+    last_needed: Substitutes,
+}
+
+impl Substitutor {
+    pub(crate) fn new(parts: SubstitutorParts) -> Self {
+        Self { parts, metadata: None, last_needed: Substitutes::new() }
+    }
+
+    fn look(&mut self, ctx: &mut Context<Self>) {
+        if self.metadata.is_some() {
+            let links = links_if_leading(self.parts.clone()).into_actor(self);
+            ctx.spawn(links.map(|links, substitutor, _| substitutor.judge(links)));
+        }
+    }
+
+    fn judge(&mut self, links: Option<Vec<LinkCell>>) {
+        let (Some(metadata), Some(links)) = (&self.metadata, links) else { return };
+        let leader_tables = metadata.tables().iter().filter(|table| table.has_leader());
+        let quorums = leader_tables.filter_map(|table| metadata.quorums(table));
+        let by_n: BTreeMap<usize, _> = quorums.map(|quorums| (quorums.now.n(), quorums)).collect();
+        let topology = metadata.topology();
+        let needed = needed_substitutes(topology, &Vec::from_iter(by_n.into_values()), &links);
+        if needed == self.last_needed && needed != *topology.substitutes() {
+            // The next check repeats a proposal that fails.
+            let change = RingChange::Substitute { substitutes: needed.clone(), epoch: topology.epoch() };
+            self.parts.log.do_send(ChangeRing { change });
+        }
+        self.last_needed = needed;
+    }
+}
+
+async fn links_if_leading(parts: SubstitutorParts) -> Option<Vec<LinkCell>> {
+    let status = parts.status.send(DescribeMetadata).await.ok()?.ok()?;
+    if status.leader? != parts.local {
+        return None;
+    }
+    parts.links.send(DescribeLinks).await.ok()?.ok()
+}
+
+impl Actor for Substitutor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        ctx.run_interval(LOOK_INTERVAL, Self::look);
+    }
+}
+
+impl Handler<MetadataChanged> for Substitutor {
+    type Result = ();
+
+    fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
+        let has_use = metadata.feature_level() >= FeatureLevel::FAILURE_RECOVERY
+            && metadata.members().len() > 1
+            && metadata.tables().iter().any(TableSchema::has_leader);
+        self.metadata = has_use.then_some(metadata);
+    }
+}
