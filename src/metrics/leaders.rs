@@ -24,6 +24,7 @@ pub(crate) struct LeaderMetrics {
     pub(crate) undecided_writes: Counter,
     pub(crate) late_writes: Counter,
     pub(crate) skips: Counter,
+    pub(crate) contradictions: Counter,
     pub(crate) majority_reads: Counter,
     pub(crate) waiting_reads: Counter,
     pub(crate) single_replica_reads: Counter,
@@ -45,6 +46,11 @@ impl LeaderMetrics {
             ("leader_undecided_writes", "Writes whose outcome this leader could not tell", &metrics.undecided_writes),
             ("leader_late_writes", "Writes that timed out while this node was their leader", &metrics.late_writes),
             ("leader_skips", "Times that this node fell so far behind a log that it skipped entries", &metrics.skips),
+            (
+                "leader_contradictions",
+                "Times that a leader contradicted a committed entry, which may have lost acknowledged writes",
+                &metrics.contradictions,
+            ),
             ("leader_majority_reads", "Writes for which this leader had to read a majority", &metrics.majority_reads),
             ("leader_waiting_reads", "Reads that waited for a write in flight", &metrics.waiting_reads),
             (

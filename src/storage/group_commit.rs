@@ -361,6 +361,7 @@ impl CommitThread {
 
     fn commit(&mut self, group: Group) {
         if group.parts.is_empty() {
+            debug_assert!(group.batch.is_empty(), "every write has a submitter to report to");
             return;
         }
         let result = if self.failure.get().is_some() {

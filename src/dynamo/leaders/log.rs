@@ -158,6 +158,8 @@ pub(crate) struct Accepted {
     /// Set if the replica skipped ahead, to the keys of the entries that it dropped unapplied. Some
     /// may have been committed with its vote, so it must fetch these keys before it serves them.
     pub(crate) skipped: Option<Vec<RecordKey>>,
+    /// Whether the sender contradicted a committed entry, so that acknowledged writes may be lost.
+    pub(crate) contradicts: bool,
 }
 
 /// What has become of a proposed entry.
@@ -252,7 +254,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn applied(&self) -> Position {
-        self.position(self.head.applied).unwrap_or(self.head.base)
+        self.position(self.head.applied).expect("the applied entry is in the log")
     }
 
     pub(crate) fn committed(&self) -> u64 {
@@ -260,7 +262,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn last(&self) -> Position {
-        self.position(self.head.base.index + self.entries.len() as u64).unwrap_or(self.head.base)
+        self.position(self.head.base.index + self.entries.len() as u64).expect("the last entry is in the log")
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -371,16 +373,27 @@ impl PartitionLog {
     }
 
     fn splice(&mut self, previous: Position, entries: Vec<Entry>) -> Accepted {
-        let skipped = (!self.continues(previous, &entries)).then(|| self.skip_to(previous));
+        let skips = !self.continues(previous, &entries);
+        let contradicts = skips && previous.index <= self.committed;
+        let skipped = skips.then(|| self.skip_to(previous));
         let mut matched = previous.index;
         for entry in entries {
             matched += 1;
             if !self.holds(matched, &entry) {
+                assert!(matched > self.committed, "a committed entry is never replaced");
                 self.cut_after(matched - 1);
                 self.push(entry);
             }
         }
-        Accepted { matched, skipped }
+        self.assert_order();
+        Accepted { matched, skipped, contradicts }
+    }
+
+    /// Checks the order of the indexes that the diagram in `dynamo::leaders` shows.
+    fn assert_order(&self) {
+        let Head { base, applied, .. } = self.head;
+        debug_assert!([base.index, applied, self.committed, self.last().index].is_sorted(), "{self:?}");
+        debug_assert!([base.index, self.released, self.committed].is_sorted(), "{self:?}");
     }
 
     fn skip_to(&mut self, base: Position) -> Vec<RecordKey> {
@@ -421,7 +434,7 @@ impl PartitionLog {
 
     /// Returns what has become of the entry that was proposed at this position.
     pub(crate) fn fate(&self, proposed: Position) -> Fate {
-        let decided = self.position(self.committed).unwrap_or(self.head.base);
+        let decided = self.position(self.committed).expect("the committed entry is in the log");
         if proposed.index > decided.index {
             // Ballots never fall along a log.
             return if decided.ballot > proposed.ballot { Fate::Discarded } else { Fate::Undecided };
@@ -479,6 +492,9 @@ impl PartitionLog {
     /// Returns what has changed since the last call. If the disk refuses it, the log must be loaded
     /// again.
     pub(crate) fn take_changes(&mut self) -> Changes {
+        self.assert_order();
+        debug_assert!(self.promised >= self.saved.promised, "a promise is never taken back");
+        debug_assert_eq!(self.bytes == 0, self.entries.is_empty());
         let (promised, head, last) = (self.promised, self.head, self.last().index);
         let changes = Changes {
             promised: Some(promised).filter(|promised| *promised != self.saved.promised),

@@ -207,6 +207,7 @@ impl Node {
     fn log_written(&mut self, Flushed { id, promised, last, applied, replies, .. }: Flushed) {
         replies.into_iter().for_each(|reply| reply(Ok(applied.index)));
         let Some(log) = self.logs.all.get_mut(&id) else { return };
+        debug_assert!(promised <= log.state.promised(), "the disk is never ahead of the log");
         (log.readable, log.is_damaged) = (applied, false);
         match &mut log.role {
             Role::Leader(leader) => leader.stored(&mut log.state, last, applied.index),

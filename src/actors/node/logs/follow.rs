@@ -87,7 +87,7 @@ impl Node {
         log.quiet_ticks = 0;
         let accepted = accepted?;
         let matched = accepted.matched;
-        self.after_splice(accepted);
+        self.after_splice(id, accepted);
         // The next batch trims the entries whose fate the waiters have to see.
         self.wake(id);
         self.logs.save(id);
@@ -228,7 +228,7 @@ impl Handler<RestoreLog> for Node {
         let log = self.logs.all.entry(copy.log).or_default();
         log.state.observe(copy.promised);
         let accepted = log.state.adopt(copy.tail);
-        self.after_splice(accepted);
+        self.after_splice(copy.log, accepted);
         let (answers, saved) = Answers::to_one();
         self.when_saved(copy.log, move |applied| answers.give(0, applied.map(drop)));
         Box::pin(async move { saved.await.unwrap_or(Err(LinkError::Stopped.into())) })

@@ -295,7 +295,7 @@ impl Handler<Replied> for Node {
             }
             (Role::Candidate(candidate), Request::Promise { voter }, Ok(LogReply::Promised(tail))) => {
                 let accepted = candidate.granted(&mut log.state, voter, tail);
-                self.after_splice(accepted);
+                self.after_splice(id, accepted);
             }
             (Role::Candidate(candidate), Request::Promise { voter }, _) => candidate.failed(voter),
             (Role::Leader(leader), Request::Append(receipt), Ok(LogReply::Stored { matched, applied })) => {

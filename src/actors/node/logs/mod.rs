@@ -314,7 +314,11 @@ impl Node {
     }
 
     /// Withholds the votes of the keys whose entries were dropped in a skip.
-    fn after_splice(&self, accepted: Accepted) {
+    fn after_splice(&self, id: LogId, accepted: Accepted) {
+        if accepted.contradicts {
+            self.metrics.leaders.contradictions.inc();
+            error!(partition = %id.partition, table = id.table.0, "a leader contradicts a committed entry, so acknowledged writes may be lost: was a disk rolled back?");
+        }
         let Some(dropped) = accepted.skipped else { return };
         self.metrics.leaders.skips.inc();
         if let Some(unfilled) = &self.unfilled {

@@ -572,6 +572,10 @@ impl Topology {
     }
 
     fn end(&mut self) {
+        debug_assert!(self.transition.iter().all(|moving| moving.moving == unsettled(&moving.phases)));
+        debug_assert!(
+            self.tenures.iter().zip(&self.fences).all(|(tenure, fence)| tenure <= fence && *fence <= self.epoch)
+        );
         if self.transition.as_ref().is_some_and(|moving| moving.moving.is_empty()) {
             self.transition = None;
             self.sidelined.retain(|node| self.ring.member(node).is_some());
