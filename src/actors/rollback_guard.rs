@@ -13,7 +13,7 @@ use super::bridge::peer_register::PeerRegister;
 use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 use crate::dynamo::node_id::NodeId;
 use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitError, CommitterSource as _, GroupCommit, ReadError, Space, Storage};
+use crate::storage::{Batch, CommitError, CommitterSource, ReadError, Space, Storage};
 
 const KEY: &[u8] = b"watermarks";
 
@@ -47,12 +47,12 @@ struct Stored {
 /// The watermarks of one node.
 pub struct RollbackGuard {
     stored: Stored,
-    commit: Arc<GroupCommit>,
+    commit: Arc<dyn CommitterSource>,
 }
 
 impl RollbackGuard {
     /// Loads the watermarks. If there are none, the random number `series` begins new ones.
-    pub fn open(storage: &dyn Storage, commit: Arc<GroupCommit>, series: u64) -> Result<Self, RollbackError> {
+    pub fn open(storage: &dyn Storage, commit: Arc<dyn CommitterSource>, series: u64) -> Result<Self, RollbackError> {
         let stored = load(storage, series)?;
         match stored.witness {
             Some(witness) => Err(RollbackError::RolledBack { witness }),
@@ -62,11 +62,15 @@ impl RollbackGuard {
 
     /// Makes the peers accept a disk that was rolled back. The `CLUSTER` file must say already that
     /// it replaces a lost one, so that the node is refilled before it votes.
-    pub async fn restore(storage: &dyn Storage, commit: Arc<GroupCommit>, series: u64) -> Result<Self, RollbackError> {
+    pub async fn restore(
+        storage: &dyn Storage,
+        commit: Arc<dyn CommitterSource>,
+        series: u64,
+    ) -> Result<Self, RollbackError> {
         let stored = Stored { own: Watermark::first_of(series), witness: None, ..load(storage, series)? };
         let mut batch = Batch::default();
         forget_filled(storage, &mut batch)?;
-        save(&commit, &stored, batch).await?;
+        save(commit.as_ref(), &stored, batch).await?;
         Ok(Self { stored, commit })
     }
 
@@ -87,7 +91,7 @@ impl RollbackGuard {
             if next == self.stored {
                 continue;
             }
-            let saved = save(&self.commit, &next, Batch::default()).await;
+            let saved = save(self.commit.as_ref(), &next, Batch::default()).await;
             if let Some(witness) = next.witness {
                 return RollbackError::RolledBack { witness };
             }
@@ -113,7 +117,7 @@ fn load(storage: &dyn Storage, series: u64) -> Result<Stored, ReadError> {
 }
 
 /// Syncs the watermarks to the disk, together with `batch`.
-async fn save(commit: &GroupCommit, stored: &Stored, mut batch: Batch) -> Result<(), CommitError> {
+async fn save(commit: &dyn CommitterSource, stored: &Stored, mut batch: Batch) -> Result<(), CommitError> {
     batch.put_into_reserve(Space::Meta, KEY, rmp_serde::to_vec(stored).expect("watermarks are plain data"));
     batch.demand_sync();
     let (report, mut results) = mpsc::unbounded_channel();

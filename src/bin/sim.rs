@@ -116,10 +116,16 @@ struct Variant {
     /// Give every seed a stream, and leave the other clients out
     #[arg(long, conflicts_with = "defect")]
     streams: bool,
+    /// Let an operator handle incidents by the manual: cancelled moves, lost nodes, full disks
+    #[arg(long, conflicts_with_all = ["defect", "streams"])]
+    operator: bool,
 }
 
 impl Variant {
     fn run(&self, seed: u64) -> Result<Report, SimError> {
+        if self.operator {
+            return run_plan(seed, &Plan::of_operator(seed));
+        }
         if self.streams {
             return run_plan(seed, &Plan::of_streams(seed));
         }

@@ -31,8 +31,12 @@ impl Report {
         for line in self.lines.iter().filter(concerns) {
             let _ = writeln!(text, "{line}");
         }
-        let streams = if self.plan.has_only_streams() && self.plan.defect.is_none() { " --streams" } else { "" };
-        let _ = writeln!(text, "again: slipring-sim replay --seed {}{defect}{streams}", self.seed);
+        let variant = match self.plan.defect {
+            None if self.plan.has_operator => " --operator",
+            None if self.plan.has_only_streams() => " --streams",
+            _ => "",
+        };
+        let _ = writeln!(text, "again: slipring-sim replay --seed {}{defect}{variant}", self.seed);
         text
     }
 

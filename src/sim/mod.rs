@@ -10,6 +10,8 @@
 //!                         └─▶ Nemesis: injects faults, and heals them at the end
 //! ```
 //!
+//! In place of the nemesis and these workloads, a run may have an `operator`.
+//!
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
 
@@ -20,6 +22,7 @@ mod explain;
 mod history;
 mod nemesis;
 mod observed;
+mod operator;
 mod run;
 mod scene;
 mod sweep;

@@ -212,10 +212,10 @@ impl<'a> Nemesis<'a> {
         nodes.iter().for_each(|node| self.later(Later::Restart(*node)));
     }
 
-    /// Starts a node with a full disk. The node must not be running.
+    /// Starts a node with a disk that has no reserve left. The node must not be running.
     fn return_full(&mut self, node: usize) {
         self.tell(format!("n{node} comes back with a full disk"));
-        self.cluster.disk(node).storage.set_full(true);
+        self.cluster.disk(node).storage.exhaust();
         self.cluster.start(node);
         let until = |ms: u64| Instant::now() + Duration::from_millis(ms);
         let others_die = until(self.rng.random_range(UNTIL_OTHERS_DIE_MS));

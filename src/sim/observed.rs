@@ -106,9 +106,10 @@ impl ObservedCluster {
         self.cluster.wipe(at);
     }
 
-    /// Makes a disk full, or frees its space again.
+    /// Fills a disk including its reserve, or frees its space again.
     pub fn fill_disk(&self, at: usize, full: bool) {
-        self.cluster.disk(at).storage.set_full(full);
+        let storage = &self.cluster.disk(at).storage;
+        if full { storage.exhaust() } else { storage.set_full(false) }
     }
 
     /// Suspends or resumes a process.

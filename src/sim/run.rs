@@ -16,6 +16,7 @@ use super::checkers::disk_checker::{self, DiskChecker};
 use super::checkers::{indexes, leader_tables};
 use super::history::operations::{History, Violation};
 use super::nemesis::Nemesis;
+use super::operator::operate;
 use super::workloads::api_clients::ApiClients;
 use super::workloads::backups::BackupWorkload;
 use super::workloads::bank::BankWorkload;
@@ -88,6 +89,11 @@ pub struct Report {
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
     match defect {
+        // Hints would bring the survivor what it has not copied.
+        Some(Defect::SurvivorDoesNotCopy) => {
+            plan = Plan { defect, nodes: 1, hints_max_bytes: 0, ..Plan::of_operator(seed) }
+        }
+        Some(defect) if defect.concerns_operator() => plan = Plan { defect: Some(defect), ..Plan::of_operator(seed) },
         Some(defect) => defect.prepare(&mut plan),
         None => plan = plan.with_slow_reads(seed),
     }
@@ -108,6 +114,12 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     network.spread(plan.spread);
     network.forge(plan.defect.and_then(Defect::forger));
     let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
+    if plan.has_operator {
+        let stage = set_stage(plan, &cluster, &network, &trace);
+        let tally = operate(plan, &mut cluster, &stage, rng).await;
+        let report = report(seed, plan, &cluster, &stage);
+        return Ok(Report { writes: tally.writes, acknowledged: tally.acknowledged, reads: tally.reads, ..report });
+    }
     let backups = tempfile::tempdir()?;
     trace.ignore(backups.path());
     cluster.configure(|config| {

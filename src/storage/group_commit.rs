@@ -78,6 +78,11 @@ pub trait CommitterSource: Send + Sync {
     fn current_write(&self) -> Option<Duration> {
         None
     }
+
+    /// Counts the commits that have changed records or hints, if that is known.
+    fn record_commits(&self) -> u64 {
+        0
+    }
 }
 
 /// The commit thread. Dropping it without [`shutdown`](Self::shutdown) also drains and joins.
@@ -172,11 +177,6 @@ impl GroupCommit {
         Ok(Self { requests, thread: Some(handle), failure, stopwatch, record_commits })
     }
 
-    /// Counts the commits that have changed records or hints.
-    pub(crate) fn record_commits(&self) -> u64 {
-        self.record_commits.load(Ordering::Relaxed)
-    }
-
     /// Returns why the thread takes no more commits, if a commit or a periodic sync has failed and
     /// left the state of the disk unknown. The node must then stop.
     #[must_use]
@@ -211,6 +211,10 @@ impl CommitterSource for GroupCommit {
 
     fn current_write(&self) -> Option<Duration> {
         self.stopwatch.began().map(|began| began.elapsed())
+    }
+
+    fn record_commits(&self) -> u64 {
+        self.record_commits.load(Ordering::Relaxed)
     }
 }
 

@@ -260,3 +260,18 @@ fn tombstones_that_are_dropped_by_their_age_bring_back_what_an_absent_replica_ho
 fn tombstones_that_are_dropped_by_their_age_bring_back_what_a_hint_holds() {
     comes_back(sloppy, a_hint_sleeps_through_a_delete);
 }
+
+#[test]
+fn a_cancelled_growth_whose_survivor_does_not_copy() {
+    is_found_by(Defect::SurvivorDoesNotCopy, "misses a put");
+}
+
+#[test]
+fn a_transact_get_that_ignores_tombstones() {
+    is_found_by(Defect::TransactGetIgnoresTombstones, "a state that never existed");
+}
+
+#[test]
+fn a_leader_that_stays_without_its_majority() {
+    is_found_by(Defect::CutOffLeaderStays, "takes no write");
+}

@@ -180,7 +180,7 @@ async fn a_full_disk_keeps_it_and_gives_it_back() {
         let mut cluster = with_a_tombstone(3, "a").await;
         cluster.start_repair(5);
         let full = cluster.primaries("a")[1];
-        cluster.disks[full].set_full(true);
+        cluster.disks[full].exhaust();
         sleep(TWO_WALKS).await;
         assert!(cluster.stored("a").iter().any(Option::is_some), "it was not deleted on the full disk");
         cluster.assert_trees_fit();

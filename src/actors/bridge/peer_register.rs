@@ -6,11 +6,12 @@
 //! whether the other side is alive, and closes those of a process that another one has replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::calendar::millis;
@@ -42,7 +43,9 @@ pub struct PeerRegister {
     began: Instant,
     state: Mutex<State>,
     /// Whether the members have had their chance to report this process's disk as rolled back.
-    is_vetted: watch::Sender<bool>,
+    is_vetted: AtomicBool,
+    /// Unlike a `watch`, this wakes its waiters in order, as a simulation needs.
+    became_vetted: Notify,
 }
 
 #[derive(Default)]
@@ -126,7 +129,12 @@ pub enum Dialled {
 
 impl Default for PeerRegister {
     fn default() -> Self {
-        Self { began: Instant::now(), state: Mutex::default(), is_vetted: watch::Sender::new(true) }
+        Self {
+            began: Instant::now(),
+            state: Mutex::default(),
+            is_vetted: AtomicBool::new(true),
+            became_vetted: Notify::new(),
+        }
     }
 }
 
@@ -243,7 +251,7 @@ impl PeerRegister {
         state.first_watermark = Some(own);
         state.watermark = Some(own);
         state.peer_watermarks = peers;
-        self.is_vetted.send_replace(false);
+        self.is_vetted.store(false, Ordering::SeqCst);
     }
 
     /// Sets the watermark that pings carry. It must be on the disk.
@@ -271,8 +279,10 @@ impl PeerRegister {
     /// Waits until this process has been [cleared](Self::cleared) once. Before that it exchanges no
     /// frames with peers, because a rolled-back disk and a member that is behind make a majority.
     pub(crate) async fn vetted(&self) {
-        // This cannot fail, because the register holds the sender.
-        let _ = self.is_vetted.subscribe().wait_for(|is_vetted| *is_vetted).await;
+        let notified = self.became_vetted.notified();
+        if !self.is_vetted.load(Ordering::SeqCst) {
+            notified.await;
+        }
     }
 
     /// Returns a count that rises for as long as `node` can reach this process.
@@ -380,7 +390,8 @@ impl PeerRegister {
         if !own.open.is_empty() || state.rollback_witness.is_some() {
             return None;
         }
-        self.is_vetted.send_replace(true);
+        self.is_vetted.store(true, Ordering::SeqCst);
+        self.became_vetted.notify_waiters();
         Some(Ok(()))
     }
 

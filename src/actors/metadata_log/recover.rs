@@ -100,6 +100,9 @@ impl MetadataLog {
             |node: &NodeId| voters.iter().find(|(voter, _)| voter.as_ref() == Some(node)).map(|(_, state)| *state);
         for node in lost {
             match named(node) {
+                None if self.view.reachable.contains(node) => return Err(RecoverError::NotLost { node: node.clone() }),
+                // An operator names all lost nodes, and need not know which of them vote.
+                None if self.view.is_member(node) => {}
                 None => return Err(RecoverError::NoVoter { node: node.clone() }),
                 Some(VoterState::Here | VoterState::Answers) => {
                     return Err(RecoverError::NotLost { node: node.clone() });

@@ -12,6 +12,8 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 
 use super::defect::Defect;
+use super::delayed_reads::delayed_transact_get;
+use super::swarm::Plan;
 use crate::actors::assembly::WorkerDoors;
 use crate::actors::blueprint::Blueprint;
 use crate::http::dynamodb::requests::PutItem;
@@ -31,15 +33,19 @@ pub(crate) struct ApiPorts {
     /// By node and worker. A port stays in the map, closed, after its process has exited.
     ports: Rc<RefCell<BTreeMap<(usize, usize), ApiPort>>>,
     defect: Option<Defect>,
+    delays_reads: bool,
 }
 
 impl ApiPorts {
-    pub(crate) fn new(defect: Option<Defect>) -> Self {
-        Self { ports: Rc::default(), defect }
+    pub(crate) fn new(plan: &Plan) -> Self {
+        Self { ports: Rc::default(), defect: plan.defect, delays_reads: plan.has_operator }
     }
 
     /// Serves the API of a worker for as long as the calling process lives.
-    pub(crate) fn open(&self, node: usize, worker: usize, store: Store) {
+    pub(crate) fn open(&self, node: usize, worker: usize, mut store: Store, blueprint: &Blueprint) {
+        if self.delays_reads {
+            store.transact_get = delayed_transact_get(&store, blueprint, self.defect);
+        }
         let (calls, mut incoming) = unbounded_channel();
         self.ports.borrow_mut().insert((node, worker), ApiPort { calls, views: store.views.clone() });
         let (store, defect) = (Rc::new(store), self.defect);

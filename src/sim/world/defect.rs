@@ -65,10 +65,16 @@ pub enum Defect {
     /// A new leader feeds its predecessor's entries under its own ballot, so the stream takes them
     /// again.
     FeedRepeatsAfterFailover,
+    /// When a growth is cancelled, the remaining replica counts as complete without copying.
+    SurvivorDoesNotCopy,
+    /// `TransactGetItems` takes an item for unchanged if it is absent in two reads.
+    TransactGetIgnoresTombstones,
+    /// Leaders are judged only by the links of the node that leads the metadata log.
+    CutOffLeaderStays,
 }
 
 impl Defect {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 26] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -92,6 +98,9 @@ impl Defect {
         Self::FollowerAcknowledgesBeforeItsDisk,
         Self::OldBallotCounted,
         Self::FeedRepeatsAfterFailover,
+        Self::SurvivorDoesNotCopy,
+        Self::TransactGetIgnoresTombstones,
+        Self::CutOffLeaderStays,
     ];
 
     /// Returns the defect's name on the command line.
@@ -121,6 +130,9 @@ impl Defect {
             Self::FollowerAcknowledgesBeforeItsDisk => "follower-acknowledges-before-its-disk",
             Self::OldBallotCounted => "old-ballot-counted",
             Self::FeedRepeatsAfterFailover => "feed-repeats-after-failover",
+            Self::SurvivorDoesNotCopy => "survivor-does-not-copy",
+            Self::TransactGetIgnoresTombstones => "transact-get-ignores-tombstones",
+            Self::CutOffLeaderStays => "cut-off-leader-stays",
         }
     }
 
@@ -147,6 +159,11 @@ impl Defect {
         )
     }
 
+    /// Whether the defect shows in runs with an operator.
+    pub(crate) const fn concerns_operator(self) -> bool {
+        matches!(self, Self::SurvivorDoesNotCopy | Self::TransactGetIgnoresTombstones | Self::CutOffLeaderStays)
+    }
+
     /// Whether the defect shows in restored data.
     pub(crate) const fn concerns_backups(self) -> bool {
         matches!(self, Self::InstantOfEachNode | Self::PartitionsNotArchived)
@@ -167,6 +184,7 @@ impl Defect {
             Self::ReadWithoutConfirmation => Some(Forger::Impatience),
             Self::OldBallotCounted => Some(Forger::Refusal),
             Self::FeedRepeatsAfterFailover => Some(Forger::Feed),
+            Self::CutOffLeaderStays => Some(Forger::Links),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@
 //!                                                    └── a crash here keeps all of it, or nothing
 //! ```
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -59,7 +59,9 @@ impl Disk {
     /// Returns the committer for a new process, and the writer that must run in that process.
     pub(crate) fn open(&self, seed: u64) -> (SimulatedCommit, DiskWriter) {
         let (queue, waiting) = unbounded_channel();
+        let record_commits = Arc::default();
         let writer = DiskWriter {
+            record_commits: Arc::clone(&record_commits),
             storage: self.storage.clone(),
             writing: Arc::clone(&self.writing),
             faults: Arc::clone(&self.faults),
@@ -71,7 +73,7 @@ impl Disk {
             waiting,
             rng: StdRng::seed_from_u64(seed),
         };
-        (SimulatedCommit { queue }, writer)
+        (SimulatedCommit { queue, record_commits }, writer)
     }
 
     /// Returns the disk as a process reads it.
@@ -115,12 +117,17 @@ impl Disk {
 /// Hands out the committers of one process.
 pub(crate) struct SimulatedCommit {
     queue: UnboundedSender<Waiting>,
+    record_commits: Arc<AtomicU64>,
 }
 
 impl CommitterSource for SimulatedCommit {
     fn committer(&self, sink: OutcomeSink) -> Box<dyn Committer> {
         let submitter = Arc::new(Submitter { sink: Mutex::new(sink), backlog_bytes: AtomicUsize::new(0) });
         Box::new(SimulatedCommitter { queue: self.queue.clone(), submitter })
+    }
+
+    fn record_commits(&self) -> u64 {
+        self.record_commits.load(Ordering::Relaxed)
     }
 }
 
@@ -166,6 +173,7 @@ pub(crate) struct DiskWriter {
     /// The first batch of the next group.
     held_back: Option<Waiting>,
     waiting: UnboundedReceiver<Waiting>,
+    record_commits: Arc<AtomicU64>,
     rng: StdRng,
 }
 
@@ -244,6 +252,7 @@ impl DiskWriter {
             return Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 0 });
         }
         let result = self.storage.commit(&batch, Persist::Sync);
+        self.record_commits.fetch_add(u64::from(result.is_ok() && batch.stores_records()), Ordering::Relaxed);
         self.is_stuck = self.defect == Some(Defect::FullForGood) && matches!(result, Err(CommitError::DiskFull { .. }));
         result
     }

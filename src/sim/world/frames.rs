@@ -25,6 +25,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
+use crate::messages::detection::Gossip;
 use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use crate::messages::streams::FeedShard;
@@ -72,6 +73,8 @@ pub(crate) enum Forger {
     Refusal,
     /// The entries of a feed get the ballot of the leader that sends them.
     Feed,
+    /// Gossip says that all links of other nodes work.
+    Links,
 }
 
 enum Fate {
@@ -151,6 +154,7 @@ impl Framer {
                     self.forged_acknowledgement(&part).unwrap_or(part)
                 }
                 Some(Forger::Feed) => self.forged_feed(&part).unwrap_or(part),
+                Some(Forger::Links) => with_working_links(part),
                 None => part,
             };
             match faults.draw(rng) {
@@ -237,6 +241,18 @@ fn operation(frame: &[u8]) -> (u8, u16) {
 fn may_be_doubled(frame: &[u8]) -> bool {
     let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify];
     !sent_once.iter().any(|once| operation(frame) == (FrameKind::Request as u8, once.number()))
+}
+
+/// Injects a defect: a report of links shows none as down, and outranks all true reports.
+fn with_working_links(frame: BytesMut) -> BytesMut {
+    forged(frame, Operation::Gossip, |Gossip(rumours): &mut Gossip| {
+        let Some(row) = &mut rumours.row else { return false };
+        row.revision.0 = u64::MAX;
+        for link in &mut row.links {
+            link.up = true;
+        }
+        true
+    })
 }
 
 /// Injects a defect: a read repair carries only the newest value and none of its siblings.

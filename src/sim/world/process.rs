@@ -26,6 +26,7 @@ use crate::actors::assembly::{Foundation, Shard, start_control, start_sequencer,
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use crate::actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
+use crate::actors::rollback_guard::RollbackGuard;
 use crate::messages::cluster::{FoundedCluster, LeftCluster};
 use crate::messages::lives::RunsTwice;
 use crate::messages::metadata::MetadataChanged;
@@ -75,6 +76,8 @@ pub(crate) struct ProcessSetup {
     pub(crate) roster: Option<Roster>,
     /// Where clients reach the node's DynamoDB API. `None` for a clone.
     pub(crate) api_ports: Option<ApiPorts>,
+    /// Whether the node ends if its disk is found rolled back. Only an operator can then go on.
+    pub(crate) detects_rollback: bool,
     pub(crate) seed: u64,
 }
 
@@ -212,6 +215,9 @@ async fn load_or_join(setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Resul
 
 fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Result<(), String> {
     let mut rng = StdRng::seed_from_u64(setup.seed);
+    if setup.detects_rollback {
+        guard_against_rollback(blueprint, rng.random())?;
+    }
     let shards: Result<Vec<Shard>, _> = (0..blueprint.workers).map(|shard| start_shard(blueprint, shard)).collect();
     let shards = shards.map_err(|error| error.to_string())?;
     let view = Arc::new(blueprint.first_view().map_err(|error| error.to_string())?);
@@ -226,9 +232,19 @@ fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualA
         let mut rng = StdRng::from_seed(rng.random());
         let doors = start_worker(&foundation, worker, Box::new(acceptor.clone()), &connector, &mut rng);
         if let Some(ports) = &setup.api_ports {
-            ports.open(setup.at, worker, store(doors, blueprint, rng.random()));
+            ports.open(setup.at, worker, store(doors, blueprint, rng.random()), blueprint);
         }
     }
+    Ok(())
+}
+
+fn guard_against_rollback(blueprint: &Blueprint, series: u64) -> Result<(), String> {
+    let guard = RollbackGuard::open(blueprint.storage.as_ref(), Arc::clone(&blueprint.commit), series);
+    let register = Arc::clone(&blueprint.connected);
+    let watching = guard.map_err(|error| error.to_string())?.watch(Arc::clone(&register), blueprint.metrics.clone());
+    let exit = blueprint.storage_failed.clone();
+    actix::spawn(async move { exit.do_send(StorageFailed { reason: watching.await.to_string() }) });
+    actix::spawn(async move { register.cleared().await });
     Ok(())
 }
 

@@ -18,6 +18,12 @@ use crate::sim::history::writes::Promises;
 /// The ring has few partitions, so that a run touches all of them.
 const PARTITIONS: u32 = 64;
 
+/// An operator probes every partition after each incident, so that ring is smaller still.
+const OPERATOR_PARTITIONS: u32 = 16;
+
+/// The machines that an operator can add. None is used twice.
+const OPERATOR_SPARES: usize = 16;
+
 /// The values of (N, R, W) to draw from.
 const QUORUMS: &[(u8, u8, u8)] =
     &[(3, 2, 2), (3, 2, 2), (3, 2, 2), (3, 1, 1), (3, 1, 2), (3, 1, 3), (3, 3, 1), (3, 2, 3), (2, 1, 2), (1, 1, 1)];
@@ -119,6 +125,8 @@ pub struct Plan {
     pub other_n: Option<u8>,
     /// The stream of a table of its own. `None` leaves that table out.
     pub streams: Option<StreamPlan>,
+    /// Whether an operator handles one incident after another, in place of `faults` and `workload`.
+    pub has_operator: bool,
     /// The injected defect that the run should find.
     pub defect: Option<Defect>,
 }
@@ -192,6 +200,7 @@ impl Plan {
             table_mode: TableMode::Leaderless,
             other_n: None,
             streams: None,
+            has_operator: false,
             defect: None,
         };
         // Tombstones are collected only after a period without faults, so some runs need long gaps.
@@ -232,6 +241,25 @@ impl Plan {
         plan.faults.retain(|fault| !fault.makes_forget() || fault.empties_a_disk());
         plan.draw_streams(&mut StdRng::seed_from_u64(seed ^ 1 << 59));
         Self { streams: plan.streams.map(|streams| StreamPlan { is_alone: true, ..streams }), ..plan }
+    }
+
+    /// The plan of a seed with an operator. Its cluster may begin with one node, and its tables
+    /// need not have the cluster's N.
+    #[must_use]
+    pub fn of_operator(seed: u64) -> Self {
+        let rng = &mut StdRng::seed_from_u64(seed ^ 1 << 57);
+        let (n, r, w) = if rng.random_bool(0.25) { (1, 1, 1) } else { (3, 2, 2) };
+        Self {
+            nodes: [1, 1, 2, 3, 3, 5, 5].choose(rng).copied().unwrap_or(1),
+            spares: OPERATOR_SPARES,
+            partitions: OPERATOR_PARTITIONS,
+            n,
+            r,
+            w,
+            faults: Vec::new(),
+            has_operator: true,
+            ..Self::drawn_from(seed)
+        }
     }
 
     /// Whether the run has only the clients of a stream.

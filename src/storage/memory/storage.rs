@@ -40,6 +40,8 @@ struct Disk {
     /// Batches since the last sync, oldest first.
     unsynced: Vec<Vec<JournalWrite>>,
     full: bool,
+    /// Whether a full disk has used up its reserve too.
+    exhausted: bool,
     /// The next commit or sync fails with an unknown outcome.
     failing: bool,
     /// A commit or sync has failed, so writes are refused until the engine is reopened.
@@ -98,9 +100,18 @@ impl MemoryStorage {
         found.is_some_and(|frame| self.alter(space, key, |_| frame.clone()))
     }
 
-    /// Sets whether the disk is full. A full disk refuses every batch that contains a put.
+    /// Sets whether the disk is full. A full disk takes only what may use its reserve.
     pub fn set_full(&self, full: bool) {
-        self.lock().full = full;
+        let mut disk = self.lock();
+        disk.full = full;
+        disk.exhausted = false;
+    }
+
+    /// Fills the disk so far that it refuses every put, until the next `set_full`.
+    pub fn exhaust(&self) {
+        let mut disk = self.lock();
+        disk.full = true;
+        disk.exhausted = true;
     }
 
     /// Makes the next commit or sync fail with an I/O error. Whether its writes survive is decided
@@ -176,7 +187,7 @@ impl Disk {
     }
 
     fn commit(&mut self, batch: &Batch, persist: Persist) -> Result<(), CommitError> {
-        if self.full && !batch.may_use_reserve() {
+        if (self.full && !batch.may_use_reserve()) || (self.exhausted && !batch.only_deletes()) {
             return Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 1 });
         }
         let writes: Vec<_> = batch.writes().iter().map(journal_write).collect();

@@ -40,6 +40,7 @@ impl Cluster {
             network: self.network.clone(),
             roster: None,
             api_ports: None,
+            detects_rollback: false,
             seed: self.rng.random(),
         };
         self.beside.push(Beside { process: Process::start(setup, blueprint, &storage, writer), disk });

@@ -18,6 +18,7 @@ use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
 use super::network::Network;
+use super::panics;
 use super::process::{ClusterFile, EndRecipients, Process, ProcessSetup};
 use super::roster::Roster;
 use super::swarm::Plan;
@@ -128,6 +129,7 @@ pub struct Cluster {
 impl Cluster {
     /// Founds a cluster without starting any process. Fails if the plan is inconsistent.
     pub fn found(plan: &Plan, network: &Network, trace: &Trace, mut rng: StdRng) -> Result<Self, SimError> {
+        panics::collect();
         let member = |at: usize| -> Result<MemberAddress, SimError> {
             let id = NodeId::new(&format!("n{at}")).map_err(SimError::plan)?;
             Ok(MemberAddress { member: Member { id, zone: None, weight: 1 }, address: format!("n{at}:7400") })
@@ -180,7 +182,7 @@ impl Cluster {
         let names = nodes.iter().map(|node| node.member.member.id.clone()).collect();
         let (network, trace, plan) = (network.clone(), trace.clone(), plan.clone());
         let (config, roster) = (config(&plan), Roster::new(names, founding, trace.clone()));
-        let (api_ports, beside, broken) = (ApiPorts::new(plan.defect), Vec::new(), Vec::new());
+        let (api_ports, beside, broken) = (ApiPorts::new(&plan), Vec::new(), Vec::new());
         Ok(Self { config, network, trace, rng, plan, ring, roster, api_ports, nodes, beside, broken })
     }
 
@@ -239,6 +241,7 @@ impl Cluster {
             network: self.network.clone(),
             roster: Some(self.roster.clone()),
             api_ports: Some(self.api_ports.clone()),
+            detects_rollback: self.plan.has_operator,
             seed: self.rng.random(),
         };
         let process = Process::start(setup, blueprint, &storage, writer);
@@ -362,6 +365,7 @@ impl Cluster {
         let nodes: Vec<usize> = (0..self.nodes.len()).collect();
         self.crash(&nodes, false).await;
         nodes.into_iter().for_each(|at| self.check_trees(at));
+        self.broken.extend(panics::take());
     }
 
     /// Checks that the Merkle trees that the node will load at its next start match its records.

@@ -1,0 +1,59 @@
+//! A run in which an operator handles one incident after another, as `docs/failures.md` says.
+//!
+//! The nemesis of other runs mixes faults that heal by themselves. These incidents need a person,
+//! and come one at a time. So the run checks progress as well as safety: each procedure must end,
+//! and every partition must then take writes within a bound.
+//!
+//! | file | idea |
+//! |---|---|
+//! | `incidents` | what goes wrong, and what the operator does about it |
+//! | `procedures` | the operator's commands, and the waits for their effects |
+//! | `application` | the clients, which notice lost writes, stale reads and partial transactions |
+
+mod application;
+mod incidents;
+mod procedures;
+
+use std::rc::Rc;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+use self::application::{Application, TABLES, Tally};
+use self::procedures::{Operator, Progress};
+use super::workloads::stage::Stage;
+use super::world::cluster::{Cluster, fork_rng};
+use super::world::swarm::Plan;
+
+const INCIDENTS: usize = 4;
+
+/// Runs the cluster from its first start to its end, and reports violations to the stage.
+pub(super) async fn operate(plan: &Plan, cluster: &mut Cluster, stage: &Stage, mut rng: StdRng) -> Tally {
+    for founder in 0..plan.nodes {
+        cluster.start(founder);
+    }
+    let application = Rc::new(Application::new(stage.clone(), cluster.api_ports(), fork_rng(&mut rng)));
+    let mut operator = Operator { plan, cluster, stage, application: &application, next_spare: plan.nodes, rng };
+    if let Err(stuck) = work(&mut operator).await {
+        stage.report(stuck);
+    }
+    stage.over.set(true);
+    cluster.end().await;
+    application.tally()
+}
+
+async fn work(operator: &mut Operator<'_>) -> Progress {
+    let other_n = if operator.rng.random() { 3 } else { 5 };
+    operator.create_table(TABLES[0], 3).await?;
+    operator.create_table(TABLES[1], other_n).await?;
+    operator.application.start();
+    for _ in 0..INCIDENTS {
+        operator.rest().await;
+        operator.handle_an_incident().await?;
+        let node = operator.pick(1)[0];
+        operator.expect_progress_through(node).await?;
+    }
+    operator.stage.over.set(true);
+    operator.application.read_everything().await;
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! Spreads the reads of a `TransactGetItems` over time, as a busy node would, so that whole
+//! transactions fit between them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::time::sleep;
+
+use super::defect::Defect;
+use crate::actors::blueprint::Blueprint;
+use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
+use crate::dynamo::versions::context;
+use crate::dynamo::versions::version::VersionVector;
+use crate::http::store::Store;
+use crate::messages::client::{GetError, GetReply};
+use crate::messages::modify::ReadSurely;
+use crate::messages::transaction::TransactGet;
+
+/// Every second read is delayed by this much, on average.
+const DELAY: Duration = Duration::from_millis(500);
+
+/// Starts a real coordinator of transactions whose reads are delayed.
+pub(super) fn delayed_transact_get(
+    store: &Store,
+    blueprint: &Blueprint,
+    defect: Option<Defect>,
+) -> Recipient<TransactGet> {
+    let seed = blueprint.replica.epoch;
+    let reads = DelayedReads { coordinator: store.surely.clone(), defect, rng: StdRng::seed_from_u64(seed) };
+    let parts = TransactionParts {
+        modify: store.modify.clone(),
+        read: reads.start().recipient(),
+        change_tables: store.change_tables.clone(),
+        views: store.views.clone(),
+        wall: Arc::clone(&blueprint.wall),
+        request_timeout: blueprint.request_timeout(),
+        inflight_max: blueprint.config.limits.inflight_requests,
+        seed,
+        metrics: blueprint.metrics.clone(),
+    };
+    TransactionCoordinator::new(parts).start().recipient()
+}
+
+struct DelayedReads {
+    coordinator: Recipient<ReadSurely>,
+    defect: Option<Defect>,
+    rng: StdRng,
+}
+
+impl Actor for DelayedReads {
+    type Context = Context<Self>;
+}
+
+impl Handler<ReadSurely> for DelayedReads {
+    type Result = ResponseFuture<Result<GetReply, GetError>>;
+
+    fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
+        let delay = if self.rng.random() { DELAY } else { Duration::ZERO };
+        let coordinator = self.coordinator.clone();
+        let hides_tombstones = self.defect == Some(Defect::TransactGetIgnoresTombstones);
+        Box::pin(async move {
+            sleep(delay).await;
+            let reply = coordinator.send(read).await;
+            let mut reply = reply.map_err(|error| GetError::Unavailable { reason: error.to_string() })??;
+            if hides_tombstones {
+                reply.context = context::Context::new(&[], VersionVector::new());
+            }
+            Ok(reply)
+        })
+    }
+}
