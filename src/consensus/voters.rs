@@ -26,6 +26,7 @@ pub struct Candidate {
 /// 2. Every member is added, at first as a learner.
 /// 3. While too few voters are reachable, a reachable learner that has caught up is promoted.
 /// 4. If there are then too many voters, an absent one is demoted, or else any but the leader.
+///    A majority of the rest must have caught up, because a node may have died a moment ago.
 ///
 /// A leaving member counts as absent and fills no voter's seat. So it has lost its vote by the time
 /// it leaves. A leader that is about to leave hands the lead to another member first.
@@ -55,9 +56,16 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
         return change(next, Rank::Voter);
     }
     if electorate.voters.len() > wanted + beside {
-        let gone = electorate.voters.iter().copied().find(|voter| !is_there(voter) && *voter != leader);
-        let other = electorate.voters.iter().copied().rev().find(|voter| *voter != leader);
-        return gone.or(other).and_then(|voter| change(voter, Rank::Learner));
+        let followers = electorate.voters.iter().copied().filter(|voter| *voter != leader);
+        let mut surplus: Vec<u64> = followers.clone().filter(|voter| !is_there(voter)).collect();
+        if surplus.is_empty() {
+            surplus.extend(followers.clone().rev());
+        }
+        let leaves_a_majority = |demoted: &u64| {
+            let working = followers.clone().filter(|voter| voter != demoted && members[voter].has_caught_up);
+            2 * (working.count() + 1) >= electorate.voters.len()
+        };
+        return change(surplus.into_iter().find(leaves_a_majority)?, Rank::Learner);
     }
     None
 }
@@ -131,5 +139,14 @@ mod tests {
         let members = BTreeMap::from([(1, Candidate { has_caught_up: true, ..slow }), (2, slow)]);
         let electorate = Electorate { voters: vec![1], learners: vec![2] };
         assert_eq!(next_change(&electorate, &members, 1), None);
+    }
+
+    #[test]
+    fn of_two_leaving_voters_the_dead_one_is_demoted_first() {
+        let leaving = |has_caught_up| Candidate { is_there: true, has_caught_up, stays: false };
+        let members =
+            BTreeMap::from([(1, Candidate { stays: true, ..leaving(true) }), (2, leaving(true)), (3, leaving(false))]);
+        let electorate = Electorate { voters: vec![1, 2, 3], learners: Vec::new() };
+        assert_eq!(next_change(&electorate, &members, 1), Some(MemberChange { member: 3, rank: Rank::Learner }));
     }
 }
