@@ -223,7 +223,8 @@ impl Metadata {
                 self.topology.epoch() == *epoch && self.sideline(node, *sidelined)
             }
             Command::ChangeRing(RingChange::Resign { node, epoch }) => {
-                self.topology.epoch() == *epoch && self.topology.can_spare(node) && self.sideline(node, true)
+                let can_spare = self.topology.can_spare(node, self.topology.ring().n());
+                self.topology.epoch() == *epoch && can_spare && self.sideline(node, true)
             }
             Command::ChangeRing(RingChange::Substitute { substitutes, epoch }) => {
                 self.topology.epoch() == *epoch && Arc::make_mut(&mut self.topology).substitute(substitutes)

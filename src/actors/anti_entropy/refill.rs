@@ -36,8 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Ends when no partition is unfilled, or when the actor stops.
 pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) {
-    let mut progress: BTreeMap<_, _> =
-        unfilled.partitions().into_iter().map(|left| (left, Fetched::default())).collect();
+    let progress: BTreeMap<_, _> = unfilled.partitions().into_iter().map(|left| (left, Fetched::default())).collect();
     if progress.is_empty() {
         return;
     }
@@ -45,6 +44,23 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) 
         "this node has lost its disk: it answers reads of a partition once it has fetched that from the other replicas"
     );
     let refill = Refill { state: &state, unfilled: &unfilled };
+    // Writes of leader tables need this node's votes, so the logs never wait for the records.
+    refill.restore_all_logs().await;
+    let retry_logs = async {
+        loop {
+            sleep(RETRY_PAUSE).await;
+            refill.restore_all_logs().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = fetch_all(&refill, progress) => {}
+        () = retry_logs => {}
+    }
+}
+
+async fn fetch_all(refill: &Refill<'_>, mut progress: BTreeMap<PartitionId, Fetched>) {
+    let Refill { state, unfilled } = refill;
     while !state.stopped.get() {
         let held = refill.held();
         if held.is_empty() {
@@ -54,10 +70,6 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) 
             return info!("this node has been refilled");
         }
         refill.set_gauge();
-        // The logs come first, because they are short, and writes of leader tables need their
-        // votes.
-        let without_logs = held.iter().copied().filter(|partition| unfilled.lacks_logs(*partition));
-        stream::iter(without_logs).for_each_concurrent(LOGS_AT_ONCE, |partition| refill.restore_logs(partition)).await;
         let left = progress.iter_mut().filter(|(partition, _)| held.contains(partition));
         let fetch = |(partition, fetched): (&PartitionId, _)| refill.fetch(*partition, fetched);
         stream::iter(left).for_each_concurrent(PARTITIONS_AT_ONCE, fetch).await;
@@ -135,6 +147,11 @@ struct Refill<'a> {
 }
 
 impl Refill<'_> {
+    async fn restore_all_logs(&self) {
+        let without_logs = self.held().into_iter().filter(|partition| self.unfilled.lacks_logs(*partition));
+        stream::iter(without_logs).for_each_concurrent(LOGS_AT_ONCE, |partition| self.restore_logs(partition)).await;
+    }
+
     async fn restore_logs(&self, partition: PartitionId) {
         if restore_logs(self.state, partition).await {
             self.unfilled.logs_restored(partition);

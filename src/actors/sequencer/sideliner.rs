@@ -143,7 +143,8 @@ impl Sideliner {
         if self.is_stopping {
             return self.can_hand_over().then_some(Wish::Resign);
         }
-        let is_held = |partition| topology.holds(local, partition, topology.ring().n());
+        let n = failover_n(&self.view);
+        let is_held = |partition| topology.holds(local, partition, n);
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
         // If all disks are slow, the cluster is overloaded, and further failovers make that worse.
         let has_another_resigned =
@@ -154,14 +155,17 @@ impl Sideliner {
         // No other node can lead a partition that has one replica.
         let is_needed = topology.sidelined().contains(local)
             && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
-        self.fitness.next(topology, local, Condition { is_fit, is_needed }, now_ms)
+        self.fitness.next(topology, local, Condition { is_fit, is_needed, n }, now_ms)
     }
 
     /// Whether this node leads partitions that others could take over.
     fn can_hand_over(&self) -> bool {
         let View { topology, local, .. } = &*self.view;
         let leads = topology.nodes().contains(local) && !topology.sidelined().contains(local);
-        self.view.has_leader_tables() && leads && self.reaches_majority() && topology.can_spare(local)
+        self.view.has_leader_tables()
+            && leads
+            && self.reaches_majority()
+            && topology.can_spare(local, failover_n(&self.view))
     }
 
     fn reaches_majority(&self) -> bool {
@@ -205,6 +209,15 @@ impl Sideliner {
     }
 }
 
+/// Returns the N of the tables for whose sake a node resigns. With N = 1, no other could take over.
+fn failover_n(view: &View) -> usize {
+    let own = view.tables.iter().filter(|table| table.has_leader()).filter_map(|table| table.n);
+    match view.ring().n() {
+        1 => own.map(usize::from).filter(|n| *n > 1).min().unwrap_or(1),
+        n => n,
+    }
+}
+
 /// A node returns only when it has its hints, because from then on it serves reads on its own.
 async fn own_change(view: &View, wish: Wish, peers: Vec<Recipient<Together<HintedPartitions>>>) -> Option<RingChange> {
     let (node, epoch) = (view.local.clone(), view.topology.epoch());
@@ -215,6 +228,8 @@ async fn own_change(view: &View, wish: Wish, peers: Vec<Recipient<Together<Hinte
         }
     }
     Some(match wish {
+        // The log checks a `Resign` against the cluster's N.
+        Wish::Resign if view.ring().n() == 1 => RingChange::SidelineAt { node, sidelined: true, epoch },
         Wish::Resign => RingChange::Resign { node, epoch },
         Wish::Return | Wish::ReturnAtOnce => RingChange::SidelineAt { node, sidelined: false, epoch },
     })

@@ -70,6 +70,8 @@ pub(crate) struct Condition {
     pub(crate) is_fit: bool,
     /// Whether some partitions have no leader without it.
     pub(crate) is_needed: bool,
+    /// It resigns only if the tables with this N keep a leader for every partition.
+    pub(crate) n: usize,
 }
 
 /// What a node proposes for itself.
@@ -88,7 +90,7 @@ impl Fitness {
         &mut self,
         topology: &Topology,
         local: &NodeId,
-        Condition { is_fit, is_needed }: Condition,
+        Condition { is_fit, is_needed, n }: Condition,
         now_ms: u64,
     ) -> Option<Wish> {
         let is_sidelined = topology.sidelined().contains(local);
@@ -97,7 +99,7 @@ impl Fitness {
         let since_ms = since.map_or(now_ms, |(_, since_ms)| since_ms);
         self.state = Some((is_fit, since_ms));
         match (is_sidelined, is_fit, now_ms.saturating_sub(since_ms)) {
-            (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local) => Some(Wish::Resign),
+            (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local, n) => Some(Wish::Resign),
             (true, true, RETURN_SOON_MS..) if is_needed || topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
             (true, true, RETURN_AFTER_MS..) => Some(Wish::Return),
             _ => None,
@@ -201,7 +203,7 @@ mod tests {
     }
 
     fn spare(is_fit: bool) -> Condition {
-        Condition { is_fit, is_needed: false }
+        Condition { is_fit, is_needed: false, n: 3 }
     }
 
     #[test]

@@ -293,13 +293,14 @@ impl Topology {
         self.substitutes = next;
     }
 
-    /// Whether every partition would still have a sequencer if this node were sidelined.
-    pub(crate) fn can_spare(&self, node: &NodeId) -> bool {
+    /// Whether every partition with `n` replicas would still have a sequencer if this node were
+    /// sidelined.
+    pub(crate) fn can_spare(&self, node: &NodeId, n: usize) -> bool {
         let has_another = |partition| {
-            let mut primaries = self.rings(partition).reading.primaries(partition, self.ring.n());
+            let mut primaries = self.rings(partition).reading.primaries(partition, n);
             primaries.any(|other| other != node && !self.sidelined.contains(other))
         };
-        let leads = |partition: &PartitionId| self.sequencer(*partition, self.ring.n()) == Some(node);
+        let leads = |partition: &PartitionId| self.sequencer(*partition, n) == Some(node);
         self.ring.partition_ids().filter(leads).all(has_another)
     }
 
