@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use super::statement_relay::AttachEvaluator;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
+use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, Scan};
 use crate::messages::cluster::{TakeLeave, View};
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
@@ -48,6 +48,8 @@ pub struct WorkerDoors {
     pub clients: ClientRecipients,
     /// Reads from primaries only, without fallbacks.
     pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
+    /// Queries that need not see the latest writes.
+    pub eventual_query: Recipient<EventualQuery>,
     /// Reads that see every acknowledged write.
     pub surely: Recipient<ReadSurely>,
     /// Reports the progress of index builds.

@@ -16,7 +16,7 @@ use super::item_counts::Census;
 use super::large_reads::LargeReads;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
+use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, Scan};
 use crate::messages::cluster::View;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
@@ -40,6 +40,8 @@ pub struct Store {
     pub get: Gathering<Get>,
     /// Gets that only primaries answer, never fallbacks.
     pub get_from_primaries: Gathering<GetFromPrimaries>,
+    /// Queries that need not see the latest writes.
+    pub eventual_query: Recipient<EventualQuery>,
     /// Quorum deletes.
     pub delete: Recipient<Delete>,
     /// Consistent gets, which see every acknowledged write.

@@ -422,6 +422,14 @@ impl From<crate::item::KeyError> for GetError {
 #[rtype(result = "Result<GetReply, GetError>")]
 pub struct GetFromPrimaries(pub Get);
 
+/// A [`Query`] that one replica of a leader table may answer alone, if all are up to date.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<QueryReply, GetError>")]
+#[non_exhaustive]
+pub struct EventualQuery {
+    pub query: Query,
+}
+
 #[cfg(test)]
 mod tests {
     use super::{FailureReason, GetError, ReplicaFailure};

@@ -32,8 +32,8 @@ use slipring::messages::backup::{
     StartBackupTask,
 };
 use slipring::messages::client::{
-    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
-    WriteOutcome,
+    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan,
+    ScanReply, WriteOutcome,
 };
 use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
@@ -247,6 +247,7 @@ fn store(failure: Failure) -> Store {
         put: Gathering::new(behind.clone().recipient()),
         get: Gathering::new(behind.clone().recipient()),
         get_from_primaries: Gathering::new(behind.clone().recipient()),
+        eventual_query: behind.clone().recipient(),
         surely: behind.clone().recipient(),
         transact_write: behind.clone().recipient(),
         transact_get: behind.clone().recipient(),
@@ -415,6 +416,14 @@ impl Handler<Delete> for Behind {
 
     fn handle(&mut self, _: Delete, _: &mut Context<Self>) -> Self::Result {
         self.write()
+    }
+}
+
+impl Handler<EventualQuery> for Behind {
+    type Result = Result<QueryReply, GetError>;
+
+    fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.query, ctx)
     }
 }
 

@@ -135,6 +135,7 @@ pub fn start_worker(
     WorkerDoors {
         clients,
         get_from_primaries,
+        eventual_query: coordinator.clone().recipient(),
         surely: coordinator.recipient(),
         indexes,
         backups,

@@ -136,6 +136,7 @@ fn half_time(cx: &Coordination) -> Instant {
 pub(crate) async fn coordinate_query(
     mut cx: Rc<Coordination>,
     query: Query,
+    is_eventual: bool,
     budget: PageBudget,
 ) -> Result<QueryReply, GetError> {
     let found = cx.view.served_table(&query.table)?;
@@ -145,6 +146,8 @@ pub(crate) async fn coordinate_query(
         let reason = "the range of a query must lie within its partition key".to_owned();
         return Err(GetError::InvalidKey { reason });
     }
+    let partition = cx.view.ring().partition_of(&query.partition_key);
+    let terms = if is_eventual { cx.eventually(terms, &stored, partition) } else { terms };
     let mut gathered = Gathered::new(query.limit, budget, (cx.wall)());
     let (mut range, mut next, half_time) = (query.range, None, half_time(&cx));
     loop {
@@ -153,7 +156,6 @@ pub(crate) async fn coordinate_query(
         if limit == 0 || (!gathered.items.is_empty() && Instant::now() >= half_time) {
             return Ok(QueryReply { items: gathered.items, next });
         }
-        let partition = cx.view.ring().partition_of(&query.partition_key);
         let (trace, table) = (query.trace, stored.as_str());
         let part = PartitionRead { trace, table, partition, range: range.clone(), terms, conflict, limit };
         let (records, covers_up_to) = scan_partition(&mut cx, &part).await?;

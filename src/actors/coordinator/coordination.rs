@@ -139,11 +139,6 @@ impl Terms {
         Self { strict: true, ..self }
     }
 
-    /// Returns these terms for an eventually consistent read of the DynamoDB API.
-    pub(crate) fn eventually(self) -> Self {
-        Self { mode: if self.has_leader() { Mode::FollowerRead } else { self.mode }, ..self.strictly() }
-    }
-
     pub(crate) fn has_leader(self) -> bool {
         self.mode != Mode::Leaderless
     }
@@ -185,7 +180,7 @@ pub struct Coordination {
     pub rings: Recipient<HeardOfRing>,
     /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
-    /// Knows which replicas were fresh in `view`.
+    /// Knows which replicas are fresh in the view with which the request arrived.
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
     /// Takes the writes of leader tables.
     pub(crate) sequencer: Option<Recipient<Modify>>,
@@ -204,16 +199,22 @@ impl Coordination {
         let sloppy = view.sloppy && !terms.strict;
         let (list, quorum) =
             replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node));
-        let is_one_enough = terms.mode == Mode::FollowerRead && quorum.r() > 1 && self.is_fresh(table, partition);
+        // A newer view may have other replicas than those that were found fresh.
+        let is_one_enough = terms.mode == Mode::FollowerRead && !self.is_newer;
         (list, quorum.wanting(is_one_enough.then_some(1), None))
     }
 
-    /// Whether every replica of a leader table's partition was complete a moment ago.
-    fn is_fresh(&self, table: &str, partition: PartitionId) -> bool {
-        let (Some(reads), Some(table)) = (&self.follower_reads, TableSchema::stored_id(table)) else { return false };
-        let is_fresh = reads.allows_single_replica(LogId { partition, table }, self.view.topology.fence(partition));
-        self.metrics.leaders.single_replica_reads.inc_by(u64::from(is_fresh));
-        is_fresh
+    /// Returns the terms of an eventually consistent read of the DynamoDB API. On a leader table,
+    /// it is as good as a consistent one unless every replica was complete a moment ago.
+    pub(crate) fn eventually(&self, terms: Terms, table: &str, partition: PartitionId) -> Terms {
+        let Some(table) = TableSchema::stored_id(table).filter(|_| terms.has_leader()) else { return terms };
+        let fence = self.view.topology.fence(partition);
+        let reads = self.follower_reads.as_ref();
+        if reads.is_some_and(|reads| reads.allows_single_replica(LogId { partition, table }, fence)) {
+            self.metrics.leaders.single_replica_reads.inc();
+            return Terms { mode: Mode::FollowerRead, ..terms };
+        }
+        Terms { mode: Mode::Leader, ..terms }
     }
 
     /// The ring epoch that replica messages carry.
@@ -227,8 +228,7 @@ impl Coordination {
         self.metrics.stale_epochs.inc();
         self.rings.do_send(HeardOfRing { epoch });
         let view = timeout_at(self.deadline, self.views.of_epoch(epoch)).await.ok()?;
-        (Instant::now() < self.deadline)
-            .then(|| Rc::new(Self { view, is_newer: true, follower_reads: None, ..self.clone() }))
+        (Instant::now() < self.deadline).then(|| Rc::new(Self { view, is_newer: true, ..self.clone() }))
     }
 
     /// The table with this name.

@@ -51,8 +51,8 @@ use crate::item::{Conflict, Item, Key, TableSchema};
 use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
-    Delete, DescribeTables, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put, PutError,
-    PutReply, Query, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
+    Delete, DescribeTables, EventualQuery, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put,
+    PutError, PutReply, Query, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
 use crate::messages::cluster::{ReadView, View, ViewChanged};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
@@ -515,8 +515,8 @@ async fn delete_what_is_there(cx: Rc<Coordination>, write: KeyWrite) -> Result<P
 }
 
 impl ReplicationCoordinator {
-    /// Groups a batch of gets in the same way as puts. `narrow` may rule out fallbacks.
-    fn get_all(&mut self, requests: Vec<Get>, answers: GetAnswers, narrow: fn(Terms) -> Terms) {
+    /// Groups a batch of gets in the same way as puts. `terms_of` may change whom they ask.
+    fn get_all(&mut self, requests: Vec<Get>, answers: GetAnswers, terms_of: fn(&Coordination, &KeyRead) -> Terms) {
         let measured = self.metrics.request("get");
         let answers: GetAnswers = Answers::new(move |place, reply| {
             measured.count(Outcome::of_get(&reply));
@@ -528,7 +528,7 @@ impl ReplicationCoordinator {
             let checked = requests.into_iter().filter_map(|(place, get)| match key_read(&cx, &get) {
                 Ok(read) => {
                     self.keys.count(&read.key, now_ms);
-                    Some(PlacedRead::new(&cx, place, KeyRead { terms: narrow(read.terms), ..read }))
+                    Some(PlacedRead::new(&cx, place, KeyRead { terms: terms_of(&cx, &read), ..read }))
                 }
                 Err(refused) => {
                     answers.give(place, Err(refused));
@@ -546,7 +546,7 @@ impl Handler<Together<Get>> for ReplicationCoordinator {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<Get>, _: &mut Self::Context) {
-        self.get_all(requests, answers, std::convert::identity);
+        self.get_all(requests, answers, |_, read| read.terms);
     }
 }
 
@@ -554,7 +554,9 @@ impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<GetFromPrimaries>, _: &mut Self::Context) {
-        self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, Terms::eventually);
+        self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, |cx, read| {
+            cx.eventually(read.terms.strictly(), read.key.table(), read.key.partition())
+        });
     }
 }
 
@@ -589,11 +591,25 @@ impl Handler<Query> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
+        self.query(query, false)
+    }
+}
+
+impl Handler<EventualQuery> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryReply, GetError>>;
+
+    fn handle(&mut self, EventualQuery { query }: EventualQuery, _: &mut Self::Context) -> Self::Result {
+        self.query(query, true)
+    }
+}
+
+impl ReplicationCoordinator {
+    fn query(&self, query: Query, is_eventual: bool) -> ResponseFuture<Result<QueryReply, GetError>> {
         let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
         let measured = self.metrics.request("query");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_query(cx, query, budget).await,
+                Ok(cx) => coordinate_query(cx, query, is_eventual, budget).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_get(&reply));

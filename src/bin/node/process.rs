@@ -532,11 +532,13 @@ async fn start_actors(
 
 /// Builds the store of a worker's HTTP APIs.
 fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
-    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, streams, views, .. } = doors;
+    let WorkerDoors { clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, .. } =
+        doors;
     Store {
         put: Gathering::new(clients.put),
         get: Gathering::new(clients.get),
         get_from_primaries: Gathering::new(get_from_primaries),
+        eventual_query,
         delete: clients.delete,
         query: clients.query,
         query_index: clients.query_index,

@@ -32,7 +32,8 @@ use crate::messages::backup::{
     StartBackupTask,
 };
 use crate::messages::client::{
-    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
+    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan,
+    ScanReply,
 };
 use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
@@ -84,6 +85,7 @@ pub(super) fn open() -> (Shared, Door) {
         put: Gathering::new(replica.clone().recipient()),
         get: Gathering::new(replica.clone().recipient()),
         get_from_primaries: Gathering::new(replica.clone().recipient()),
+        eventual_query: replica.clone().recipient(),
         delete: replica.clone().recipient(),
         query: replica.clone().recipient(),
         query_index: replica.clone().recipient(),
@@ -255,6 +257,14 @@ impl Handler<Together<Get>> for Replica {
 
     fn handle(&mut self, Together { requests, answers }: Together<Get>, _: &mut Self::Context) {
         requests.iter().enumerate().for_each(|(at, get)| answers.give(at, self.read(get)));
+    }
+}
+
+impl Handler<EventualQuery> for Replica {
+    type Result = Result<QueryReply, GetError>;
+
+    fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.query, ctx)
     }
 }
 

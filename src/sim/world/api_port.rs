@@ -103,11 +103,13 @@ impl ApiPort {
 
 /// Connects the API to the actors of a worker, as `slipring-node` does.
 pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64) -> Store {
-    let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, streams, views, .. } = doors;
+    let WorkerDoors { clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, .. } =
+        doors;
     Store {
         put: Gathering::new(clients.put),
         get: Gathering::new(clients.get),
         get_from_primaries: Gathering::new(get_from_primaries),
+        eventual_query,
         delete: clients.delete,
         query: clients.query,
         query_index: clients.query_index,

@@ -102,10 +102,14 @@ impl Store {
                 partition_key: partition_key.clone(),
                 range: range.clone(),
                 limit: page.room(),
-                r: table.replicas_to_query(query.consistent_read),
+                r: table.replicas_to_read(query.consistent_read),
                 timeout_ms: None,
             };
-            let reply = self.query.send(message).await?.map_err(failures::of_get)?;
+            let reply = match query.consistent_read {
+                Some(true) => self.query.send(message).await?,
+                _ => self.eventual_query.send(client::EventualQuery { query: message }).await?,
+            };
+            let reply = reply.map_err(failures::of_get)?;
             match page.take(reply.items, reply.next)? {
                 Some(last) => range = range.after(last),
                 None => break,

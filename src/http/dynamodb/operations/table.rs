@@ -59,15 +59,6 @@ impl Table {
         consistent.then(|| quorum.r().max(quorum.n() - quorum.w() + 1)).and_then(|r| u8::try_from(r).ok())
     }
 
-    /// Like [`replicas_to_read`](Self::replicas_to_read), but as for a `GetItem`, any one replica
-    /// of a leader table serves an eventually consistent query while no node may be far behind.
-    pub(super) fn replicas_to_query(&self, consistent: Option<bool>) -> Option<u8> {
-        let view = &self.view;
-        let is_healthy = view.topology.sidelined().is_empty()
-            && view.members.iter().all(|known| view.reachable.contains(&known.member.id));
-        self.replicas_to_read(consistent).or((self.has_leader() && is_healthy).then_some(1))
-    }
-
     /// Returns the table's newest stream, which may be closed.
     pub(super) fn latest_stream(&self) -> Option<crate::item::Stream> {
         self.view.streams_of(self.id).pop().map(|(_, stream)| stream)
