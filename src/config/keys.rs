@@ -274,7 +274,7 @@ declare_config! {
         /// The free disk space below which the node refuses writes, so that reads, handoff and
         /// repair can continue.
         reserve_bytes: u64 = 64 << 20,
-            unit "bytes", within Rule::Integer { min: MIB, max: TIB },
+            unit "bytes", within Rule::Integer { min: MIB, max: 1024 * TIB },
             choose "In production, use a few percent of the disk, and more than one compaction needs. The default is \
                 meant for trying Slipring out.";
     }

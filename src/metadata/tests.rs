@@ -15,7 +15,10 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId, Ring};
-use crate::item::{Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema};
+use crate::item::{
+    Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema,
+    TransactionTables,
+};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -653,5 +656,35 @@ fn the_remaining_replicas_of_a_shrinking_table_copy_it_from_feature_level_two_on
         let (_, commit) = metadata.plan().unwrap();
         metadata.apply(3, &Command::ChangeRing(commit)).unwrap();
         assert_eq!(metadata.topology().awaited(PartitionId(0)).len() == 3, copying, "at level {level}");
+    }
+}
+
+fn transaction_command() -> impl Strategy<Value = Command> {
+    let named = || (0..3_u8).prop_map(|at| table(&format!("table-{at}")).with_leader());
+    prop_oneof![
+        (named(), 1..8_u8).prop_map(|(table, n)| create(TableSchema { n: Some(n), ..table })),
+        named().prop_map(|table| drop_table(table.name)),
+        command(),
+        Just(Command::ChangeTables(TableChange::NarrowTransactionTable)),
+        (0..12_u32).prop_map(|id| Command::ChangeTables(TableChange::DropTransactionTable { table: TableId(id) })),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn the_transaction_table_is_as_wide_as_every_table_and_its_generation_never_falls(
+        commands in prop::collection::vec(transaction_command(), 0..40),
+    ) {
+        let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
+        let mut generation = 0;
+        for (number, command) in (0..).zip(&commands) {
+            let _ = metadata.apply(number, command);
+            let transactions = TransactionTables::among(metadata.tables());
+            for table in metadata.tables().iter().filter(|table| table.has_leader() && !table.is_hidden()) {
+                prop_assert!(transactions.current.n >= table.n.or(Some(3)));
+            }
+            prop_assert!(transactions.current_generation() >= generation);
+            generation = transactions.current_generation();
+        }
     }
 }

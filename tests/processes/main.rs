@@ -12,6 +12,7 @@ mod backups_under_faults;
 mod cluster;
 mod console;
 mod dynamodb;
+mod failures;
 mod fault_proxy;
 mod history;
 mod hostile;

@@ -73,6 +73,22 @@ fn replaying_a_stream_gives_its_table() {
     assert!(records > seeds_per_sweep() * 100, "only {records} records were replayed: the runs prove little");
 }
 
+#[test]
+fn an_operator_recovers_from_every_incident() {
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    let swept = sweep_with(
+        0..seeds_per_sweep(),
+        threads,
+        |seed| run_plan(seed, &Plan::of_operator(seed)),
+        |_, report| {
+            assert_eq!(report.violations, [], "{}", report.explain());
+            assert!(report.acknowledged > 100, "seed {} proves little", report.seed);
+            ControlFlow::Continue(())
+        },
+    );
+    swept.expect("every run can be made");
+}
+
 /// A full disk refuses to delete the mark of a dropped index, and the index is created anew.
 #[test]
 fn an_index_that_comes_back_on_a_full_disk_does_not_count_as_built() {

@@ -479,3 +479,58 @@ fn a_sequencer_that_has_not_heard_of_the_table_is_asked_again() {
         holds(&ending.expect("a run"));
     }
 }
+
+async fn change_tables(scene: &mut Scene, change: TableChange) {
+    scene.client("operator", 0).ask(&ChangeTables { change }).await.expect("it is sent").expect("it is agreed on");
+}
+
+fn leader_table(name: &str, n: u8) -> TableChange {
+    TableChange::Create(TableSchema {
+        name: TableName::new(name).expect("a name"),
+        n: Some(n),
+        ..TableSchema::kv().with_leader()
+    })
+}
+
+/// Returns the generations of the transaction table that exist.
+async fn generations(client: &mut Visitor) -> Vec<u16> {
+    let mut existing = Vec::new();
+    for generation in 1..=4 {
+        let table = format!("slipring.transactions.generation-{generation}");
+        let scan = Scan { trace: TraceId(5), table, cursor: None, until: None, limit: 1, r: None, timeout_ms: None };
+        if client.ask(&scan).await.expect("it is sent").is_ok() {
+            existing.push(generation);
+        }
+    }
+    existing
+}
+
+#[test]
+fn tokens_hold_across_generations_which_are_dropped_once_they_have_expired() {
+    let ending = play(&Plan { partitions: 16, workers: 1, ..plan(3) }, async |scene: &mut Scene| {
+        create_table(scene).await;
+        open_accounts(scene).await;
+        let mut client = scene.client("c", 1);
+        let with_token = |number: usize, fingerprint: &'static str| TransactWrite {
+            token: Some(Token { name: number.to_string(), fingerprint: fingerprint.into() }),
+            ..transfer(0, 1, 1)
+        };
+        let drop_wide = TableChange::Drop { table: TableName::new("wide").expect("a name") };
+        for (number, change) in [leader_table("led", 3), leader_table("wide", 5), drop_wide].into_iter().enumerate() {
+            client.ask(&with_token(number, "same")).await.expect("it is sent").expect("it is committed");
+            change_tables(scene, change).await;
+        }
+        scene.wait(Duration::from_secs(90)).await;
+        assert_eq!(generations(&mut client).await, [1, 2, 3]);
+        for number in 0..3 {
+            client.ask(&with_token(number, "same")).await.expect("it is sent").expect("it has been committed");
+            let other = client.ask(&with_token(number, "other")).await.expect("it is sent");
+            assert!(matches!(other, Err(CallError::Refused(TransactError::TokenOfAnother))), "{other:?}");
+        }
+        let items = client.ask(&all_accounts()).await.expect("it is sent").expect("an answer");
+        assert_eq!(balance(items[0].as_ref()), BALANCE - 3);
+        scene.wait(Duration::from_secs(600)).await;
+        assert_eq!(generations(&mut client).await, [3]);
+    });
+    holds(&ending.expect("a run"));
+}

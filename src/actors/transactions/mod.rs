@@ -25,6 +25,8 @@
 
 mod former_tables;
 mod record;
+#[cfg(test)]
+mod tests;
 pub(super) mod transact_get;
 pub(super) mod transact_write;
 pub mod transaction_coordinator;

@@ -46,6 +46,8 @@ pub fn log_operations(records: &mut Records) {
     let prod = StepPartitionLog { log, step: LogStep::Prod { fence: 41, from: node("n2") } };
     records.another("prod", &prod);
     records.another_answer(&prod, "noted", &LogReply::Noted);
+    records.another_answer(&prod, "stalled", &LogReply::Stalled(base));
+    records.another("poll", &StepPartitionLog { log, step: LogStep::Poll { fence: 41, expected: base } });
     let copy = CopyLogs { epoch: 41, partition: PartitionId(7), after: Some(TableId(2)) };
     records.operation(&copy, &vec![LogCopy { log, promised: BALLOT, tail }], &[LogError::Unfilled]);
 }

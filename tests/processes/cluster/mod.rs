@@ -4,6 +4,7 @@
 mod ports;
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -258,6 +259,16 @@ impl Node {
     pub fn command(&self) -> Command {
         // Another build, a release or an older one, is put to the same tests by SLIPRING_TEST_NODE.
         let program = std::env::var_os("SLIPRING_TEST_NODE").unwrap_or(env!("CARGO_BIN_EXE_slipring-node").into());
+        self.command_of(&program)
+    }
+
+    /// Starts the node with another version's program.
+    pub fn start_program(&mut self, program: &OsStr) {
+        let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
+        self.adopt(self.command_of(program).stdout(Stdio::null()).stderr(log).spawn().expect("the program starts"));
+    }
+
+    fn command_of(&self, program: &OsStr) -> Command {
         let mut command = Command::new(program);
         command.env("SLIPRING__NODE__DATA_DIR", format!("{:?}", self.data_dir.display().to_string()));
         command.env("SLIPRING__BRIDGE__LISTEN", &self.bridge).env("SLIPRING__HTTP__LISTEN", &self.http);
@@ -266,6 +277,15 @@ impl Node {
             command.env(format!("SLIPRING__{}", key.replace('.', "__").to_uppercase()), value);
         }
         command
+    }
+
+    /// Restarts the node with a reserve that exceeds the free space, so that its disk counts as
+    /// full.
+    pub fn restart_with_full_disk(&mut self) {
+        let free_bytes = ask(self, &["status"])["disk_free_bytes"].as_u64().expect("a number");
+        self.set("storage.reserve_bytes", &(free_bytes + free_bytes / 8).to_string());
+        self.restart();
+        self.wait_until_ready();
     }
 
     /// Changes a setting for the next start.

@@ -34,5 +34,8 @@ int fdatasync(int file) {
     while (is_on("SYNCS_HANG")) {
         usleep(5000);
     }
+    if (is_on("SYNCS_ARE_SLOW")) {
+        sleep(3);
+    }
     return syscall(SYS_fdatasync, file);
 }

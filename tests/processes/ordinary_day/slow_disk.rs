@@ -190,3 +190,19 @@ fn a_scan_that_waits_for_the_disk_does_not_go_on_in_a_new_table_of_that_name() {
         }
     });
 }
+
+#[test]
+fn a_leader_whose_syncs_outlast_its_requests_resigns() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (cluster, slow) = filled(folder.path(), "SYNCS_ARE_SLOW", 3, 0, &[]);
+    let healthy = &cluster.nodes[1];
+    add_index(healthy);
+    std::fs::write(&slow, "").expect("a file");
+    let mut connection = Connection::open(&healthy.http).expect("a connection");
+    healthy.wait_until("takes a write of every key", || {
+        (0..30).all(|id| {
+            let put = json!({"TableName": TABLE, "Item": document(&id.to_string(), "short")});
+            connection.ask("PutItem", &put).expect("an answer").is_done()
+        })
+    });
+}

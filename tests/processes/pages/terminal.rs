@@ -12,12 +12,13 @@ use crate::cluster::PATIENCE;
 
 /// Commands that only read, and that may not show a write which was acknowledged a moment ago. A
 /// reader types too slowly to notice that. The test repeats them until their output matches.
-const EVENTUALLY: [&str; 8] = [
+const EVENTUALLY: [&str; 9] = [
     "slipring-admin explain ",
     "slipring-admin index list",
     "slipring-admin query ",
     "slipring-admin scan ",
     "slipring-admin status",
+    "slipring-admin tasks",
     "slipring-admin top ",
     "slipring-admin where ",
     "curl -s -G ",

@@ -1,9 +1,11 @@
 //! Streams on real nodes: their records, their life, their consumers, and the other interfaces.
 
 mod consumers;
+mod failures;
 mod interfaces;
 mod lifecycle;
 mod records;
+mod upgrade;
 
 use serde_json::{Value, json};
 

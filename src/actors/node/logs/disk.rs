@@ -149,7 +149,7 @@ impl Parts {
 #[cfg(test)]
 mod tests {
     use super::{HEAD, PROMISE, delete_damaged, entry_key, key, load, load_all, write};
-    use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, PartitionLog, Tail};
+    use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, PartitionLog, Position, Tail};
     use crate::dynamo::record_key::RecordKey;
     use crate::dynamo::ring::PartitionId;
     use crate::dynamo::versions::siblings::Siblings;

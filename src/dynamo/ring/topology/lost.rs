@@ -54,3 +54,41 @@ impl Topology {
         levels.iter().any(|level| survives(from, level.before) && !survives(to, level.now))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Phase;
+
+    proptest! {
+        #[test]
+        fn a_partition_switches_once_all_survivors_have_copied_it_and_never_to_lost_nodes_alone(
+            n in 1..4_usize,
+            lost in prop::collection::btree_set(0..5_usize, 1..4),
+        ) {
+            let names = ["a", "b", "c", "d", "e"].map(|name| NodeId::new(name).unwrap());
+            let members = names.clone().map(|id| Member { id, zone: None, weight: 1 });
+            let from = claim(None, &members, 16, n).unwrap();
+            let to = claim(Some(&from), &members[1..], 16, n).unwrap();
+            let mut topology = Topology::settled(from.clone());
+            topology.begin(to.clone(), vec![n], BTreeSet::new()).unwrap();
+            let lost: BTreeSet<NodeId> = lost.into_iter().map(|at| names[at].clone()).collect();
+            prop_assert!(topology.declare_lost(&lost));
+            for partition in topology.moving().collect::<Vec<_>>() {
+                let survivors = |ring: &Ring| -> Vec<NodeId> {
+                    ring.primaries(partition, n).filter(|node| !lost.contains(*node)).cloned().collect()
+                };
+                for survivor in survivors(&to) {
+                    prop_assert_eq!(topology.phase(partition), Phase::Copying);
+                    topology.arrived(&survivor, &[partition]);
+                }
+                let would_lose_data = survivors(&to).is_empty() && !survivors(&from).is_empty();
+                prop_assert_eq!(topology.phase(partition) == Phase::Copying, would_lose_data);
+            }
+        }
+    }
+}
