@@ -24,7 +24,7 @@ use crate::admin::view::place::PlaceView;
 use crate::admin::view::tombstones::TombstonesView;
 use crate::dynamo::versions::context::Context;
 use crate::item::{Item, Key, KeyError, TableSchema, item_from_json};
-use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, ReadMetrics};
+use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
 use crate::messages::client::{Delete, Get, Put, Where};
 use crate::messages::detection::DescribeLinks;
 use crate::messages::garbage::DescribeTombstones;
@@ -83,7 +83,13 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
 }
 
 pub(crate) async fn nodes(session: &Session) -> Result<NodesView, Failure> {
-    let nodes = NodesView::from(session.link.ask(&DescribeNodes).await?);
+    let rows = session.link.ask(&DescribeNodes).await?;
+    let statuses =
+        futures_util::future::join_all(rows.iter().map(|row| session.ask_member(row, &DescribeStatus))).await;
+    let mut nodes = NodesView::from(rows);
+    for (node, status) in nodes.0.iter_mut().zip(statuses) {
+        node.version = status.map(|status| status.version);
+    }
     let load = session.link.ask(&DescribeLoad { keys: 0, partitions: 0 }).await?;
     Ok(nodes.loaded(&load))
 }

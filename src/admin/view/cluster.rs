@@ -38,6 +38,9 @@ pub struct NodeView {
     pub of_mean_percent: Option<f64>,
     /// Whether that is within 15 % of the mean.
     pub in_balance: Option<bool>,
+    /// The version that it runs. It is left out if the member did not reply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl From<NodeRow> for NodeView {
@@ -57,6 +60,7 @@ impl From<NodeRow> for NodeView {
             requests_per_s: None,
             of_mean_percent: None,
             in_balance: None,
+            version: None,
         }
     }
 }
@@ -68,6 +72,23 @@ impl From<Vec<NodeRow>> for NodesView {
 }
 
 impl NodesView {
+    /// Names the members of each version, if they run different ones.
+    fn mixed_versions(&self) -> Vec<Block> {
+        let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for node in &self.0 {
+            if let Some(version) = &node.version {
+                by_version.entry(version).or_default().push(&node.name);
+            }
+        }
+        if by_version.len() < 2 {
+            return Vec::new();
+        }
+        by_version
+            .iter()
+            .map(|(version, nodes)| Block::Line(format!("version {version}: {}", nodes.join(", "))))
+            .collect()
+    }
+
     /// Adds each member's load.
     #[must_use]
     pub fn loaded(mut self, load: &ClusterLoad) -> Self {
@@ -105,7 +126,7 @@ impl View for NodesView {
                 alarming(&of_mean, node.in_balance == Some(false)),
             ]);
         }
-        vec![grid.into()]
+        std::iter::once(grid.into()).chain(self.mixed_versions()).collect()
     }
 }
 

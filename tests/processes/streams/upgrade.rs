@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{BOTH, TABLE, briefly, call, create, key, records};
-use crate::cluster::{Cluster, wait_until};
+use crate::cluster::{Cluster, ask, wait_until};
 use crate::dynamodb::writers::{Client, Outcome, Run, Running};
 
 const CLIENTS: u64 = 4;
@@ -62,6 +62,7 @@ fn upgrade_under_load() {
         cluster.nodes[at].tell(Signal::TERM);
         assert_eq!(cluster.nodes[at].wait_until_ended(), Some(0));
         cluster.start_all();
+        assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], env!("CARGO_PKG_VERSION"));
     }
     cluster.wait_for_feature_level();
     wait_for_transactions();
