@@ -34,6 +34,8 @@ fn a_dot_that_is_stored_just_before_a_crash_binds_the_next_life() {
     let violations = |defect| {
         let ending = play(&Plan { defect, ..calm(3) }, async |scene: &mut Scene| {
             (0..3).for_each(|node| scene.set_clock(node, 600_000));
+            // A node distrusts its clock until it has heard that the others agree.
+            scene.settle().await;
             scene.client("early", 0).put("ahead", &Seen::default()).await.expect("all take it");
             scene.crash(0).await;
             (0..3).for_each(|node| scene.set_clock(node, 0));
