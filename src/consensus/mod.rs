@@ -30,6 +30,7 @@ mod voters;
 pub use forms::{Content, Electorate, Entry, HardState, Kind, MemberChange, Message, Rank, Snapshot};
 pub use group::{Change, Effect, LogGroup, LogRole, ProposeRefusal, StepRefusal, Stored};
 pub use recovery::{LEAP, Majority, VoterState, may_begin_anew};
+pub(crate) use voters::demotion;
 pub use voters::{Candidate, VOTERS_MAX, next_change};
 
 #[cfg(test)]

@@ -59,15 +59,27 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
         let followers = electorate.voters.iter().copied().filter(|voter| *voter != leader);
         let mut surplus: Vec<u64> = followers.clone().filter(|voter| !is_there(voter)).collect();
         if surplus.is_empty() {
-            surplus.extend(followers.clone().rev());
+            surplus.extend(followers.rev());
         }
-        let leaves_a_majority = |demoted: &u64| {
-            let working = followers.clone().filter(|voter| voter != demoted && members[voter].has_caught_up);
-            2 * (working.count() + 1) >= electorate.voters.len()
-        };
-        return change(surplus.into_iter().find(leaves_a_majority)?, Rank::Learner);
+        return demotion(electorate, members, leader, &surplus);
     }
     None
+}
+
+/// Demotes the first of these voters without which a majority of the rest has caught up.
+pub(crate) fn demotion(
+    electorate: &Electorate,
+    members: &BTreeMap<u64, Candidate>,
+    leader: u64,
+    wanted: &[u64],
+) -> Option<MemberChange> {
+    let works = |voter: &u64| *voter == leader || members.get(voter).is_some_and(|known| known.has_caught_up);
+    let leaves_a_majority = |demoted: &u64| {
+        let working = electorate.voters.iter().filter(|voter| *voter != demoted && works(voter));
+        2 * working.count() >= electorate.voters.len()
+    };
+    let mut followers = wanted.iter().copied().filter(|id| *id != leader && electorate.rank(*id) == Rank::Voter);
+    Some(MemberChange { member: followers.find(leaves_a_majority)?, rank: Rank::Learner })
 }
 
 /// An even number of voters tolerates no more failures than one voter fewer. Two are still better

@@ -121,7 +121,9 @@ pub enum ChangeError {
     Refused(#[from] CommandError),
     /// A majority of the voters is unreachable. Nothing was changed. Reads and writes of items
     /// continue.
-    #[error("no leader: most of the nodes that decide on metadata cannot be reached; nothing was changed")]
+    #[error(
+        "no leader: most of the nodes that decide on metadata cannot be reached (if they are lost, use `cluster recover`); nothing was changed"
+    )]
     NoLeader,
     /// The change was proposed and may still be committed. Check before retrying.
     #[error("no answer in time: whether it will be done is not known; look whether it has been before trying again")]

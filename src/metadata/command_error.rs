@@ -41,7 +41,9 @@ pub enum CommandError {
     #[error("{node} is a member already")]
     IsAMember { node: NodeId },
     /// A member has this address already.
-    #[error("a member is reached at {address} already")]
+    #[error(
+        "a member is reached at {address} already: give the new node another address, or that member's name if it only replaces its disk"
+    )]
     AddressTaken { address: String },
     /// A change of the same node is already staged.
     #[error(

@@ -36,7 +36,8 @@ use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::consensus::{
-    Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, next_change,
+    Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, demotion,
+    next_change,
 };
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
@@ -388,7 +389,12 @@ impl MetadataLog {
             (member.log_id, Candidate { is_there: is_there(node), has_caught_up, stays })
         };
         let members: BTreeMap<u64, Candidate> = self.metadata.members().iter().map(candidate).collect();
-        if let Some(change) = next_change(self.group.electorate(), &members, self.group.id())
+        // A member that owns nothing holds up the next change, so it goes even without a successor.
+        let leavers = self.metadata.members().iter().filter(|(node, _)| self.metadata.is_leaving(node));
+        let leavers: Vec<u64> = leavers.map(|(_, member)| member.log_id).collect();
+        let electorate = self.group.electorate();
+        let next = next_change(electorate, &members, self.group.id());
+        if let Some(change) = next.or_else(|| demotion(electorate, &members, self.group.id(), &leavers))
             && self.group.propose_change(change).is_ok()
         {
             log_voter_change(self.node_of(change.member), change);

@@ -12,7 +12,7 @@ use crate::admin::view::plan::{NothingStagedView, PlanView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
 use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::DescribeStatus;
+use crate::messages::admin::{DescribeNodes, DescribeStatus};
 use crate::messages::balancing::{Rebalance, Verdict};
 use crate::messages::metadata::RecoverMetadata;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
@@ -70,7 +70,16 @@ async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
 /// Warns of the acknowledged writes that may be lost with the dead nodes of a plan.
 async fn warnings_of_loss(session: &Session, staged: &[StagedChange]) -> Result<Vec<String>, Failure> {
     let dead: Vec<String> = staged.iter().filter_map(StagedChange::dead).map(NodeId::to_string).collect();
-    Ok(if dead.is_empty() { Vec::new() } else { loss(session, dead).await?.warnings })
+    if dead.is_empty() {
+        return Ok(Vec::new());
+    }
+    let LossView { nodes: dead, mut warnings, .. } = loss(session, dead).await?;
+    for row in session.link.ask(&DescribeNodes).await? {
+        if !row.reachable && !dead.contains(&row.name.to_string()) {
+            warnings.push(format!("warning: {} is down too, but this plan counts on it and may wait for it: start it, or replace or remove it in the same commit", row.name));
+        }
+    }
+    Ok(warnings)
 }
 
 async fn loss(session: &Session, dead: Vec<String>) -> Result<LossView, Failure> {
@@ -87,7 +96,7 @@ async fn declare_lost(session: &Session, names: &[String], confirm: bool, format
         return Ok(Answer::of(&loss, format).note(note));
     }
     session.link.change(&ChangeRing { change: RingChange::DeclareLost { nodes } }).await?;
-    let note = "if a lost node was joining, use `task cancel` now; once `tasks` shows none, replace or remove the lost nodes that are still members";
+    let note = "if `tasks` still lists a lost node, use `task cancel`; once `tasks` shows none, replace or remove the lost nodes that are still members";
     Ok(Answer::of(&LossView { done: true, ..loss }, format).note(note))
 }
 

@@ -154,6 +154,10 @@ impl Operator<'_> {
 
     async fn lose_during_growth(&mut self, member: usize) -> Progress {
         self.grow().await?;
+        self.lose_during_move(member).await
+    }
+
+    async fn lose_during_move(&mut self, member: usize) -> Progress {
         self.lose(&[member]).await?;
         self.change_move(RingChange::DeclareLost { nodes: self.names(&[member]) }).await?;
         self.replace_or_remove(&[member]).await
@@ -169,7 +173,12 @@ impl Operator<'_> {
         }
         self.lose(lost).await?;
         self.application.set_at_risk(false);
-        self.replace_or_remove(lost).await
+        let replacement = self.next_spare;
+        self.replace_or_remove(lost).await?;
+        if replacement < self.next_spare && self.rng.random_bool(0.4) {
+            self.lose_during_move(replacement).await?;
+        }
+        Ok(())
     }
 
     /// Ends the membership of the lost nodes that the running move has left as members.

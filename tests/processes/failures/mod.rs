@@ -35,6 +35,11 @@ fn put_all(node: &Node, value: &str) {
 
 fn assert_all_are(node: &Node, value: &str) {
     for key in 0..KEYS {
-        assert_eq!(crate::dynamodb::item(&node.http, TABLE, &key.to_string()), item(key, value));
+        let get = json!({"Key": {"id": {"S": key.to_string()}}, "ConsistentRead": true});
+        node.wait_until("answers a read", || {
+            let answer = call(node, "GetItem", get.clone());
+            assert!(!answer.is_done() || answer.json()["Item"] == item(key, value), "item {key}: {}", answer.json());
+            answer.is_done()
+        });
     }
 }

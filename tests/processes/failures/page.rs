@@ -1,7 +1,7 @@
 //! The procedures of `docs/failures.md` work as they are printed.
 
 use super::{FEW_PARTITIONS, KEYS, TABLE, assert_all_are, put_all, try_put};
-use crate::cluster::{Cluster, ask, refusal};
+use crate::cluster::{Cluster, admin, ask, refusal};
 use crate::dynamodb::{create_table, item};
 use crate::pages::{Terminal, read, steps};
 
@@ -123,6 +123,22 @@ fn two_lost_nodes_of_three_are_replaced() {
     follow(&cluster, "Several nodes are lost");
     assert_all_are(&cluster.nodes[new[0]], "before");
     put_all(&cluster.nodes[new[1]], "after");
+}
+
+#[test]
+fn a_cancelled_replacement_leaves_although_no_other_node_can_take_its_vote() {
+    let mut cluster = started(&[]);
+    cluster.kill(&[1, 2]);
+    let new = add_waiting_node(&mut cluster);
+    let a = &cluster.nodes[0];
+    a.wait_until("has no metadata leader", || ask(a, &["metadata"])["leader"].is_null());
+    ask(a, &["cluster", "recover", "--lost", "b,c", "--confirm", "a"]);
+    let staged = admin(a, &["cluster", "replace", "b", "--with", &cluster.nodes[new].bridge]);
+    ask(a, &["cluster", "commit"]);
+    a.wait_until("has a second voter", || ask(a, &["metadata"])["voters"][1].is_string());
+    ask(a, &["task", "cancel", ask(a, &["tasks"])[0]["id"].as_str().expect("a task")]);
+    assert_eq!(cluster.nodes[new].wait_until_ended(), Some(0));
+    assert!(String::from_utf8_lossy(&staged.stderr).contains("c is down too"));
 }
 
 #[test]

@@ -4,8 +4,8 @@
 //! other replicas copy everything in its place, so that any quorum of them has every surviving
 //! write. The node stays a member that is down, until the next move replaces or removes it.
 //!
-//! The move does wait for a lost node that was joining, because cancelling serves better then. It
-//! also waits rather than hand a table's last surviving replica to a lost node.
+//! The move does wait for a lost node that was joining an intact ring, because cancelling serves
+//! better then. It also waits rather than hand a table's last surviving replica to a lost node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,7 +45,9 @@ impl Topology {
     pub(super) fn does_without(&self, node: &NodeId, partition: PartitionId) -> bool {
         let Some(moving) = self.transition.as_ref().filter(|_| self.is_lost(node)) else { return false };
         let is_joining = !moving.returns && moving.from.member(node).is_none();
-        !is_joining && !self.strands(partition, &moving.from, &self.ring, &moving.levels)
+        let was_intact = moving.lost.iter().all(|lost| moving.from.member(lost).is_none());
+        let should_cancel = is_joining && was_intact;
+        !should_cancel && !self.strands(partition, &moving.from, &self.ring, &moving.levels)
     }
 
     /// Whether some table would go from surviving replicas to lost ones only.
