@@ -675,7 +675,7 @@ proptest! {
     fn the_transaction_table_is_as_wide_as_every_table_and_its_generation_never_falls(
         commands in prop::collection::vec(transaction_command(), 0..40),
     ) {
-        let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
+        let mut metadata = founded_by(&["a", "b", "c", "d", "e", "f", "g"]).with_feature_level(FeatureLevel::CURRENT);
         let mut generation = 0;
         for (number, command) in (0..).zip(&commands) {
             let _ = metadata.apply(number, command);
@@ -687,4 +687,11 @@ proptest! {
             generation = transactions.current_generation();
         }
     }
+}
+
+#[test]
+fn a_table_wider_than_the_cluster_does_not_raise_the_quorum_of_all_transactions() {
+    let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
+    metadata.apply(1, &create(TableSchema { n: Some(5), ..table("wide").with_leader() })).expect("it is created");
+    assert_eq!(TransactionTables::among(metadata.tables()).current.n, Some(3));
 }

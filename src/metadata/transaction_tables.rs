@@ -3,6 +3,7 @@
 
 use super::state::Metadata;
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::ring::Ring;
 use crate::item::{Conflict, TableId, TableSchema, TransactionId, TransactionTables};
 
 /// Narrowing stops here, so that enough generations remain to widen the table to any N.
@@ -17,14 +18,19 @@ fn has_default_replication(table: &TableSchema) -> bool {
     !table.has_leader() && [table.n, table.r, table.w] == [None; 3]
 }
 
-fn needed_replicas<'a>(tables: impl Iterator<Item = &'a TableSchema>, default_n: u8) -> u8 {
-    tables.filter(|table| takes_transactions(table)).filter_map(|table| table.n).fold(default_n, u8::max)
+/// Returns the greatest N, unless a smaller one already covers all nodes. An N beyond that only
+/// raises the quorum, which would make all transactions less available than the narrower tables.
+fn needed_replicas<'a>(tables: impl Iterator<Item = &'a TableSchema>, default_n: u8, ring: &Ring) -> u8 {
+    let own = tables.filter(|table| takes_transactions(table)).filter_map(|table| table.n);
+    let in_use: Vec<u8> = own.filter(|n| *n > default_n).chain([default_n]).collect();
+    let covering = in_use.iter().filter(|n| usize::from(**n) >= ring.owners()).min();
+    *covering.or(in_use.iter().max()).expect("the default is in use")
 }
 
 /// Whether the current transaction table should make way for one with fewer replicas.
-pub(crate) fn has_too_wide_transaction_table(tables: &[TableSchema], default_n: u8) -> bool {
+pub(crate) fn has_too_wide_transaction_table(tables: &[TableSchema], default_n: u8, ring: &Ring) -> bool {
     let generations = TransactionTables::among(tables);
-    generations.current.n > Some(needed_replicas(tables.iter(), default_n))
+    generations.current.n > Some(needed_replicas(tables.iter(), default_n, ring))
         && generations.current_generation() < NARROWED_GENERATION_MAX
 }
 
@@ -33,7 +39,7 @@ impl Metadata {
     /// created. That table gets the higher id, which shows that it has no tokens in former ones.
     pub(super) fn widen_transaction_table(&mut self, new: Option<&TableSchema>) {
         let tables = || self.tables.iter().chain(new);
-        let needed = needed_replicas(tables(), self.default_n());
+        let needed = needed_replicas(tables(), self.default_n(), self.topology.ring());
         let is_enough = match TransactionTables::among(&self.tables).current.n {
             Some(n) => n >= needed,
             None => tables().filter(|table| takes_transactions(table)).all(has_default_replication),
@@ -45,10 +51,10 @@ impl Metadata {
 
     /// Waits for the end of a move, because a table may still have its former N until then.
     pub(super) fn narrow_transaction_table(&mut self) -> bool {
-        let is_due =
-            self.topology.transition().is_none() && has_too_wide_transaction_table(&self.tables, self.default_n());
+        let is_due = self.topology.transition().is_none()
+            && has_too_wide_transaction_table(&self.tables, self.default_n(), self.topology.ring());
         if is_due {
-            self.begin_generation(needed_replicas(self.tables.iter(), self.default_n()));
+            self.begin_generation(needed_replicas(self.tables.iter(), self.default_n(), self.topology.ring()));
         }
         is_due
     }

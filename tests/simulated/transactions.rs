@@ -507,7 +507,7 @@ async fn generations(client: &mut Visitor) -> Vec<u16> {
 
 #[test]
 fn tokens_hold_across_generations_which_are_dropped_once_they_have_expired() {
-    let ending = play(&Plan { partitions: 16, workers: 1, ..plan(3) }, async |scene: &mut Scene| {
+    let ending = play(&Plan { partitions: 16, workers: 1, ..plan(4) }, async |scene: &mut Scene| {
         create_table(scene).await;
         open_accounts(scene).await;
         let mut client = scene.client("c", 1);

@@ -38,7 +38,8 @@ pub(super) async fn retire_former_tables(cx: TransactionContext, records: Recipi
             }
         }
         let [default_n, ..] = view.quorum.numbers();
-        if view.topology.transition().is_none() && has_too_wide_transaction_table(&view.tables, default_n) {
+        if view.topology.transition().is_none() && has_too_wide_transaction_table(&view.tables, default_n, view.ring())
+        {
             cx.change_tables(TableChange::NarrowTransactionTable).await;
         }
     }
