@@ -131,17 +131,14 @@ impl Operator<'_> {
         self.cancel().await
     }
 
-    /// Injects a defect: reports all partitions as copied to this node.
+    /// Injects a defect: hands all partitions over to this node, as if it had copied them.
     async fn claim_copies(&mut self, node: usize) -> Progress {
-        let known = self.stage.roster.newest();
-        let ring = known.topology().ring();
-        let node = self.stage.roster.name(node);
-        self.change_move(RingChange::Arrived {
-            node,
-            ring_epoch: ring.epoch(),
-            partitions: ring.partition_ids().collect(),
-        })
-        .await
+        let roster = &self.stage.roster;
+        let epoch = || roster.newest().topology().ring().epoch();
+        let partitions: Vec<_> = roster.newest().topology().ring().partition_ids().collect();
+        let node = roster.name(node);
+        self.change_move(RingChange::Arrived { node, ring_epoch: epoch(), partitions: partitions.clone() }).await?;
+        self.change_move(RingChange::Release { ring_epoch: epoch(), partitions }).await
     }
 
     async fn lose_joiner(&mut self) -> Progress {
