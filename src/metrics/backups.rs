@@ -36,15 +36,15 @@ impl BackupMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         registry.register("backups_taken", "Backups that this node has taken", metrics.taken.clone());
-        let failed = "Backups that this node was to take, and could not";
+        let failed = "Backups that failed on this node";
         registry.register("backups_failed", failed, metrics.failed.clone());
-        let last = "When this node has taken its last backup, in seconds since the Unix epoch; 0: none is known";
+        let last = "Unix time of this node's last backup; 0 if none is known";
         registry.register("backup_last_taken_seconds", last, metrics.last_taken.clone());
-        let interval = "The period of this node's scheduled backups; 0: it has no schedule";
+        let interval = "Interval between this node's scheduled backups; 0 without a schedule";
         registry.register("backup_interval_seconds", interval, metrics.interval.clone());
         let waiting = "Bytes of changes that this node keeps until they are archived";
         registry.register("archive_log_bytes", waiting, metrics.log_bytes.clone());
-        let lag = "Age of the latest time that can be restored, of the archive that is furthest behind";
+        let lag = "Age of the latest restore point of the archive that is furthest behind";
         registry.register("archive_lag_seconds", lag, metrics.archive_lag.clone());
         let gaps = "Spans of time that cannot be restored, because changes were missing from an archive";
         registry.register("archive_gaps", gaps, metrics.gaps.clone());

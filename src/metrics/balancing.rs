@@ -14,9 +14,9 @@ pub struct BalancingMetrics {
 impl BalancingMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let proposed = "Exchanges of owners that this node would have begun, and left to an operator";
+        let proposed = "Rebalances that this node recommended to an operator instead of starting them";
         registry.register("balancer_exchanges_proposed", proposed, metrics.proposed.clone());
-        let committed = "Exchanges of owners that this node has begun by itself";
+        let committed = "Rebalances that this node started automatically";
         registry.register("balancer_exchanges_committed", committed, metrics.committed.clone());
         metrics
     }

@@ -35,9 +35,9 @@ pub struct ClockMetrics {
 impl ClockMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let help = "How far a node's clock is ahead of the time that the nodes go by";
+        let help = "How far a node's clock is ahead of cluster time";
         registry.register_with_unit("clock_ahead", help, Unit::Seconds, metrics.ahead.clone());
-        let help = "1 while a node's clock differs from that time by more than limits.max_clock_skew_ms";
+        let help = "1 while a node's clock differs from cluster time by more than limits.max_clock_skew_ms";
         registry.register("clock_wrong", help, metrics.wrong.clone());
         metrics
     }

@@ -17,7 +17,7 @@ pub(crate) struct ConsoleMetrics {
 impl ConsoleMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let own = Self::default();
-        registry.register("console_requests", "Requests of the console, by status", own.requests.clone());
+        registry.register("console_requests", "Console requests, by status", own.requests.clone());
         registry.register("console_address", "1 for the URL at which browsers reach this node", own.address.clone());
         let failed = own.failed_sign_ins.clone();
         registry.register("console_failed_sign_ins", "Sign-ins with an unknown key or a wrong secret", failed);

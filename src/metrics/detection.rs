@@ -50,35 +50,31 @@ pub struct DetectionMetrics {
 impl DetectionMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let states = "1 for what the cluster says of a member: up, suspect, down";
+        let states = "1 for each member's current state in the failure detector: up, suspect or down";
         registry.register("peer_state", states, metrics.states.clone());
         registry.register("probe_failures", "Probes that nobody answered, by peer", metrics.probe_failures.clone());
         let (round_trips, losses) = (metrics.round_trips.clone(), metrics.losses.clone());
         registry.register_with_unit("link_round_trip", "Mean round trip to a peer", Unit::Seconds, round_trips);
         let help = "Share of the pings to a peer that were not answered in time";
         registry.register("link_loss_ratio", help, losses.clone());
-        registry.register_with_unit("link_loss", "The same under its first name", Unit::Ratios, losses);
+        registry.register_with_unit("link_loss", "Older name of slipring_link_loss_ratio", Unit::Ratios, losses);
         let gossip_bytes = metrics.gossip_bytes.clone();
         registry.register_with_unit("gossip", "Bytes of the failure detector's messages", Unit::Bytes, gossip_bytes);
         let counters = [
             ("gossip_messages", "Messages of the failure detector that were sent", &metrics.gossip_messages),
-            ("suspicions", "Peers that began to be suspected", &metrics.suspicions),
-            ("peers_given_up", "Peers that were up and are counted as down", &metrics.peers_given_up),
-            ("refutations", "Suspicions that the suspect has refuted", &metrics.refutations),
-            ("own_refutations", "Suspicions of this node that it has refuted", &metrics.own_refutations),
-            ("own_renewals", "Times that the cluster gave up this node although it was running", &metrics.own_renewals),
+            ("suspicions", "Times that a peer was marked as suspect", &metrics.suspicions),
+            ("peers_given_up", "Times that a peer was declared down", &metrics.peers_given_up),
+            ("refutations", "Times that a suspect peer proved to be alive", &metrics.refutations),
+            ("own_refutations", "Times that this node refuted a suspicion that it was down", &metrics.own_refutations),
             (
-                "detector_stalls",
-                "Times that the failure detector itself was kept from running",
-                &metrics.detector_stalls,
+                "own_renewals",
+                "Times that the cluster declared this node down although it was running",
+                &metrics.own_renewals,
             ),
-            (
-                "doubles_found",
-                "Processes that were found to run beside another one of their node",
-                &metrics.doubles_found,
-            ),
+            ("detector_stalls", "Times that the failure detector itself stalled", &metrics.detector_stalls),
+            ("doubles_found", "Duplicate processes detected running under one node's identity", &metrics.doubles_found),
         ];
-        let doubles = "Processes that run beside another one of their node, or did so within ten minutes";
+        let doubles = "Duplicate processes running under one node's identity, now or in the last ten minutes";
         registry.register("nodes_running_twice", doubles, metrics.doubles.clone());
         for (name, help, counter) in counters {
             registry.register(name, help, counter.clone());

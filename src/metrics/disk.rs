@@ -21,16 +21,16 @@ impl DiskMetrics {
             gauge
         };
         Self {
-            used_bytes: gauge("disk_used_bytes", "Bytes that the data directory takes"),
-            free_bytes: gauge("disk_free_bytes", "Bytes free on its device"),
-            read_only: gauge("read_only", "1 while writes are refused for want of disk space"),
+            used_bytes: gauge("disk_used_bytes", "Size of the data directory"),
+            free_bytes: gauge("disk_free_bytes", "Free space on the data directory's device"),
+            read_only: gauge("read_only", "1 while writes are refused because the disk is full"),
             journal_bytes: gauge(
                 "journal_bytes",
-                "Bytes of the storage engine's journals, which are part of the used ones",
+                "Size of the storage engine's journals, included in slipring_disk_used_bytes",
             ),
             engine_reopenings: gauge(
                 "engine_reopenings",
-                "How often the storage engine was opened anew since the start, as happens after others had filled the disk",
+                "Times that the storage engine was reopened since startup, for example after another program filled the disk",
             ),
         }
     }

@@ -32,12 +32,12 @@ struct ReasonLabel {
 impl GarbageMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let collected = "Tombstones dropped because nothing of what they deleted is left";
+        let collected = "Tombstones removed because no copy of the deleted data remains";
         registry.register("tombstones_collected", collected, metrics.tombstones_collected.clone());
         registry.register("ttl_reaped", "Expired values whose payload was reaped", metrics.ttl_reaped.clone());
-        let expired = "Items that this node has deleted because their TTL attribute lay in the past";
+        let expired = "Items that this node deleted because their TTL expired";
         registry.register("items_expired", expired, metrics.items_expired.clone());
-        let kept = "Tombstones that the last walk found, by the reason for which they are kept";
+        let kept = "Tombstones found by the last scan, by the reason for keeping them";
         registry.register("tombstones", kept, metrics.tombstones.clone());
         metrics
     }

@@ -27,12 +27,12 @@ pub struct IndexLabels {
 impl IndexMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let built = "Records that this node has gone through to build new indexes";
+        let built = "Records that this node scanned to build new indexes";
         registry.register("index_records_built", built, metrics.records_built.clone());
-        let wrong = "Entries of indexes that `index verify` or `index repair` has found wrong on this node";
+        let wrong = "Incorrect index entries that `index verify` or `index repair` found on this node";
         registry.register("index_wrong_entries", wrong, metrics.wrong_entries.clone());
         let lag =
-            "How long this node has kept writes of the table for replicas that miss them, and with them their entries";
+            "How long this node has held writes of the table that other replicas, and so their indexes, are missing";
         registry.register_with_unit("index_lag", lag, Unit::Seconds, metrics.lags.clone());
         metrics
     }

@@ -26,11 +26,11 @@ pub struct KvMetrics {
 impl KvMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let requests = Family::default();
-        registry.register("kv_requests", "Requests of the KV API by method and status", requests.clone());
+        registry.register("kv_requests", "KV API requests, by method and status", requests.clone());
         let waiters = Gauge::default();
-        registry.register("kv_waiters", "Reads of the KV API that wait for news now", waiters.clone());
+        registry.register("kv_waiters", "KV API long polls currently waiting", waiters.clone());
         let looks = Counter::default();
-        registry.register("kv_looks", "Quorum reads made for those that wait for news", looks.clone());
+        registry.register("kv_looks", "Quorum reads made by long polls", looks.clone());
         Self { requests, waiters, looks }
     }
 

@@ -43,7 +43,11 @@ impl LeaderMetrics {
             ("leader_takeovers", "Logs of leader tables that this node has taken over", &metrics.takeovers),
             ("leader_messages", "Messages that this node has sent for the logs of leader tables", &metrics.messages),
             ("leader_applied_writes", "Committed writes that this node has applied", &metrics.applied_writes),
-            ("leader_undecided_writes", "Writes whose outcome this leader could not tell", &metrics.undecided_writes),
+            (
+                "leader_undecided_writes",
+                "Writes whose outcome this leader could not determine",
+                &metrics.undecided_writes,
+            ),
             ("leader_late_writes", "Writes that timed out while this node was their leader", &metrics.late_writes),
             ("leader_skips", "Times that this node fell so far behind a log that it skipped entries", &metrics.skips),
             (

@@ -28,22 +28,26 @@ impl LoadMetrics {
         let gauges = [
             (
                 "partition_load_requests_per_second",
-                "Requests for this node's copies of all partitions",
+                "Requests per second to this node's partition replicas",
                 &metrics.requests_per_s,
             ),
-            ("partition_load_bytes_per_second", "The bytes of these copies", &metrics.bytes_per_s),
+            (
+                "partition_load_bytes_per_second",
+                "Bytes per second read from and written to this node's partition replicas",
+                &metrics.bytes_per_s,
+            ),
             (
                 "partition_load_hottest_share",
-                "The part of these requests that goes to one partition, the most loaded",
+                "Share of this node's replica requests that go to its busiest partition",
                 &metrics.hottest_share,
             ),
-            ("partition_load_share", "This node's part of the load of all members that can be reached", &metrics.share),
+            ("partition_load_share", "This node's share of the load of all reachable members", &metrics.share),
             (
                 "partition_load_of_mean",
-                "This node's load over the mean of these members, by weight: 1 is balanced",
+                "This node's load divided by the mean of all reachable members, adjusted for weight; 1 is balanced",
                 &metrics.of_mean,
             ),
-            ("cpu_percent", "Processor time that this process takes; 100 is one core", &metrics.cpu_percent),
+            ("cpu_percent", "CPU usage of this process; 100 is one core", &metrics.cpu_percent),
         ];
         for (name, help, gauge) in gauges {
             registry.register(name, help, gauge.clone());

@@ -30,20 +30,21 @@ impl MetadataMetrics {
             "Changes of the metadata that this node has applied",
             metrics.revision.clone(),
         );
-        registry.register("metadata_leader", "1 on the node that decides their order", metrics.leads.clone());
-        let entries = "Entries of the log of metadata behind its last snapshot";
+        registry.register("metadata_leader", "1 if this node is the metadata leader", metrics.leads.clone());
+        let entries = "Metadata log entries since the last snapshot";
         registry.register("metadata_log_entries", entries, metrics.entries.clone());
         let level = "The feature level of the cluster, which is 0 until all members run version 0.4.0 or later";
         registry.register("feature_level", level, metrics.feature_level.clone());
-        let saved = "How often this node has saved how far its peers have written, to detect a rolled-back disk";
+        let saved = "Times that this node saved its peers' write watermarks, which detect a rolled-back disk";
         registry.register("peer_watermarks_saved", saved, metrics.peer_watermarks_saved.clone());
-        let won = "How often this node was elected to decide the order";
+        let won = "Times that this node was elected metadata leader";
         registry.register("elections", won, metrics.elections_won.clone());
-        let taken_over = "How often what a peer goes by was taken over because the leader was not heard";
+        let taken_over = "Times that this node adopted newer metadata from a peer because the leader was unreachable";
         registry.register("metadata_taken_over", taken_over, metrics.taken_over.clone());
-        let recoveries = "How often an operator had the log begin anew at this node without most of its voters";
+        let recoveries =
+            "Times that an operator recreated the metadata log on this node without a majority of its voters";
         registry.register("metadata_recoveries", recoveries, metrics.recoveries.clone());
-        let dropped = "Records of dropped tables, and of partitions that were handed over, that were deleted";
+        let dropped = "Records deleted because their table was dropped or their partition moved to another node";
         registry.register("dropped_records", dropped, metrics.dropped_records.clone());
         metrics
     }

@@ -339,7 +339,7 @@ fn register_links(registry: &mut Registry) -> (Family<LinkErrorLabels, Counter>,
 fn register_losses(registry: &mut Registry) -> (Family<ResultLabel, Counter>, Family<ReasonLabel, Counter>) {
     let (read_repairs, hints_dropped) = <(Family<ResultLabel, Counter>, Family<ReasonLabel, Counter>)>::default();
     registry.register("read_repairs", "Replicas brought up to date by a read", read_repairs.clone());
-    registry.register("hints_dropped", "Hints not kept, or given up, by reason", hints_dropped.clone());
+    registry.register("hints_dropped", "Hints dropped without being delivered, by reason", hints_dropped.clone());
     for result in ["ok", "failed"] {
         drop(read_repairs.get_or_create(&ResultLabel { result }));
     }
@@ -353,7 +353,7 @@ fn register_losses(registry: &mut Registry) -> (Family<ResultLabel, Counter>, Fa
 fn register_hints(registry: &mut Registry) -> [Family<TargetLabel, Gauge>; 3] {
     let families: [Family<TargetLabel, Gauge>; 3] = Default::default();
     let [keys, bytes, ages] = &families;
-    registry.register("hints_pending_keys", "Keys with a hint, by the node it waits for", keys.clone());
+    registry.register("hints_pending_keys", "Keys with a pending hint, by target", keys.clone());
     registry.register_with_unit("hints_pending", "Size of the hints, by target", Unit::Bytes, bytes.clone());
     registry.register_with_unit("hints_oldest", "Age of the oldest hint, by target", Unit::Seconds, ages.clone());
     families
@@ -364,7 +364,7 @@ impl Metrics {
     pub fn new() -> Self {
         let mut registry = Registry::with_prefix("slipring");
         let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "The program", version);
+        registry.register("build", "Build information", version);
         let requests = register_requests(&mut registry);
         let mut counter = |name: &str, help: &str| {
             let counter = Counter::default();
@@ -372,24 +372,26 @@ impl Metrics {
             counter
         };
         let sibling_limit_rejections =
-            counter("sibling_limit_rejections", "Client writes refused for limits.siblings_max");
+            counter("sibling_limit_rejections", "Client writes refused for exceeding limits.siblings_max");
         let clock_skew_refusals =
             counter("clock_skew_refusals", "Client writes refused because their context is from the future");
         let outranked_puts = counter(
             "outranked_puts",
-            "Writes to lww tables that were given a second time stamp, because a replica held a greater one",
+            "Writes to lww tables retried with a new timestamp because a replica held a later one",
         );
         let corrupt_records = counter("corrupt_records", "Records whose checksum did not match");
         let hints_kept = counter("hints_kept", "Hints kept by this node as a coordinator");
-        let hints_delivered = counter("hints_delivered", "Hints that are durable where they belong, and deleted");
+        let hints_delivered = counter("hints_delivered", "Hints delivered durably to their target and then deleted");
         let hedged_reads = counter("hedged_reads", "Reads that asked one replica more than R");
-        let hedges_won = counter("hedges_won", "Hedged reads that the additional replica was the first to complete");
+        let hedges_won = counter("hedges_won", "Hedged reads that the extra replica completed first");
         let hedges_withheld =
-            counter("hedges_withheld", "Times that a slow read was not hedged, because too many were");
-        let shed = counter("shed", "Requests refused for a limit before any work was done");
-        let stale_epochs = counter("stale_epochs", "Requests that were asked anew because a replica knew a newer ring");
-        let refused_connections =
-            counter("refused_connections", "Bridge connections given up for what was said on them");
+            counter("hedges_withheld", "Slow reads that were not hedged because the hedge budget was used up");
+        let shed = counter("shed", "Requests shed before any work was done, because a limit was reached");
+        let stale_epochs = counter("stale_epochs", "Requests retried because a replica knew a newer ring epoch");
+        let refused_connections = counter(
+            "refused_connections",
+            "Bridge connections closed because of a refused handshake or a protocol violation",
+        );
         let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
         registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
         let (repair, garbage) = (RepairMetrics::new(&mut registry), GarbageMetrics::new(&mut registry));
@@ -408,8 +410,10 @@ impl Metrics {
             gauge
         };
         let connections = gauge("connections", "Bridge connections now open");
-        let dirty_ranges = gauge("hints_dirty_ranges", "Ranges of which a node misses writes that no hint will bring");
-        let handoff_rate = gauge("hints_replay_rate", "Hints per second that may be handed over now; 0: none wait");
+        let dirty_ranges =
+            gauge("hints_dirty_ranges", "Ranges that need repair because a node missed writes that no hint covers");
+        let handoff_rate =
+            gauge("hints_replay_rate", "Current rate limit of hint replay, in hints per second; 0 if none are pending");
         let (link_errors, peers) = register_links(&mut registry);
         let detection = DetectionMetrics::new(&mut registry);
         let clocks = ClockMetrics::new(&mut registry);

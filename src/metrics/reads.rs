@@ -28,7 +28,11 @@ impl ReadMetrics {
         let counters = [
             ("record_cache_hits", "Records that were found in the record cache", &metrics.cache_hits),
             ("disk_reads", "Records and pages that requests read from the storage engine", &metrics.for_requests),
-            ("disk_reads_background", "Records and pages that repair and upkeep read from it", &metrics.in_background),
+            (
+                "disk_reads_background",
+                "Records and pages that repair and maintenance read from the storage engine",
+                &metrics.in_background,
+            ),
             ("disk_reads_refused", "Reads that were refused because too many were waiting", &metrics.refused),
             ("disk_reads_failed", "Reads for which the device returned an error", &metrics.failed),
             ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),

@@ -44,13 +44,17 @@ impl RepairMetrics {
             ),
             (
                 "aae_keys_repaired",
-                "Records that anti-entropy brought to this node or to a peer",
+                "Records that anti-entropy repaired on this node or on a peer",
                 &metrics.keys_repaired,
             ),
-            ("aae_repaired_bytes", "Bytes of those records", &metrics.bytes_repaired),
+            ("aae_repaired_bytes", "Bytes of the records that anti-entropy repaired", &metrics.bytes_repaired),
             ("aae_records_audited", "Records read and checked against their digest", &metrics.records_audited),
-            ("aae_leaves_corrected", "Leaves of trees that said other than the records", &metrics.leaves_corrected),
-            ("aae_trees_rebuilt", "Trees made anew from the records", &metrics.trees_rebuilt),
+            (
+                "aae_leaves_corrected",
+                "Merkle tree leaves corrected because they did not match the records",
+                &metrics.leaves_corrected,
+            ),
+            ("aae_trees_rebuilt", "Merkle trees rebuilt from the records", &metrics.trees_rebuilt),
         ];
         for (name, help, counter) in counters {
             registry.register(name, help, counter.clone());
@@ -61,10 +65,10 @@ impl RepairMetrics {
                 "Time since the least recently verified range was last known to be equal",
                 &metrics.oldest_unverified_s,
             ),
-            ("aae_ranges_dirty", "Ranges that are known to differ, or may", &metrics.ranges_dirty),
+            ("aae_ranges_dirty", "Ranges known or suspected to differ between replicas", &metrics.ranges_dirty),
             (
                 "aae_speed_percent",
-                "The part of its speed that anti-entropy allows itself now, for the sake of requests",
+                "Current anti-entropy speed as a percentage of its maximum; it slows down to protect client requests",
                 &metrics.speed_percent,
             ),
             (

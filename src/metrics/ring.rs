@@ -16,12 +16,12 @@ pub struct RingMetrics {
 impl RingMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register("ring_epoch", "Steps of the ring that this node knows of", metrics.epoch.clone());
-        let awaited = "Copies of partitions that their new replicas do not hold yet, in the whole cluster";
+        registry.register("ring_epoch", "Latest ring epoch known to this node", metrics.epoch.clone());
+        let awaited = "Partition copies still to be transferred to their new replicas, in the whole cluster";
         registry.register("partitions_awaited", awaited, metrics.awaited.clone());
-        let stalled = "Nodes that should fetch partitions and have not got any for a minute";
+        let stalled = "Nodes whose incoming partition transfers have made no progress for a minute";
         registry.register("tasks_stalled", stalled, metrics.stalled.clone());
-        let sidelined = "Nodes that put no writes in order because they could not be reached";
+        let sidelined = "Nodes replaced as sequencers because they were unreachable or resigned";
         registry.register("nodes_sidelined", sidelined, metrics.sidelined.clone());
         metrics
     }

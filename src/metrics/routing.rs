@@ -40,13 +40,13 @@ pub struct PeerRouting {
 impl RoutingMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let choices: Family<FirstLabel, Counter> = Family::default();
-        let help = "Choices of replicas for reads, by whether the first was the nearest on the ring";
+        let help = "Replica selections for reads, by whether the first choice was the nearest on the ring";
         registry.register("read_choices", help, choices.clone());
         let expected = Family::default();
-        let help = "Time in which a peer is expected to answer a read";
+        let help = "Expected read latency of a peer";
         registry.register_with_unit("replica_answer", help, Unit::Seconds, expected.clone());
         let passed_over = Family::default();
-        let help = "Choices of replicas for reads against a peer that was expected to be slower";
+        let help = "Replica selections for reads that skipped a peer because it was expected to be slower";
         registry.register("replica_passed_over", help, passed_over.clone());
         let first = |first| choices.get_or_create(&FirstLabel { first }).clone();
         Self { nearest_first: first("nearest"), other_first: first("other"), expected, passed_over }

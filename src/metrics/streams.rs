@@ -29,7 +29,11 @@ impl StreamMetrics {
                 "Records that this node has removed from shards that it leads",
                 &metrics.trimmed,
             ),
-            ("stream_early_trims", "Trims that streams.max_bytes has caused before their time", &metrics.evicted),
+            (
+                "stream_early_trims",
+                "Times that a stream was trimmed early to stay within streams.max_bytes",
+                &metrics.evicted,
+            ),
             (
                 "stream_abandoned_writes",
                 "Writes that a stream lacks because it was turned off while its shard was down",
@@ -40,7 +44,11 @@ impl StreamMetrics {
         let gauges = [
             ("stream_bytes", "The size of the records in the shards that this node leads", &metrics.bytes),
             ("stream_backlog_entries", "Entries of this leader's logs that are not in their stream", &metrics.backlog),
-            ("stream_stalled_logs", "Logs of this leader whose stream has taken nothing for 10 s", &metrics.stalled),
+            (
+                "stream_stalled_logs",
+                "Logs led by this node whose stream has accepted no records for 10 s",
+                &metrics.stalled,
+            ),
         ];
         gauges.into_iter().for_each(|(name, help, gauge)| registry.register(name, help, gauge.clone()));
         metrics

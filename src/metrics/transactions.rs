@@ -26,10 +26,10 @@ pub struct TransactionMetrics {
 impl TransactionMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let outcomes: Family<OutcomeLabel, Counter> = Family::default();
-        let help = "Transactions that write, by what the client was told";
+        let help = "Write transactions, by the outcome reported to the client";
         registry.register("transactions", help, outcomes.clone());
         let recovered = Counter::default();
-        let help = "Transactions brought to an end because their coordinator was gone";
+        let help = "Transactions resolved by recovery because their coordinator was gone";
         registry.register("transactions_recovered", help, recovered.clone());
         let of = |outcome| outcomes.get_or_create(&OutcomeLabel { outcome }).clone();
         let (committed, cancelled, aborted, unknown) = (of("committed"), of("cancelled"), of("aborted"), of("unknown"));
