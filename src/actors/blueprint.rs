@@ -91,7 +91,8 @@ pub enum ViewError {
     OtherReplicas { found: usize, configured: usize },
     /// This node has left the cluster.
     #[error(
-        "this node has left the cluster `{cluster}`: to have it joined again, start it with an empty node.data_dir and cluster.seeds"
+        "this node has left the cluster `{cluster}`: to rejoin, start it with an empty node.data_dir and with \
+         cluster.seeds set"
     )]
     Left { cluster: String },
     /// The stored metadata cannot be read.

@@ -110,7 +110,7 @@ impl ClusterTime {
         if own.is_wrong {
             warn!(
                 ahead_ms,
-                "this node's clock differs from the other nodes' clocks: the node goes by theirs until it is set right"
+                "this node's clock differs from the other nodes' clocks: using their time until it is corrected"
             );
         } else {
             info!(ahead_ms, "this node's clock agrees with the other nodes' clocks again");

@@ -172,15 +172,15 @@ impl FailureDetector {
         match (from, to) {
             (_, PeerState::Suspect) => {
                 metrics.detection.suspicions.inc();
-                warn!(peer = %node, "suspect: it does not answer, neither directly nor through others");
+                warn!(peer = %node, "suspect: the peer answers neither direct nor indirect probes");
             }
             (_, PeerState::Down) => {
                 metrics.detection.peers_given_up.inc();
-                warn!(peer = %node, "down: it has not been heard of for too long");
+                warn!(peer = %node, "down: the peer has been unresponsive for too long");
             }
             (PeerState::Suspect, PeerState::Up) => {
                 metrics.detection.refutations.inc();
-                info!(peer = %node, "up: it has refuted the suspicion");
+                info!(peer = %node, "up: the peer has refuted the suspicion");
             }
             (_, PeerState::Up) => info!(peer = %node, "up"),
         }

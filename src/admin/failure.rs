@@ -93,10 +93,10 @@ pub enum Failure {
         hint: String,
     },
     /// No task has that name; nothing was sent.
-    #[error("there is no task `{task}`: it is over, or there never was one; `tasks` lists them")]
+    #[error("there is no task `{task}`: it has finished or never existed; `tasks` lists the current ones")]
     NoSuchTask { task: String },
     /// The task has nothing to retry; nothing was sent.
-    #[error("nothing of `{task}` waits for its next try: what can be fetched is being fetched")]
+    #[error("`{task}` has nothing to retry: all available partitions are already being fetched")]
     NothingWaits { task: String },
     /// A backup task failed on the node.
     #[error("{reason}")]

@@ -15,7 +15,7 @@ pub struct BackupName(String);
 
 /// The text is not a valid backup name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} cannot be the name of a backup: it takes 1 to {MAX_CHARACTERS} of a-z, 0-9 and -")]
+#[error("{name:?} is not a valid backup name: use 1 to {MAX_CHARACTERS} characters from a-z, 0-9 and -")]
 pub struct BackupNameError {
     name: String,
 }

@@ -100,7 +100,7 @@ impl Base {
                 Ok(listing) => known.learn(listing),
                 Err(error) if error.is_outage() => return Err(error),
                 Err(error) => {
-                    warn!(backup = %self.manifest.name, %error, "an earlier backup cannot be read, so its items are written anew");
+                    warn!(backup = %self.manifest.name, %error, "an earlier backup cannot be read, so its items are backed up again");
                     self.damaged.extend(section.packs());
                     if let FolderError::Piece(damage) = error {
                         damage::note(folder, damage.pack());

@@ -17,7 +17,7 @@ pub(super) fn note(folder: &Folder, pack: PackName) {
     let text = b"Damage was found in this pack, so further backups do not build on it.\n";
     let noted = folder.create_within(DAMAGED).and_then(|notes| notes.put(&format!("{pack}{SUFFIX}"), text));
     if let Some(error) = noted.err().filter(|error| !error.is(std::io::ErrorKind::AlreadyExists)) {
-        warn!(%pack, %error, "a damaged pack could not be noted: take the next backup with --full");
+        warn!(%pack, %error, "could not mark a pack as damaged: take the next backup with --full");
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) enum FileError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The name belongs to a folder, a link or a pipe.
-    #[error("is no ordinary file")]
+    #[error("is not a regular file")]
     NotOrdinary,
 }
 

@@ -58,10 +58,10 @@ pub enum FolderError {
     #[error("there is no backup {name} in {}", .path.display())]
     NoSuchBackup { name: BackupName, path: PathBuf },
     /// A backup is never replaced.
-    #[error("there is a backup {name} already in {}", .path.display())]
+    #[error("the backup {name} already exists in {}", .path.display())]
     NameTaken { name: BackupName, path: PathBuf },
     /// The name of a file belongs to a folder, a link or a pipe.
-    #[error("{} is no ordinary file", .path.display())]
+    #[error("{} is not a regular file", .path.display())]
     NoFile { path: PathBuf },
     /// The folder was used before and now lacks its marker, so its disk may not be mounted.
     #[error(

@@ -60,7 +60,7 @@ pub struct TableBackup {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
     /// The file does not end with a hash.
-    #[error("its end is missing: it was cut, or is no backup")]
+    #[error("it is truncated, or is not a backup manifest")]
     Cut,
     /// The hash does not match the content.
     #[error("it was changed after it was written")]
@@ -72,13 +72,13 @@ pub enum ManifestError {
     #[error("it has format {found}, and this version reads formats up to {FORMAT}: use a later version")]
     LaterFormat { found: u32 },
     /// The file was renamed, or copied over another manifest.
-    #[error("it is the backup {found}")]
+    #[error("it belongs to a different backup, {found}")]
     OtherName {
         /// The name inside the file.
         found: BackupName,
     },
     /// The manifest refers to a piece outside the packs that it lists.
-    #[error("it needs {bytes} bytes at {offset} of {pack}, which it does not list")]
+    #[error("it refers to {bytes} bytes at offset {offset} of {pack}, outside the packs that it lists")]
     NotListed { pack: PackName, offset: u64, bytes: u32 },
 }
 

@@ -38,7 +38,7 @@ pub struct Piece {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PieceError {
     /// The declared size exceeds the limit.
-    #[error("{pack} is said to hold a piece of {bytes} bytes, and none has more than {MAX_PIECE_BYTES}")]
+    #[error("a piece of {pack} has a declared size of {bytes} bytes, above the maximum of {MAX_PIECE_BYTES}")]
     TooLarge {
         pack: PackName,
         /// The declared size.

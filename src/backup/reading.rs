@@ -265,7 +265,11 @@ mod tests {
         assert_eq!(problems(path, "two"), [""; 0]);
 
         std::fs::copy(path.join("two.backup"), path.join("one.backup")).unwrap();
-        assert!(problems(path, "one")[0].ends_with("one.backup: it is the backup two"), "{:?}", problems(path, "one"));
+        assert!(
+            problems(path, "one")[0].ends_with("one.backup: it belongs to a different backup, two"),
+            "{:?}",
+            problems(path, "one")
+        );
         assert!(second.exists());
     }
 }

@@ -165,7 +165,7 @@ impl S3Client {
                 return Err(error);
             }
             if pause == PAUSE_MIN {
-                info!(method = %request.method, key = request.key, %error, "repeating a request to the bucket");
+                info!(method = %request.method, key = request.key, %error, "retrying a request to the bucket");
             }
             std::thread::sleep(pause);
             pause = PAUSE_MAX.min(pause * 2);

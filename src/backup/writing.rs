@@ -420,7 +420,7 @@ mod tests {
         assert!(second < first / 20, "{first} {second}");
         let again = BackupWriter::begin(Folder::open(directory.path()).unwrap(), &"first".parse().unwrap(), "c", 2, 3)
             .unwrap_err();
-        assert!(again.to_string().starts_with("there is a backup first already in"), "{again}");
+        assert!(again.to_string().starts_with("the backup first already exists in"), "{again}");
     }
 
     #[test]

@@ -97,10 +97,10 @@ pub enum LearnError {
 #[derive(Debug, Error)]
 pub enum RouterError {
     /// The list of seeds is empty. Give the bridge address of at least one member.
-    #[error("a router needs the address of one member at least")]
+    #[error("a router needs at least one seed address")]
     NoSeeds,
     /// No seed returned a route map.
-    #[error("no seed could be asked: {}", listed(errors))]
+    #[error("could not fetch the ring from any seed: {}", listed(errors))]
     NoSeedAnswers {
         /// The error of each seed, in the order of the seeds.
         errors: Vec<LearnError>,
@@ -134,7 +134,7 @@ pub enum RouteError<E> {
     },
     /// The request was sent and no reply came. A write may have been applied, or may still be, so
     /// read before you write again. For a read, no node, time or retry budget was left.
-    #[error("{node} was asked, in vain: {reason}")]
+    #[error("no reply from {node}: {reason}")]
     Unanswered {
         /// The node that was asked last.
         node: NodeId,

@@ -113,7 +113,7 @@ impl Shared {
             return false;
         }
         if *state.map != map {
-            info!(epoch = map.epoch(), members = map.addresses().len(), "the router has learned the ring");
+            info!(epoch = map.epoch(), members = map.addresses().len(), "the router has updated its map of the ring");
             state.map = Arc::new(map);
             state.counts.maps += 1;
             self.link_members(&mut state);

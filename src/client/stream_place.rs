@@ -21,7 +21,7 @@ pub struct StreamPlace {
 
 /// The text is not a [`StreamPlace`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("not a place in a stream, which looks like 7-1798117200007-41")]
+#[error("not a valid stream position: expected one like 7-1798117200007-41")]
 pub struct StreamPlaceError;
 
 impl StreamPlace {

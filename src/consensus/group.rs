@@ -91,14 +91,17 @@ pub enum ProposeRefusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum StepRefusal {
     /// The message is for another member, or for an earlier id of this node.
-    #[error("addressed to {to}")]
+    #[error("the message is addressed to another member id, {to}")]
     NotForUs {
         /// The id of the intended receiver.
         to: u64,
     },
     /// This member has lost entries that it acknowledged, or its entries differ from committed
     /// ones. So its disk or another member's was rolled back. It must rejoin under a new id.
-    #[error("this member's log ends at {last} and differs from what was agreed on up to {agreed}: a disk was set back")]
+    #[error(
+        "this member's log ends at {last} and conflicts with the entries committed up to {agreed}: a disk was rolled \
+         back"
+    )]
     SetBack {
         /// The index of this member's last entry.
         last: u64,

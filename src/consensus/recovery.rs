@@ -40,10 +40,10 @@ impl VoterState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Majority {
     /// A majority is reachable, so the log still works.
-    #[error("most voters answer")]
+    #[error("a majority of voters is reachable")]
     Answers,
     /// There would be a majority if the silent voters returned.
-    #[error("most voters may come back")]
+    #[error("a majority is still possible if the unreachable voters return")]
     MayComeBack,
 }
 

@@ -27,7 +27,7 @@ pub struct RecordKey(Bytes);
 
 /// The bytes are not a record key. No peer of this version sends such bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("not a record key: partition, table and key are not all there")]
+#[error("invalid record key: the partition, table or key is missing")]
 pub struct RecordKeyError;
 
 impl RecordKey {

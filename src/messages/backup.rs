@@ -123,13 +123,13 @@ pub struct HeldSlice {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum HeldError {
     /// The node is paused for another backup.
-    #[error("another backup is being begun")]
+    #[error("another backup is starting")]
     Busy,
     /// The pause has timed out, and the node has resumed writes.
-    #[error("the members did not all stand still in time")]
+    #[error("timed out waiting for all members to pause writes")]
     GoneOn,
     /// The snapshot is lost because the node has restarted.
-    #[error("it does not keep the instant any more: it was started anew")]
+    #[error("its backup snapshot is gone, probably because it restarted")]
     Gone,
     /// The storage could not be read.
     #[error("the storage could not be read: {reason}")]

@@ -66,7 +66,7 @@ pub struct BorneLoad {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum RebalanceError {
     /// The load of some nodes is unknown. Nothing was changed.
-    #[error("no answer from {}: what they bear is not known, and nothing is staged", names(nodes))]
+    #[error("no answer from {}: their load is unknown, so nothing was staged", names(nodes))]
     Silent {
         /// The nodes that did not reply.
         nodes: Vec<NodeId>,

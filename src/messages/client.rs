@@ -103,11 +103,11 @@ pub enum PutError {
     #[error(transparent)]
     Refused(CoordinateWriteError),
     /// A delete without a context must read first, and that read failed. Nothing was written.
-    #[error("what is to be deleted could not be read: {0}")]
+    #[error("could not read the item before deleting it: {0}")]
     CannotReadFirst(GetError),
     /// Fewer than W replicas acknowledged by the deadline. The write may survive on those that did
     /// and may yet reach the others, so read before you write again.
-    #[error("quorum not reached: {needed} acknowledgements needed, {got} came{}; {outcome}", reasons(*needed, *got, failures))]
+    #[error("quorum not reached: {needed} acknowledgements needed, {got} received{}; {outcome}", reasons(*needed, *got, failures))]
     QuorumNotReached {
         /// The number of acknowledgements required (W).
         needed: u32,
@@ -120,7 +120,7 @@ pub enum PutError {
     },
     /// The write was decided under an outdated ring. Nothing was written, and the write must be
     /// decided again.
-    #[error("the ring has moved on since the write was decided; nothing was written")]
+    #[error("the ring changed while the write was in progress; nothing was written")]
     RingMoved,
     /// The table is being restored and serves no requests yet. Nothing was written.
     #[error("{}", restoring(table))]
@@ -137,7 +137,7 @@ pub enum WriteOutcome {
     #[error("nothing was written")]
     NotApplied,
     /// Some replicas may hold the write, and it may yet reach the others.
-    #[error("the write may survive on fewer replicas than that")]
+    #[error("the write may survive on some replicas")]
     Unknown,
 }
 
@@ -197,7 +197,7 @@ pub enum GetError {
         reason: String,
     },
     /// Fewer than R replicas answered by the deadline.
-    #[error("quorum not reached: {needed} answers needed, {got} came{}", reasons(*needed, *got, failures))]
+    #[error("quorum not reached: {needed} answers needed, {got} received{}", reasons(*needed, *got, failures))]
     QuorumNotReached {
         /// The number of replies required (R).
         needed: u32,
@@ -340,7 +340,7 @@ pub enum FailureReason {
     #[error("down")]
     Down,
     /// The replica did not reply by the deadline.
-    #[error("no answer in time")]
+    #[error("timed out")]
     NoAnswer,
     /// The replica could not mint a dot for the write.
     #[error(transparent)]
@@ -447,10 +447,13 @@ mod tests {
     fn a_quorum_error_does_not_blame_replicas_that_were_not_contacted() {
         assert_eq!(
             error(0, &[("c", FailureReason::Down)]),
-            "quorum not reached: 3 answers needed, 0 came (c: down; the others were not asked, because they are too few)"
+            "quorum not reached: 3 answers needed, 0 received (c: down; the others were not asked, because they are too few)"
         );
-        assert_eq!(error(2, &[("c", FailureReason::Down)]), "quorum not reached: 3 answers needed, 2 came (c: down)",);
+        assert_eq!(
+            error(2, &[("c", FailureReason::Down)]),
+            "quorum not reached: 3 answers needed, 2 received (c: down)",
+        );
         let all = ["a", "b", "c"].map(|node| (node, FailureReason::Down));
-        assert_eq!(error(0, &all), "quorum not reached: 3 answers needed, 0 came (a: down; b: down; c: down)");
+        assert_eq!(error(0, &all), "quorum not reached: 3 answers needed, 0 received (a: down; b: down; c: down)");
     }
 }

@@ -97,7 +97,7 @@ pub enum ProposeError {
     #[error("not the leader")]
     NotLeader,
     /// The command was proposed and may still be committed. Check before retrying.
-    #[error("it was proposed and may be agreed on yet: look whether it has been done before asking again")]
+    #[error("the change was proposed and may still be applied, so check before retrying")]
     Unknown,
     /// The leader was not reached. After a lost connection or a timeout, the command may still be
     /// committed.
@@ -122,11 +122,12 @@ pub enum ChangeError {
     /// A majority of the voters is unreachable. Nothing was changed. Reads and writes of items
     /// continue.
     #[error(
-        "no leader: most of the nodes that decide on metadata cannot be reached (if they are lost, use `cluster recover`); nothing was changed"
+        "no leader: a majority of the metadata voters cannot be reached (if they are lost, use `cluster recover`); \
+         nothing was changed"
     )]
     NoLeader,
     /// The change was proposed and may still be committed. Check before retrying.
-    #[error("no answer in time: whether it will be done is not known; look whether it has been before trying again")]
+    #[error("timed out; the change may still be applied, so check before retrying")]
     Unknown,
 }
 
@@ -158,10 +159,12 @@ pub struct Recovery {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum RecoverError {
     /// The log has a leader, so there is nothing to recover from.
-    #[error("{leader} decides about metadata: nothing has to be recovered")]
+    #[error("{leader} is the metadata leader: there is nothing to recover")]
     HasLeader { leader: NodeId },
     /// A majority of the voters is reachable and will elect a leader.
-    #[error("most voters answer: they elect a leader within seconds, or once their disks have room")]
+    #[error(
+        "a majority of voters is reachable: they will elect a leader within seconds, or once their disks have room"
+    )]
     MajorityAnswers,
     /// Some unreachable voters were not declared lost. They may know changes that this node lacks.
     #[error(
@@ -171,13 +174,13 @@ pub enum RecoverError {
     )]
     MayComeBack { nodes: Vec<NodeId> },
     /// A node that was declared lost is reachable and has its disk.
-    #[error("{node} is reached and has its disk: it is not lost")]
+    #[error("{node} is reachable and has its disk: it is not lost")]
     NotLost { node: NodeId },
     /// A node that was declared lost is not a voter.
-    #[error("{node} does not vote on metadata: it need not be given up")]
+    #[error("{node} is not a metadata voter: leave it out of --lost")]
     NoVoter { node: NodeId },
     /// The receiver has no log to recover from.
-    #[error("{node} has no log of metadata, because its disk is a new one: ask a node that kept its disk")]
+    #[error("{node} has no metadata log because its disk is new: run this on a node that kept its disk")]
     NoLog {
         /// The receiver.
         node: NodeId,
@@ -189,7 +192,7 @@ pub enum RecoverError {
         node: NodeId,
     },
     /// The log has been restarted, but the disk has not confirmed the write in time.
-    #[error("it has begun, and the disk has not confirmed it yet: look at `metadata`")]
+    #[error("recovery has started, but timed out waiting for the disk: check `metadata`")]
     Unknown,
 }
 

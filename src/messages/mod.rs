@@ -72,7 +72,7 @@ pub enum LinkError {
     #[error("the connection was lost before the answer came")]
     ConnectionLost,
     /// No reply came in time. The request may have been executed, or may still be.
-    #[error("no answer in time")]
+    #[error("timed out")]
     TimedOut,
     /// Too many messages are in flight, or this one is too large. Nothing was sent.
     #[error(transparent)]

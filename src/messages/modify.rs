@@ -56,7 +56,7 @@ pub enum ModifyError {
     NoSuchTable { table: String },
     /// The table keeps siblings, so an item can have several values at once. Nothing was written.
     /// Use a put with a context instead.
-    #[error("the table `{table}` keeps siblings: its items are changed by a put with the context of a get")]
+    #[error("the table `{table}` keeps siblings: to change an item, get it and then put it with the returned context")]
     KeepsSiblings { table: String },
     /// The key is not valid for the table. Nothing was written.
     #[error("{reason}")]
@@ -80,7 +80,7 @@ pub enum ModifyError {
     #[error("Transaction is ongoing for the item")]
     InTransaction,
     /// The transaction's deadline passed before the item was prepared. Nothing was written.
-    #[error("the item's turn came after the transaction's deadline; nothing was written")]
+    #[error("the transaction timed out before the item was prepared; nothing was written")]
     PreparedTooLate,
     /// A limit was reached before any work was done. Nothing was written.
     #[error(transparent)]
@@ -93,18 +93,18 @@ pub enum ModifyError {
     #[error(transparent)]
     Write(PutError),
     /// The deadline passed while the change waited in the sequencer's queue. Nothing was written.
-    #[error("too many changes of the same item: its turn did not come in time; nothing was written")]
+    #[error("timed out waiting behind other changes of the same item; nothing was written")]
     NotItsTurn,
     /// The receiver does not consider itself the key's sequencer, or is not ready yet. Nothing was
     /// written.
-    #[error("no node is ready to put the changes of this key in order; nothing was written")]
+    #[error("this partition has no leader or sequencer yet; nothing was written")]
     NotFirst,
     /// The sender's ring is too old. Nothing was written.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
     /// The sequencer was not reached. After a lost connection or a timeout, the change may have
     /// been applied.
-    #[error("the key's leader or sequencer: {0}")]
+    #[error("the request to the key's leader or sequencer failed: {0}")]
     Link(#[from] LinkError),
 }
 

@@ -126,7 +126,7 @@ pub struct MarkDirty {
 /// The mark could not be written to disk. The range is still compared soon, unless this process
 /// ends first.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("the range is marked in memory only: {reason}")]
+#[error("the range is marked for repair, but the mark could not be saved to disk: {reason}")]
 pub struct MarkDirtyError {
     pub reason: String,
 }
@@ -179,10 +179,10 @@ pub enum RepairAction {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ControlRepairError {
     /// The node is stopping, and may forget the action.
-    #[error("the node is stopping: ask again once it is back")]
+    #[error("the node is stopping: retry after it restarts")]
     Stopping,
     /// The action is in effect but could not be written to disk, so a restart undoes it.
-    #[error("done, but not written down, so that a restart of the node undoes it: {reason}")]
+    #[error("applied, but not saved to disk, so a restart of the node undoes it: {reason}")]
     NotDurable { reason: String },
 }
 

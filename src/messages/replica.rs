@@ -30,7 +30,7 @@ use crate::item::Conflict;
 /// The partition is fenced at a newer ring epoch. The sender must learn the newer ring and retry.
 /// Nothing was applied or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
-#[error("the ring has moved on to epoch {epoch}: ask again with the newer ring")]
+#[error("the ring has advanced to epoch {epoch}: retry with the newer ring")]
 pub struct StaleEpoch {
     /// The oldest epoch that the replica accepts.
     pub epoch: u64,
@@ -170,7 +170,7 @@ pub enum WriteReplicaError {
     Stale(#[from] StaleEpoch),
     /// The write must rank highest, but the replica holds a version with a later time. The write
     /// was not applied.
-    #[error("the replica holds a version with a greater time: {time}")]
+    #[error("the replica holds a version with a later timestamp: {time}")]
     Outranked {
         /// The time of the replica's version.
         time: HlcTime,

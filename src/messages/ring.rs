@@ -43,7 +43,7 @@ pub struct StageNode {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum StageError {
     /// No node that can join replies at the address. Nothing was changed.
-    #[error("{address} cannot be joined: {reason}")]
+    #[error("{address} cannot join the cluster: {reason}")]
     NotWaiting { address: String, reason: String },
     /// The change of the metadata failed, or its outcome is unknown.
     #[error(transparent)]

@@ -70,7 +70,7 @@ pub enum TransactError {
     #[error("the transaction with this token is in progress")]
     InProgress,
     /// The token was already used for a different request. Nothing was written.
-    #[error("another transaction was carried out under this token")]
+    #[error("this token was already used for a different transaction")]
     TokenOfAnother,
     /// A limit was reached before any work was done. Nothing was written.
     #[error(transparent)]
@@ -79,7 +79,7 @@ pub enum TransactError {
     #[error("the transaction was aborted: {reason}")]
     Aborted { reason: String },
     /// The commit got no reply. The transaction takes effect either completely or not at all.
-    #[error("the transaction may be committed or not: {reason}")]
+    #[error("the transaction may or may not have been committed: {reason}")]
     Unknown { reason: String },
 }
 

@@ -11,7 +11,7 @@ use crate::item::{SchemaError, SettingError, TableName};
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum CommandError {
     /// A table of that name exists. Drop it first, or choose another name.
-    #[error("there is a table `{table}` already")]
+    #[error("the table `{table}` already exists")]
     TableExists { table: TableName },
     /// No table has that name.
     #[error("there is no table `{table}`")]
@@ -23,7 +23,7 @@ pub enum CommandError {
     #[error("the table `{table}`: {reason}")]
     Setting { table: TableName, reason: SettingError },
     /// The table has deletion protection.
-    #[error("the table `{table}` is protected from being deleted: change that first")]
+    #[error("the table `{table}` is protected from deletion: turn off deletion protection first")]
     Protected { table: TableName },
     /// The key schema is invalid.
     #[error("{reason}")]
@@ -35,26 +35,27 @@ pub enum CommandError {
     #[error("there are {TABLES_MAX} tables already: drop one first")]
     TooManyTables,
     /// No member has this name.
-    #[error("{node} is no member")]
+    #[error("{node} is not a member")]
     NotAMember { node: NodeId },
     /// A member has this name already.
     #[error("{node} is a member already")]
     IsAMember { node: NodeId },
     /// A member has this address already.
     #[error(
-        "a member is reached at {address} already: give the new node another address, or that member's name if it only replaces its disk"
+        "a member already uses the address {address}: give the new node another address, or that member's name if you \
+         are only replacing its disk"
     )]
     AddressTaken { address: String },
     /// A change of the same node is already staged.
     #[error(
-        "a change of {node} is staged already: `cluster commit` does it, `cluster abort` forgets all that is staged"
+        "a change of {node} is staged already: `cluster commit` applies it, `cluster abort` discards all staged changes"
     )]
     StagedAlready { node: NodeId },
     /// No change is staged.
     #[error("nothing is staged: stage a join, leave or replace first")]
     NothingStaged,
     /// The staged changes or the ring have changed since the plan was made. Plan again.
-    #[error("what is staged, or the ring, has changed since it was planned: look at `cluster plan` again")]
+    #[error("the plan is out of date, because the ring or the staged changes were modified: run `cluster plan` again")]
     PlanIsOld,
     /// The partitions of the last commit are still moving. Wait until they have settled.
     #[error(
@@ -77,36 +78,38 @@ pub enum CommandError {
         n: usize,
     },
     /// Only one member may leave per commit, so that the log's voters do not all go at once.
-    #[error("a member goes already in what is staged: one at a time, commit that first")]
+    #[error("only one member can leave per commit, and one is already staged to leave: commit that first")]
     OneGoes,
     /// The member owns partitions, or is about to.
     #[error("{node} owns partitions: let it leave first")]
     StillOwns { node: NodeId },
     /// A member's weight must be at least 1.
-    #[error("a weight is at least 1: to take everything from a node, let it leave")]
+    #[error("the weight must be at least 1: to move all partitions off a node, use `cluster leave`")]
     NoWeight,
     /// An exchange of owners cannot be staged with other changes, because those would be planned
     /// from the owners that it replaces.
     #[error(
-        "an exchange of owners is done by itself: `cluster commit` does what is staged, `cluster abort` forgets it"
+        "a rebalance cannot be staged together with other changes: `cluster commit` applies the staged changes, \
+         `cluster abort` discards them"
     )]
     ExchangeAlone,
     /// Owners cannot be exchanged in this way.
     #[error("these owners cannot be exchanged: {reason}")]
     BadExchange { reason: String },
     /// No ring can be made of these members.
-    #[error("no ring can be made of these members: {reason}")]
+    #[error("cannot build a ring from these members: {reason}")]
     NoRing { reason: String },
     /// A leader table cannot have this R or W.
     #[error(
-        "a leader table with n = {n} reads and writes with a majority of {majority}: leave r unset, and w too unless w = 1 is to make its followers asynchronous"
+        "a leader table with n = {n} reads and writes with a majority of {majority}: leave r and w unset, or set only \
+         w = 1 for asynchronous followers"
     )]
     LeaderQuorum { n: u8, majority: u8 },
     /// The table cannot be converted to a leader table.
     #[error("the table `{table}` cannot become a leader table: {reason}")]
     NotConvertible { table: TableName, reason: String },
     /// Some members run an older version, or have not been connected since this node started.
-    #[error("leader tables need every member up and upgraded once: start or upgrade {}", nodes.join(", "))]
+    #[error("leader tables need every member to have connected with a version that supports them: start or upgrade {}", nodes.join(", "))]
     LeaderTablesUnknown { nodes: Vec<String> },
     /// The table's stream cannot be turned on or off.
     #[error("the stream of the table `{table}` cannot be changed: {reason}")]

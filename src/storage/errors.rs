@@ -18,7 +18,7 @@ pub enum ReadError {
         key_hex: String,
     },
     /// There is no snapshot with this number, because it was released or the engine was reopened.
-    #[error("the state of the storage that was kept is gone")]
+    #[error("the storage snapshot is no longer available")]
     NotHeld,
     /// The device or the file system failed. The value may be intact.
     #[error("reading {} failed: {source}", space.name())]
@@ -51,7 +51,7 @@ pub enum CommitError {
     ReadOnly,
     /// Nothing was applied: the engine has not flushed its write buffers in time. Try again later.
     #[error(
-        "nothing written: {write_buffer_bytes} bytes wait to be flushed since {waited_ms} ms; the disk is too slow"
+        "nothing written: {write_buffer_bytes} bytes are still not flushed after {waited_ms} ms; the disk is too slow"
     )]
     Stalled {
         /// Bytes in memory that are not yet in tables.
@@ -128,7 +128,8 @@ pub enum OpenError {
         path: PathBuf,
     },
     /// This user may not write there.
-    #[error("no permission for {}: give the data directory, with all that is in it, to the user that runs the node (chown -R)", path.display())]
+    #[error("no permission for {}: make the user that runs the node the owner of the data directory and its contents \
+         (chown -R)", path.display())]
     PermissionDenied {
         /// The data directory, or the file in it that was refused.
         path: PathBuf,

@@ -277,7 +277,7 @@ fn a_line_that_is_not_utf_8_is_named_with_its_likely_encoding_and_never_changed(
     assert!(whole.starts_with("line 3 is not UTF-8 (at byte 10): it looks like windows-1252"), "{whole}");
     let cut = decoded(&[b"{\"id\": 1}\n{\"id\": \"".as_slice(), &[0xE4], b"\"}\n"].concat(), Some(SHIFT_JIS)).unwrap();
     assert_eq!(cut[0], Ok(json!({"id": 1})));
-    assert!(cut[1].as_ref().unwrap_err().contains("mean nothing in Shift_JIS"), "{cut:?}");
+    assert!(cut[1].as_ref().unwrap_err().contains("are invalid in Shift_JIS"), "{cut:?}");
 }
 
 #[test]

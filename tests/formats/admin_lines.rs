@@ -177,7 +177,10 @@ fn a_missing_key_is_added_and_another_one_refused() {
     assert_eq!(keyed(&kv, "a", None, "{}").unwrap(), r#"{"key":"a"}"#);
     assert_eq!(keyed(&kv, "a", None, r#"{"key": "a"}"#).unwrap(), r#"{"key":"a"}"#);
     let other = keyed(&kv, "a", None, r#"{"key": "b"}"#).unwrap_err();
-    assert_eq!(other.to_string(), r#"the item's "key" is not the KEY given, "a": leave it out, or give the same"#);
+    assert_eq!(
+        other.to_string(),
+        r#"the item's "key" does not match the KEY argument "a": omit the attribute, or make them equal"#
+    );
     assert!(keyed(&kv, "", None, "{}").is_err());
     assert!(keyed(&kv, "a", Some("1"), "{}").is_err());
     assert_eq!(keyed(&orders(), "u", Some("1.50"), "{}").unwrap(), r#"{"at":1.5,"user":"u"}"#);

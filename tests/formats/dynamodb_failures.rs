@@ -121,10 +121,9 @@ async fn limits_of_this_server_are_throttling() {
 #[actix::test]
 async fn missing_replicas_are_service_unavailable() {
     let (read, write): (Vec<_>, Vec<_>) = ITEMS.iter().copied().partition(|(operation, _)| is_read(*operation));
-    let words = "quorum not reached: 2 answers needed, 1 came".to_owned();
+    let words = "quorum not reached: 2 answers needed, 1 received".to_owned();
     all_answer(Failure::QuorumNotReached, &read, &("ServiceUnavailable", 503, words)).await;
-    let words =
-        "quorum not reached: 2 acknowledgements needed, 1 came; the write may survive on fewer replicas than that";
+    let words = "quorum not reached: 2 acknowledgements needed, 1 received; the write may survive on some replicas";
     all_answer(Failure::QuorumNotReached, &write, &("ServiceUnavailable", 503, words.to_owned())).await;
     all_answer(Failure::QuorumNotReached, BLIND_WRITES, &("ServiceUnavailable", 503, words.to_owned())).await;
 }
@@ -148,8 +147,9 @@ async fn a_batch_hands_back_an_item_that_a_transaction_has_prepared() {
 
 #[actix::test]
 async fn tables_without_a_leader_are_service_unavailable() {
-    let words =
-        "no leader: most of the nodes that decide on metadata cannot be reached; nothing was changed".to_owned();
+    let words = "no leader: a majority of the metadata voters cannot be reached (if they are lost, use \
+                 `cluster recover`); nothing was changed"
+        .to_owned();
     all_answer(Failure::NoLeader, TABLES, &("ServiceUnavailable", 503, words)).await;
 }
 
@@ -177,7 +177,7 @@ async fn transactions_that_are_under_way_are_told_by_their_own_errors() {
 #[actix::test]
 async fn a_transaction_that_nobody_knows_the_end_of_is_an_internal_server_error() {
     let write = [(Operation::TransactWriteItems, TRANSACT_WRITE)];
-    let words = "the transaction may be committed or not: no answer".to_owned();
+    let words = "the transaction may or may not have been committed: no answer".to_owned();
     all_answer(Failure::NoLeader, &write, &("InternalServerError", 500, words)).await;
     let words = "the transaction was aborted: too few replicas".to_owned();
     all_answer(Failure::QuorumNotReached, &write, &("ServiceUnavailable", 503, words)).await;

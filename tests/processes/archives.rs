@@ -60,7 +60,7 @@ fn any_second_outlives_the_archiving_node_the_table_and_the_cluster() {
     ask(node, &["delete", "orders", "b"]);
     wait_until_held(node, &second);
     node.wait_until("forgets what is archived", || has_metric(node, "slipring_archive_log_bytes 0"));
-    assert!(refusal(node, &["restore", "orders", "--at", &too_early, "--as", "new"]).1.contains("it holds 20"));
+    assert!(refusal(node, &["restore", "orders", "--at", &too_early, "--as", "new"]).1.contains("it covers 20"));
     assert!(refusal(node, &["restore", "orders", "--as", "orders"]).1.contains("`orders` already"));
     put(node, "a", 3);
     let last = now();
@@ -117,7 +117,7 @@ fn a_place_that_is_gone_costs_no_write_and_no_time_until_the_log_is_full() {
     let lost = now();
     std::fs::rename(&away, &disk).expect("it comes back");
     wait_until_held(node, &lost);
-    assert!(refusal(node, &["restore", "orders", "--at", &lost, "--as", "lost"]).1.contains("does not hold"));
+    assert!(refusal(node, &["restore", "orders", "--at", &lost, "--as", "lost"]).1.contains("does not cover"));
     assert!(has_metric(node, "slipring_archive_gaps_total 1"));
     assert_eq!(restore(node, &now(), "latest"), json!([1, 40]));
 
@@ -127,6 +127,6 @@ fn a_place_that_is_gone_costs_no_write_and_no_time_until_the_log_is_full() {
     put(node, "a", 42);
     let unarchived = now();
     ask(node, &["drop", "orders", "--confirm", "orders"]);
-    assert!(refusal(node, &["restore", "orders", "--at", &unarchived, "--as", "lost"]).1.contains("does not hold"));
+    assert!(refusal(node, &["restore", "orders", "--at", &unarchived, "--as", "lost"]).1.contains("does not cover"));
     assert_eq!(restore(node, &last, "last"), json!([1, 41]));
 }

@@ -110,7 +110,7 @@ fn a_backup_is_of_one_instant_and_comes_back_in_another_cluster() {
             assert_eq!(taken["tables"], tables, "{taken}");
             assert_eq!(ask(one, &["backup", "verify", name])["problems"], json!([]));
         }
-        assert!(refusal(one, &["backup", "create", "first"]).1.contains("there is a backup first already"));
+        assert!(refusal(one, &["backup", "create", "first"]).1.contains("the backup first already exists"));
         ends.store(true, Ordering::Relaxed);
         writer.join().expect("the writer ends")
     });
@@ -409,7 +409,7 @@ fn what_cannot_be_done_is_said_and_changes_nothing() {
     let node = &cluster.nodes[0];
     let cases: [(&[&str], i32, &str); 8] = [
         (&["backup", "show", "x"], 3, "there is no backup x on this node"),
-        (&["backup", "create", "../x"], 2, "cannot be the name of a backup"),
+        (&["backup", "create", "../x"], 2, "is not a valid backup name"),
         (&["backup", "create", "x", "--table", "none"], 3, "there is no table `none`"),
         (&["backup", "verify", "x"], 1, "there is no backup x in"),
         (&["backup", "restore", "x"], 3, "there is no backup x in"),

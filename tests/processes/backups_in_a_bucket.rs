@@ -72,7 +72,7 @@ mod needs_python {
         assert!(
             refusal(node, &["backup", "create", "first"])
                 .1
-                .contains("there is a backup first already in s3://nightly/db")
+                .contains("the backup first already exists in s3://nightly/db")
         );
         for name in ["first", "second"] {
             assert_eq!(ask(node, &["backup", "verify", name])["problems"], json!([]));

@@ -64,9 +64,9 @@ pub(super) enum ExchangeError {
     Read(#[from] ReadReplicaError),
     #[error(transparent)]
     Write(#[from] WriteReplicaError),
-    #[error("paused, or stopping")]
+    #[error("anti-entropy is paused, or the node is stopping")]
     Paused,
-    #[error("the leaves differ and the keys do not: both trees are checked")]
+    #[error("the Merkle trees differ although their records match: checking both trees")]
     TreesDoNotFit,
 }
 

@@ -41,7 +41,7 @@ pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) 
         return;
     }
     warn!(
-        "this node has lost its disk: it answers reads of a partition once it has fetched that from the other replicas"
+        "this node has lost its disk: it serves reads of each partition only after fetching it from the other replicas"
     );
     let refill = Refill { state: &state, unfilled: &unfilled };
     // Writes of leader tables need this node's votes, so the logs never wait for the records.

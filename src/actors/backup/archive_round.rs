@@ -82,7 +82,7 @@ pub(super) async fn run_round(
     if let Some(segment) = head.as_ref().map(|head| head.heading.timeline.segment) {
         if breaks {
             backups.note_gap(&table.name);
-            warn!(table = %table.name, "changes are missing from an archive: later times need a new copy of the table");
+            warn!(table = %table.name, "changes are missing from an archive: restoring to a later time needs a new base copy of the table");
         }
         let forgotten = join_all(pages.iter().map(|(node, page)| asking.forget(node, page, segment))).await;
         // Do not hurry if a member kept its entries, because the same ones would be read again.

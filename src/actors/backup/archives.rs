@@ -436,7 +436,7 @@ mod tests {
         backups.parts.unfilled.add_partitions([PartitionId(1)].into_iter());
         archive_table(&backups).await;
         let archive = run_rounds(&backups, &now_ms).await;
-        assert!(archive.spans.is_empty() && archive.problem.unwrap().contains("not filled"));
+        assert!(archive.spans.is_empty() && archive.problem.unwrap().contains("not been refilled"));
         backups.parts.unfilled.remove_partition(PartitionId(1));
         assert_eq!(run_rounds(&backups, &now_ms).await.spans.len(), 1);
     }

@@ -209,7 +209,7 @@ pub(super) struct KnownArchive {
 impl KnownArchive {
     pub(super) fn fail(&self, error: &BackupError) {
         if self.failure.replace(Some(error.to_string())).is_none() {
-            warn!(%error, "changes cannot be archived: the members keep them meanwhile");
+            warn!(%error, "changes cannot be archived: the members keep them until archiving resumes");
         }
     }
 

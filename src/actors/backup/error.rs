@@ -40,11 +40,13 @@ pub(super) enum BackupError {
     #[error("the table `{table}` cannot be changed: {error}")]
     TableNotChanged { table: TableName, error: ChangeError },
     #[error(
-        "no replica can read an item of the table {table} ({key:?}): `repair` brings it back where another copy has it; put or delete it where none has"
+        "no replica can read an item of the table {table} ({key:?}): run `repair` to recover it from an intact copy; \
+         if there is none, overwrite or delete it"
     )]
     DamagedItem { table: TableName, key: RecordKey },
     #[error(
-        "too few members are left for the backup ({}): a write of `{}` is acknowledged by {} node(s), and may be only on those",
+        "too few members are left for the backup ({}): a write of `{}` is acknowledged by {} node(s), and may exist \
+         only on the missing members",
         reasons.join("; "), shortfall.table, shortfall.w
     )]
     TooFewSnapshots { reasons: Vec<String>, shortfall: Shortfall },
@@ -70,7 +72,7 @@ pub(super) enum BackupError {
     Starting,
     #[error("the node is stopping")]
     Stopping,
-    #[error("the thread that did the work has ended without a result")]
+    #[error("the worker thread exited without a result")]
     Interrupted,
 }
 
@@ -78,7 +80,8 @@ pub(super) enum BackupError {
 #[derive(Debug, Error)]
 pub(super) enum BarrierError {
     #[error(
-        "{} cannot be reached: a write of `{}` is acknowledged by {} node(s), and may be only there",
+        "{} cannot be reached: a write of `{}` is acknowledged by {} node(s), and may exist only on the unreachable \
+         members",
         each_node(absent), shortfall.table, shortfall.w
     )]
     TooFewMembers { absent: Vec<NodeId>, shortfall: Shortfall },
@@ -97,11 +100,11 @@ pub(super) enum ArchiveError {
         "backup.directory of this node has no archive of a table `{table}`: see `archive list`, which shows those of other clusters as TABLE@UUID"
     )]
     NotFound { table: String },
-    #[error("the archive of `{table}` holds no time yet: see `archive list`")]
+    #[error("the archive of `{table}` has no restore point yet: see `archive list`")]
     Empty { table: String },
-    #[error("the archive of `{table}` does not hold {}: it holds {}", utc(*at_ms), each_span(spans))]
+    #[error("the archive of `{table}` does not cover {}: it covers {}", utc(*at_ms), each_span(spans))]
     TimeNotHeld { table: String, at_ms: u64, spans: Vec<[u64; 2]> },
-    #[error("the archive of `{table}` ends at {}, and newer changes wait on the nodes: {problem}", utc(*until_ms))]
+    #[error("the archive of `{table}` ends at {}, and newer changes have not been archived yet: {problem}", utc(*until_ms))]
     Behind { table: String, until_ms: u64, problem: String },
     #[error("{damage}: name an earlier time, see `archive list`")]
     DamagedEnd { damage: String },
@@ -113,9 +116,9 @@ pub(super) enum ArchiveError {
     ChangedMeanwhile { table: TableName },
     #[error("the archive is no longer in backup.directory: is its disk mounted?")]
     Vanished,
-    #[error("{node} has lost its disk and is not filled yet")]
+    #[error("{node} has lost its disk and has not been refilled yet")]
     Unfilled { node: NodeId },
-    #[error("{node} knows other members than this node")]
+    #[error("{node} and this node disagree about the cluster's membership")]
     MembersDiffer { node: NodeId },
     #[error("no replica can read an item of the table ({key:?}): put or delete it")]
     DamagedItem { key: RecordKey },
@@ -123,7 +126,8 @@ pub(super) enum ArchiveError {
     #[error("{}", problem.as_deref().unwrap_or("another node copies it"))]
     Stalled { problem: Option<String> },
     #[error(
-        "the changes of `{table}` are logged, but no time can be restored before the table is copied, which is tried again: {cause}"
+        "the changes of `{table}` are logged, but cannot be restored until the initial copy of the table succeeds, \
+         which will be retried: {cause}"
     )]
     NoBaseYet { table: String, cause: Box<BackupError> },
 }
@@ -133,9 +137,9 @@ pub(super) enum ArchiveError {
 pub(super) enum RestoreError {
     #[error("the backup has no table `{table}`")]
     NotInBackup { table: String },
-    #[error("there is a table `{table}` already: restore under another name")]
+    #[error("the table `{table}` already exists: restore under another name")]
     TableExists { table: TableName },
-    #[error("the table `{table}` has been restored from there already: drop it, or restore under another name")]
+    #[error("the table `{table}` has already been restored from this source: drop it, or restore under another name")]
     RestoredAlready { table: TableName },
     #[error("the table `{table}` is being restored from another source: drop it, or restore under another name")]
     OtherRestore { table: TableName },
@@ -147,7 +151,7 @@ pub(super) enum RestoreError {
     Unfinished { table: TableName, cause: Box<BackupError> },
     #[error("the table `{table}` is not empty: restore it under another name: `--table {table}=NEW`")]
     NotEmpty { table: TableName },
-    #[error("the table `{table}` is not whole yet, and {node} is restoring a backup: wait until it is done")]
+    #[error("the table `{table}` is not fully restored yet, and {node} is restoring a backup: wait until it is done")]
     UnderWay { table: TableName, node: NodeId },
     #[error("the backup is damaged, and nothing was restored: {} (`--table` restores the other tables)", problems.join("; "))]
     DamagedBackup { problems: Vec<String> },
@@ -155,7 +159,7 @@ pub(super) enum RestoreError {
     UnreadableArchive(Box<BackupError>),
     #[error("the tables cannot be prepared: {0}")]
     NotClaimed(ChangeError),
-    #[error("the table `{table}` was dropped at once, or this node has not heard of it in time: see `tasks`")]
+    #[error("timed out waiting for the table `{table}` to appear on this node; it may have been dropped: see `tasks`")]
     NotKnownYet { table: TableName },
     #[error("items of the table `{table}` cannot be written: {error}")]
     NotWritten { table: TableName, error: PutError },
@@ -164,10 +168,11 @@ pub(super) enum RestoreError {
     #[error("the backup holds a value that is not an item of the table `{table}`")]
     NotAnItem { table: TableName },
     #[error(
-        "the table `{table}` has {found} items after the restore, and {put} were put, or some of them differ: a client has written to it"
+        "the table `{table}` does not match what was restored ({found} items found, {put} written; contents are \
+         compared too): a client has written to it"
     )]
     Differs { table: TableName, found: u64, put: u64 },
-    #[error("the table `{table}` is whole, and the cluster cannot be told so: {error}")]
+    #[error("the table `{table}` is fully restored, but could not be marked as ready: {error}")]
     NotConcluded { table: TableName, error: ChangeError },
 }
 

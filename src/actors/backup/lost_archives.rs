@@ -98,7 +98,7 @@ pub(super) async fn is_lost(backups: &Backups, id: u64) -> bool {
 /// Begins a new archive in place of the table's present one, and returns its id.
 pub(super) async fn replace(backups: &Backups, table: &TableSchema, days: u16) -> Result<u64, BackupError> {
     let id = begin_archive(backups, table, days).await?;
-    warn!(table = %table.name, "no member has the archive of a table: a new one begins on this node");
+    warn!(table = %table.name, "no member has the archive of a table: starting a new one on this node");
     backups.note_gap(&table.name);
     Ok(id)
 }

@@ -54,7 +54,7 @@ pub(super) async fn answer_member(backups: &Backups, question: ShareBackupFolder
         if question.is_used
             && let Err(error) = location.remember_used()
         {
-            warn!(%error, "the node cannot store that its folder for backups is in use");
+            warn!(%error, "could not record that the backup folder is in use");
         }
         location.is_used()
     });

@@ -102,7 +102,7 @@ pub(super) async fn forget_changes(backups: &Backups, asked: ForgetChanges) -> R
 pub(super) async fn read_base(backups: &Backups, asked: ReadBase) -> Result<HeldSlice, ChangeLogError> {
     // The node has lost its disk since its log was read in this round.
     if backups.parts.unfilled.contains(asked.partition) {
-        return Err(failed("it has lost its disk and is not filled yet"));
+        return Err(failed("it has lost its disk and has not been refilled yet"));
     }
     let confirmed = join_all(backups.parts.logging.iter().map(|shard| shard.send(ConfirmLogging(asked.archive))));
     if !confirmed.await.into_iter().all(|is_logging| is_logging == Ok(true)) {

@@ -82,7 +82,7 @@ pub(super) async fn finish(
     }
     let (location, note) = (backups.location()?, note.clone());
     if let Err(error) = backups.blocking(move || note.delete(&location.open()?)).await? {
-        warn!(%error, "the note of a backup that has ended cannot be deleted");
+        warn!(%error, "could not delete the pending marker of a backup that has ended");
     }
     outcome
 }
@@ -93,7 +93,7 @@ async fn try_once(backups: &Backups, note: &PendingBackup, progress: &Progress) 
         return Err(BackupError::Starting);
     }
     let Some(task) = task_of(backups, note) else {
-        warn!(backup = %note.name, "a backup is given up, because its table was dropped first");
+        warn!(backup = %note.name, "abandoning a backup because its table was dropped");
         return Err(BackupError::SourceDropped { backup: note.name.to_string() });
     };
     run_task(backups, task, Origin::Request, progress).await

@@ -75,7 +75,7 @@ impl<'a> SnapshotReader<'a> {
         };
         let left_out = snapshot.absent.iter().map(|node| format!("{node} could not be reached at its start"));
         let failed = self.failed.iter().map(|(node, error)| format!("{node}: {error}"));
-        let unfilled = unfilled.iter().map(|node| format!("{node} has lost its disk and is not filled yet"));
+        let unfilled = unfilled.iter().map(|node| format!("{node} has lost its disk and has not been refilled yet"));
         Err(BackupError::TooFewSnapshots { reasons: left_out.chain(failed).chain(unfilled).collect(), shortfall })
     }
 }

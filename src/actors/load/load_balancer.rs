@@ -245,7 +245,7 @@ impl BalancerState {
                 info!(
                     outside,
                     hot_partitions = placed.too_hot.len(),
-                    "nodes are out of balance, and no exchange of owners helps"
+                    "nodes are out of balance, and swapping partitions would not help"
                 );
             }
         } else if self.parts.placement == PlacementMode::Auto {
@@ -259,10 +259,10 @@ impl BalancerState {
                         before_percent,
                         after_percent,
                         epoch,
-                        "owners exchange partitions to balance the load"
+                        "swapping partitions between nodes to balance the load"
                     );
                 }
-                Err(error) => warn!(outside, %error, "owners could not exchange partitions: will retry"),
+                Err(error) => warn!(outside, %error, "could not start a rebalance: will retry"),
             }
         } else if !was_said {
             self.parts.metrics.load.balancing.proposed();
@@ -272,7 +272,7 @@ impl BalancerState {
                 copies,
                 before_percent,
                 after_percent,
-                "nodes are out of balance: `cluster rebalance` would exchange owners"
+                "nodes are out of balance: run `cluster rebalance` to swap partitions between them"
             );
         }
     }

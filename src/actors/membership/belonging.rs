@@ -144,7 +144,7 @@ impl Belonging {
         self.is_asking = false;
         let local = &self.parts.view.local;
         if told.is_some_and(|told| told.excludes(local, self.revision)) {
-            warn!(node = %local, said_by = %member.member.id, "the cluster has gone on without this node: it was replaced, or taken out, while it was away");
+            warn!(node = %local, said_by = %member.member.id, "this node is no longer a member: it was replaced or removed while it was offline");
             self.parts.left.do_send(LeftCluster);
             ctx.stop();
         }

@@ -385,12 +385,15 @@ impl Handler<ViewChanged> for PartitionTransfer {
         match (before.topology.transition(), topology.transition()) {
             (None, Some(moving)) => {
                 let (copying, switched) = (moving.count(Phase::Copying), moving.count(Phase::Switched));
-                info!(epoch = topology.epoch(), copying, switched, "partitions begin to move");
+                info!(epoch = topology.epoch(), copying, switched, "a partition move has started");
             }
             (Some(_), None) => info!(epoch = topology.epoch(), "all partitions have moved"),
             (Some(moved), Some(moving)) if moving.returns() && !moved.returns() => {
                 let (copying, switched) = (moving.count(Phase::Copying), moving.count(Phase::Switched));
-                info!(epoch = topology.epoch(), copying, switched, "a move was cancelled: partitions go back");
+                info!(
+                    epoch = topology.epoch(),
+                    copying, switched, "a move was cancelled: returning partitions to their previous owners"
+                );
             }
             _ => {}
         }

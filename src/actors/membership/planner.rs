@@ -130,7 +130,7 @@ async fn identify_newcomer(
         info!(
             address,
             advertises = welcome.member.address,
-            "the joining node advertises another address than the one given"
+            "the joining node advertises a different address from the one given"
         );
     }
     Ok(Enrolled { known: welcome.member, log_id: welcome.directory })

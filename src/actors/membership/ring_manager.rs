@@ -179,7 +179,7 @@ impl Handler<MemberMoved> for RingManager {
         if known.address == moved.address {
             return;
         }
-        warn!(node = %moved.member.id, before = known.address, now = moved.address, "a member has another address");
+        warn!(node = %moved.member.id, before = known.address, now = moved.address, "a member's address has changed");
         known.address.clone_from(&moved.address);
         self.moved.insert(moved.member.id, moved.address);
         self.publish(View { members: Arc::new(members), ..View::clone(&self.view) });

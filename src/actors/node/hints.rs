@@ -57,7 +57,7 @@ impl Node {
         if now_ms.abs_diff(self.losses.said_at_ms) >= LOSS_LOG_INTERVAL_MS {
             let hints = std::mem::take(&mut self.losses.unsaid);
             self.losses.said_at_ms = now_ms;
-            warn!(%target, %partition, hints, why = why.label(), "hints are not kept: their ranges are marked for repair");
+            warn!(%target, %partition, hints, why = why.label(), "dropping hints: their ranges are marked for repair");
         }
     }
 

@@ -391,7 +391,7 @@ impl Node {
         let (ahead_ms, max_skew_ms) = (seen.unix_ms().saturating_sub(now_ms), self.limits.max_clock_skew_ms);
         let refused = TooFarAhead { ahead_ms, max_skew_ms };
         self.metrics.clock_skew_refusals.inc();
-        warn!(trace = %write.trace, table = %write.key.table(), key = %item_key(&write.key), %refused, "a context from the future was refused");
+        warn!(trace = %write.trace, table = %write.key.table(), key = %item_key(&write.key), %refused, "refused a write whose context has a timestamp in the future");
         Err(refused)
     }
 
@@ -476,7 +476,7 @@ impl Node {
                 StorageRefusal::DiskFull { free_bytes: *free_bytes, reserve_bytes: *reserve_bytes }
             }
             other if other.must_stop() => {
-                error!(%other, "the storage failed: this process ends and recovers when it is started again");
+                error!(%other, "the storage failed: exiting; the node recovers on its next start");
                 self.storage_failed.do_send(StorageFailed { reason: other.to_string() });
                 StorageRefusal::Failed { reason: other.to_string() }
             }

@@ -50,9 +50,7 @@ pub enum UsageError {
     #[error("not a valid item: {0}")]
     InvalidItem(#[from] ItemError),
     /// Expired items cannot be hidden in a table without a TTL attribute.
-    #[error(
-        "items of `{table}` do not expire by an attribute: choose one with `alter {table} --ttl-attribute ATTRIBUTE`"
-    )]
+    #[error("`{table}` has no TTL attribute: set one with `alter {table} --ttl-attribute ATTRIBUTE`")]
     NothingExpires { table: String },
     /// A table that keeps siblings cannot have a TTL attribute.
     #[error("`{table}` keeps siblings: its items expire by `put --ttl SECONDS`, not by an attribute")]
@@ -69,7 +67,7 @@ pub enum UsageError {
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The item's key attribute differs from the key on the command line.
-    #[error("the item's {attribute:?} is not the KEY given, {given}: leave it out, or give the same")]
+    #[error("the item's {attribute:?} does not match the KEY argument {given}: omit the attribute, or make them equal")]
     OtherKey { attribute: String, given: String },
     /// The text is not a valid node name.
     #[error(transparent)]
@@ -96,13 +94,13 @@ pub enum UsageError {
     #[error(transparent)]
     TableName(#[from] TableNameError),
     /// `drop` needs `--confirm` with the table's name.
-    #[error("nothing was dropped: --confirm must repeat the table's name, `{table}`, and says `{confirmed}`")]
+    #[error("nothing was dropped: --confirm must repeat the table's name, `{table}`, not `{confirmed}`")]
     NotConfirmed { table: String, confirmed: String },
     /// `watch` repeats only commands that display something.
     #[error("`watch` repeats commands that show something, not `{command}`")]
     NotWatchable { command: String },
     /// Standard input cannot be a file argument, because it supplies the commands.
-    #[error("`-` cannot be the file here: commands are read from the standard input; give a file's name")]
+    #[error("cannot use `-` as the file while commands are read from the standard input: give a file name")]
     InputTaken,
     /// The file has none of the three JSON shapes that `import` reads.
     #[error("{path} is neither JSON Lines, nor an array of objects, nor an object with one array of objects: {reason}")]

@@ -152,9 +152,7 @@ pub enum NotText {
         likely: &'static str,
     },
     /// The file is invalid in its marked or declared encoding.
-    #[error(
-        "holds bytes that mean nothing in {encoding}: is that the encoding of the file? `--encoding NAME` takes another one"
-    )]
+    #[error("contains bytes that are invalid in {encoding}: set the file's encoding with `--encoding NAME`")]
     NotDecoded { encoding: &'static str },
 }
 

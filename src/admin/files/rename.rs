@@ -7,10 +7,10 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RenameError {
     /// There is no such attribute.
-    #[error("has no attribute {name:?}, which is to be the key")]
+    #[error("has no attribute {name:?} to use as the key")]
     Missing { name: String },
     /// There is an attribute with the new name.
-    #[error("has an attribute {name:?} already, which {from:?} is to be renamed to")]
+    #[error("already has an attribute {name:?}, so {from:?} cannot be renamed to it")]
     Taken {
         /// The new name.
         name: String,

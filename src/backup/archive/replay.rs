@@ -46,7 +46,7 @@ impl Replay {
         scratch: &Path,
         memory_bytes: u64,
     ) -> Result<Self, FolderError> {
-        let lacking = || chain.folder.invalid("", &format!("the archive does not hold {}", utc(at_ms)));
+        let lacking = || chain.folder.invalid("", &format!("the archive does not cover {}", utc(at_ms)));
         let in_scratch = |error: io::Error| FolderError::Io { path: scratch.to_owned(), error };
         let (first, bytes) = head.heading.timeline.base_for(at_ms).ok_or_else(lacking)?;
         let (mut spill, mut cut, mut before) = (Spill::new(scratch, bytes, memory_bytes), Cut::default(), None);

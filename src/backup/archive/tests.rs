@@ -274,7 +274,7 @@ fn damage_is_refused_by_name_and_earlier_times_stay() {
     std::fs::remove_file(&path).unwrap();
     is_refused("No such file");
     std::os::unix::fs::symlink(other.file(4), &path).unwrap();
-    is_refused("no ordinary file");
+    is_refused("not a regular file");
     std::fs::write(archive.file(7), "one too many").unwrap();
     assert!(archive.chain.head(None).unwrap().unwrap().damage.unwrap().contains("000000000007.changes"));
 }

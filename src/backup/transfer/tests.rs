@@ -103,7 +103,7 @@ fn damaged_files_and_paths_outside_the_bucket_are_refused() {
         ("AWS", GZIP, "000000.json.gz"),
         ("AWS", ImportForm::default(), "InputCompressionType"),
         ("endless", ImportForm::default(), "endless: line 1: a record is longer"),
-        ("link", GZIP, "no ordinary file"),
+        ("link", GZIP, "not a regular file"),
         ("../", GZIP, "`..`"),
     ] {
         let refusal = checked(bucket, prefix, form).err().unwrap();

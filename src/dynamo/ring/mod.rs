@@ -92,7 +92,7 @@ pub struct Ring {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingError {
     /// The number of partitions is not a power of two, or is too large.
-    #[error("a ring has a power of two of partitions, at most {max}, not {partitions}")]
+    #[error("the partition count must be a power of two, at most {max}, not {partitions}")]
     Partitions {
         /// The number given.
         partitions: usize,
@@ -108,13 +108,13 @@ pub enum RingError {
         max: usize,
     },
     /// A name occurs twice, or the members are not in the order of their names.
-    #[error("members must be sorted by name and each name unique, which {id} is not")]
+    #[error("members must be unique and sorted by name, but {id} is repeated or out of order")]
     MemberOrder {
         /// The first member that is out of order.
         id: NodeId,
     },
     /// A partition's owner is not a member.
-    #[error("the owner of partition {partition} is member number {owner} of {members}")]
+    #[error("partition {partition} has the owner index {owner}, but the ring has only {members} members")]
     Owner {
         partition: usize,
         /// The index given.
@@ -123,7 +123,7 @@ pub enum RingError {
         members: usize,
     },
     /// The ring was claimed for no replicas.
-    #[error("a ring is claimed for at least 1 replica")]
+    #[error("the replica count must be at least 1")]
     NoReplicas,
 }
 

@@ -195,25 +195,23 @@ impl KvError {
             | Self::Unavailable { reason, .. }
             | Self::OutcomeUnknown { reason, .. } => reason.clone(),
             Self::InvalidParameter { name, reason } => format!("{name}: {reason}"),
-            Self::InvalidCursor => {
-                "the cursor was not given out for this range: begin it anew, without a cursor".to_owned()
-            }
+            Self::InvalidCursor => "the cursor is not valid for this range: start again without a cursor".to_owned(),
             Self::Signature(error) => error.message().map(Into::into).unwrap_or_default(),
             Self::AccessDenied(denial) => format!("the access key is not authorized, because {denial}"),
             Self::TlsRequired => TLS_REQUIRED.to_owned(),
             Self::ForeignPage(page) => page.message().to_owned(),
             Self::NoSuchResource => {
-                "there is nothing here: an item is at /kv/{table}/{key}, or /kv/{table}/{key}/{sort}".to_owned()
+                "unknown path: an item is at /kv/{table}/{key}, or /kv/{table}/{key}/{sort}".to_owned()
             }
             Self::NoSuchTable { table } => format!("there is no table `{table}`"),
             Self::NoSuchItem { .. } => "there is no such item".to_owned(),
             Self::PreconditionFailed => {
-                "the item is not as If-Match or If-None-Match says: GET it, and decide anew".to_owned()
+                "the If-Match or If-None-Match precondition failed: GET the item again before retrying".to_owned()
             }
             Self::MethodNotAllowed => "the methods are GET, HEAD, PUT and DELETE".to_owned(),
             Self::Body(error) => body_message(*error).to_owned(),
             Self::Overloaded(overloaded) => overloaded.to_string(),
-            Self::NotServing => "the node does not serve yet, or is stopping: see /health".to_owned(),
+            Self::NotServing => "the node is not ready yet, or is stopping: see /health".to_owned(),
             Self::Damaged => "the stored item is damaged on all replicas that answered".to_owned(),
         }
     }
@@ -254,8 +252,8 @@ fn body_message(error: BodyError) -> &'static str {
     match error {
         BodyError::TooLarge => "the body is larger than 16 MiB",
         BodyError::TooSlow => "the body did not arrive in time",
-        BodyError::Broken => "the body breaks off, or is not packed as Content-Encoding says",
-        BodyError::UnknownEncoding => "a body may have the Content-Encoding gzip, or none",
+        BodyError::Broken => "the body is truncated, or does not match its Content-Encoding",
+        BodyError::UnknownEncoding => "unsupported Content-Encoding: use gzip, or omit the header",
     }
 }
 
@@ -269,7 +267,7 @@ impl From<ContextError> for KvError {
     fn from(error: ContextError) -> Self {
         // The messages of `ContextError` are worded for the command line.
         let reason = match error {
-            ContextError::Malformed => "the context is not one that this server gave out: copy it whole".to_owned(),
+            ContextError::Malformed => "the context is not a token that this server issued: copy it whole".to_owned(),
             ContextError::AnotherKey => "the context belongs to another key".to_owned(),
             ContextError::NewerVersion { .. } => error.to_string(),
         };
@@ -528,7 +526,7 @@ mod tests {
         let told = KvError::from(GetError::QuorumNotReached { needed: 2, got: 1, failures }).to_json(false);
         let expected = serde_json::json!({ "error": {
             "code": "quorum_not_reached",
-            "message": "quorum not reached: 2 answers needed, 1 came (b: down)",
+            "message": "quorum not reached: 2 answers needed, 1 received (b: down)",
             "needed": 2,
             "got": 1,
             "failures": [{ "node": "b", "reason": "down" }],

@@ -62,7 +62,7 @@ fn merge_beside_flushes(database: &Database, keyspace: &Keyspace, level: usize) 
                 if is_held_up(keyspace, level)
                     && let Err(error) = keyspace.tree.compact(Arc::new(PullDown(0, 1)), oldest_read(database))
                 {
-                    return tracing::warn!(%error, "new tables wait for a merge");
+                    return tracing::warn!(%error, "could not move new storage files out of level 0: they wait for the running compaction");
                 }
             }
         });

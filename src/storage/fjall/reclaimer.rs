@@ -181,7 +181,7 @@ impl Collector {
                 Ok(is_held_up) => pause = rounds.pause(self.records.tree.get_highest_seqno(), is_held_up),
                 Err(fjall::Error::Poisoned) => return,
                 Err(error) => {
-                    tracing::warn!(%error, "maintenance of journals and garbage has failed");
+                    tracing::warn!(%error, "journal maintenance or garbage collection failed");
                     self.pause(PAUSE_AFTER_ERROR);
                 }
             }
@@ -357,7 +357,7 @@ impl Collector {
         let situation = self.situation()?;
         if !has_room(needed_bytes, situation) {
             let (keyspace, free_bytes) = (&**keyspace.name(), situation.free_bytes);
-            tracing::warn!(keyspace, needed_bytes, free_bytes, "too little room to collect garbage");
+            tracing::warn!(keyspace, needed_bytes, free_bytes, "not enough disk space to collect garbage");
         } else if !self.is_stopping.load(Ordering::Relaxed) {
             keyspace.major_compact()?;
             self.drop_old_versions()?;

@@ -189,7 +189,7 @@ impl FjallStorage {
         match journal_tail::take_back(&self.path, number) {
             Ok(()) => Refusal::Final(CommitError::DiskFull { free_bytes: 0, reserve_bytes: self.reserve_bytes() }),
             Err(cause) => {
-                tracing::error!(%cause, "a refused write could not be taken back");
+                tracing::error!(%cause, "a refused write could not be rolled back");
                 Refusal::from(error)
             }
         }
@@ -227,7 +227,7 @@ impl Drop for FjallStorage {
         drop(self.engine.get_mut().unwrap_or_else(PoisonError::into_inner).take());
         let refused = self.reopen_state.get_mut().unwrap_or_else(PoisonError::into_inner).refused;
         if let Some(Err(error)) = refused.map(|refused| journal_tail::take_back(&self.path, refused)) {
-            tracing::error!(%error, "a refused write could not be taken back: the next start may find it");
+            tracing::error!(%error, "a refused write could not be rolled back: it may reappear after a restart");
         }
     }
 }

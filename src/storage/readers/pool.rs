@@ -91,7 +91,7 @@ impl Shared {
         } else if let Some(number) = state.spare.pop() {
             match self.spawn(number) {
                 Ok(()) => state.waking = Some(number),
-                Err(error) => warn!(%error, "a reader thread did not start: going on with fewer"),
+                Err(error) => warn!(%error, "a reader thread did not start: continuing with fewer"),
             }
         }
     }

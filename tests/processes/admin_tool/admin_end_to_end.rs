@@ -169,7 +169,7 @@ fn each_mistake_has_its_exit_code() {
         (&["gte", "kv", "a"], 2, "did you mean `get`?"),
         (&["put", "kv", "a", r#"{"a": }"#], 2, "column 7"),
         (&["put", "kv", "a", "[1]"], 2, "expected an object"),
-        (&["put", "kv", "a", r#"{"key": "b"}"#], 2, "is not the KEY given"),
+        (&["put", "kv", "a", r#"{"key": "b"}"#], 2, "does not match the KEY argument"),
         (&["put", "kv", "a", "{}", "--context", "x"], 2, "copy it whole"),
         (&["put", "kv", "a", "{}", "--w", "9"], 2, "w = 9"),
         (&["put", "kv", "", "{}"], 2, "empty"),

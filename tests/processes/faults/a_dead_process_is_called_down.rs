@@ -56,7 +56,7 @@ fn a_killed_node_is_shown_down_and_then_up_after_its_restart() {
         let node = &cluster.nodes[at];
         node.wait_until("counts n2 as down only", || state("down") && !state("up") && !state("suspect"));
         node.wait_until("logs that n2 is down", || {
-            node.log_text().contains("down: it has not been heard of for too long")
+            node.log_text().contains("down: the peer has been unresponsive for too long")
         });
     }
     cluster.nodes[1].wait_until("has no link to n2", || {

@@ -75,7 +75,7 @@ fn it_neither_joins_a_cluster_nor_is_joined_nor_takes_members() {
     let settings = [("SLIPRING__CLUSTER__NAME", "slipring"), ("SLIPRING__RING__PARTITIONS", "256")];
     let node = InMemory::start(command().envs(settings));
     let (code, said) = cluster::refusal(&cluster.nodes[0], &["cluster", "join", &node.bridge]);
-    assert!(code != 0 && said.contains("cannot be joined"), "{said}");
+    assert!(code != 0 && said.contains("cannot join the cluster"), "{said}");
 
     let newcomer = &mut cluster.nodes[at];
     newcomer.set("cluster.seeds", &format!("[{:?}]", node.bridge));

@@ -18,7 +18,7 @@ fn a_node_that_was_replaced_while_it_was_down_ends() {
     cluster.nodes[2].start();
     assert_eq!(cluster.nodes[2].wait_until_ended(), Some(0));
     let log = cluster.nodes[2].log_text();
-    assert!(log.contains("the cluster has gone on without this node"), "{log}");
+    assert!(log.contains("this node is no longer a member"), "{log}");
 }
 
 /// It would be joined, partitions would wait for it, and then it could not begin.
@@ -33,7 +33,7 @@ fn a_node_with_another_number_of_replicas_says_so_before_it_is_joined() {
     assert!(log.contains("the cluster keeps 3 copies of each item, replication.n = 5"), "{log}");
     let address = cluster.nodes[newcomer].bridge.clone();
     let (_, said) = refusal(&cluster.nodes[0], &["cluster", "join", &address]);
-    assert!(said.contains("cannot be joined"), "{said}");
+    assert!(said.contains("cannot join the cluster"), "{said}");
 }
 
 #[test]

@@ -425,9 +425,9 @@ fn impossible_changes_of_membership_are_refused_and_change_nothing() {
     let cases: [(&[&str], i32, &str); 8] = [
         (&["cluster", "commit"], 4, "nothing is staged"),
         (&["cluster", "plan"], 4, "nothing is staged"),
-        (&["cluster", "join", &unused], 5, "cannot be joined"),
+        (&["cluster", "join", &unused], 5, "cannot join the cluster"),
         (&["cluster", "join", &own], 5, "a member already"),
-        (&["cluster", "leave", "n9"], 3, "n9 is no member"),
+        (&["cluster", "leave", "n9"], 3, "n9 is not a member"),
         (&["cluster", "leave", "n1"], 4, "2 members cannot keep replication.n = 3 copies"),
         (&["cluster", "weight", "n1", "0"], 2, "0 is not in 1..=64"),
         (&["cluster", "leave", "Not A Name"], 2, ""),
@@ -533,10 +533,10 @@ fn a_join_and_a_leave_that_are_cancelled_in_the_middle_leave_everything_as_it_wa
     let id = tasks(&cluster.nodes[0])[0]["id"].as_str().expect("a name").to_owned();
     let whole = id.rsplit_once('-').expect("move-N-owner").0;
     let (exit, said) = refusal(&cluster.nodes[0], &["task", "retry", whole]);
-    assert!(exit == 0 || (exit == 4 && said.contains("waits for its next try")), "{exit}: {said}");
+    assert!(exit == 0 || (exit == 4 && said.contains("has nothing to retry")), "{exit}: {said}");
     ask(&cluster.nodes[0], &["task", "cancel", whole]);
     let (exit, said) = refusal(&cluster.nodes[0], &["task", "cancel", whole]);
-    assert!(exit == 3 || (exit == 4 && said.contains("going back already")), "{exit}: {said}");
+    assert!(exit == 3 || (exit == 4 && said.contains("already being rolled back")), "{exit}: {said}");
     wait_until_at_rest(&cluster);
     assert_balanced(&cluster.nodes[0], &["n0", "n1", "n2", "n4"]);
     written.extend(load.end());

@@ -214,7 +214,7 @@ fn an_operator_is_told_and_balances_the_load() {
     assert_eq!(told["plan"]["fewest_replicas"], 2, "{told}");
     let refused = admin(&cluster.nodes[0], &["cluster", "leave", "n1"]);
     assert_eq!(refused.status.code(), Some(4), "{}", said(&refused));
-    assert!(said(&refused).contains("an exchange of owners is done by itself"), "{}", said(&refused));
+    assert!(said(&refused).contains("a rebalance cannot be staged together"), "{}", said(&refused));
     let again = admin(node, &["cluster", "rebalance"]);
     assert!(String::from_utf8_lossy(&again.stdout).contains("partitions get other owners, to balance the load"));
 

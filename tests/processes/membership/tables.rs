@@ -83,7 +83,7 @@ fn bad_requests_change_nothing_and_say_why() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
     let cases: [(&[&str], i32, &str); 12] = [
-        (&["create", "kv", "--key", "id"], 4, "there is a table `kv` already"),
+        (&["create", "kv", "--key", "id"], 4, "the table `kv` already exists"),
         (&["create", "a/b", "--key", "id"], 2, "'/' cannot stand in a table name"),
         (&["create", "t", "--key", "id:X"], 2, "S, N or B"),
         (&["create", "t", "--key", "id", "--sort", "id"], 2, "cannot be both"),

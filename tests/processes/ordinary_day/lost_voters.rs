@@ -14,7 +14,7 @@ fn the_node_that_kept_its_disk_goes_on_when_an_operator_says_so() {
     ask(&cluster.nodes[0], &["create", "orders", "--key", "id", "--conflict", "lww"]);
     let (code, said) = refusal(&cluster.nodes[0], &["cluster", "recover"]);
     assert_eq!(code, CONFLICT, "{said}");
-    assert!(said.contains("nothing has to be recovered"), "{said}");
+    assert!(said.contains("there is nothing to recover"), "{said}");
 
     cluster.kill(&[1, 2]);
     let left = &cluster.nodes[0];

@@ -87,7 +87,8 @@ pub enum FileError {
     NotRecords(JsonTextError),
     /// The file looks like CSV, but no column has the key's name.
     #[error(
-        "it looks like a table with the columns {names}: `--key COLUMN` says which of them is the key, instead of {key}"
+        "it looks like a table with the columns {names}: choose the key column with `--key COLUMN`, because none is \
+         named {key}"
     )]
     NoKeyColumn {
         /// The name that was looked for.

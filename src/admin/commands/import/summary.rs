@@ -53,7 +53,7 @@ pub enum Refused {
     #[error("{0}")]
     Key(#[from] KeyError),
     /// An earlier record of the file has the same key and different contents.
-    #[error("has the key of {first} and another content")]
+    #[error("has the same key as {first} but different content")]
     Repeated {
         /// The earlier record.
         first: Place,

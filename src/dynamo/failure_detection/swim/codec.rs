@@ -45,13 +45,13 @@ impl Identity for Life {
 #[derive(Debug, thiserror::Error)]
 pub enum RumourError {
     /// It cannot be encoded.
-    #[error("not written: {0}")]
+    #[error("cannot encode the gossip message: {0}")]
     Encode(#[from] rmp_serde::encode::Error),
     /// This version cannot decode it.
-    #[error("not understood: {0}")]
+    #[error("cannot decode the gossip message: {0}")]
     Decode(#[from] rmp_serde::decode::Error),
     /// It is about a node that does not belong to this cluster.
-    #[error("{node} is no member of this cluster")]
+    #[error("{node} is not a member of this cluster")]
     Stranger { node: NodeId },
 }
 

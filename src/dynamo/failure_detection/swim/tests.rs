@@ -343,7 +343,7 @@ fn strangers_and_nonsense_are_refused() {
     // The message is refused whether it arrives under the stranger's name or a member's.
     assert_eq!(members.receive(&node(5), std::slice::from_ref(&hello), KnownLife::default()).refused.len(), 1);
     let effects = members.receive(&node(1), &[hello], KnownLife::default());
-    assert_eq!(effects.refused, ["n5 is no member of this cluster"]);
+    assert_eq!(effects.refused, ["n5 is not a member of this cluster"]);
     assert!(effects.datagrams.is_empty() && members.state(&node(5)) == PeerState::Down);
     let before = members.own().clone();
     let renewed = members.receive(&node(5), &[], KnownLife { generation: 9, suspected: None }).renewed;

@@ -114,7 +114,7 @@ pub enum ClaimError {
     #[error("the weight of {id} is 0; give at least 1, or leave the member out")]
     ZeroWeight { id: NodeId },
     /// The number of partitions is not a power of two, or is too large.
-    #[error("a ring has a power of two of partitions, at most {max}, not {partitions}")]
+    #[error("the partition count must be a power of two, at most {max}, not {partitions}")]
     Partitions {
         /// The number given.
         partitions: u32,
@@ -122,7 +122,7 @@ pub enum ClaimError {
         max: u32,
     },
     /// The number of partitions is fixed when the cluster is created.
-    #[error("the ring has {previous} partitions and keeps them, {requested} were asked for")]
+    #[error("cannot change the partition count from {previous} to {requested}")]
     PartitionsChanged {
         /// The number of partitions of the previous ring.
         previous: u32,
@@ -130,10 +130,10 @@ pub enum ClaimError {
         requested: u32,
     },
     /// `n` is 0.
-    #[error("a ring is claimed for at least 1 replica")]
+    #[error("the replica count must be at least 1")]
     NoReplicas,
     /// The owners found do not make a ring.
-    #[error("the claim made no valid ring")]
+    #[error("the partition assignment produced an invalid ring")]
     Ring {
         #[from]
         source: RingError,

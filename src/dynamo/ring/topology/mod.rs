@@ -160,10 +160,10 @@ pub struct Transition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MoveError {
     /// Only one move can run at a time.
-    #[error("the ring is moving already")]
+    #[error("a partition move is already in progress")]
     Moving,
     /// The number of partitions is fixed.
-    #[error("the ring has {present} partitions and keeps them, not {asked}")]
+    #[error("cannot change the partition count from {present} to {asked}")]
     Partitions { present: u32, asked: u32 },
 }
 
@@ -171,13 +171,13 @@ pub enum MoveError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CancelError {
     /// The move has finished, or never existed.
-    #[error("nothing of that name moves")]
+    #[error("it has finished or never existed")]
     Over,
     /// The move has already been cancelled.
-    #[error("it is going back already")]
+    #[error("it is already being rolled back")]
     Returns,
     /// A lost node would have to fetch partitions back.
-    #[error("partitions of {node} have gone to others for good, and {node} is lost: let it come to its end")]
+    #[error("{node} is lost and cannot take its partitions back: let the move finish")]
     Lost { node: NodeId },
 }
 
