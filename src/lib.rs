@@ -33,6 +33,8 @@ pub mod dynamo;
 #[doc(hidden)]
 pub mod http;
 #[doc(hidden)]
+pub mod memory;
+#[doc(hidden)]
 pub mod message_pack;
 #[doc(hidden)]
 pub mod messages;

@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: "run slipring-admin nodes on another node; start the node, or replace it if its disk is lost (docs/members.md)"
+      - alert: SlipringIsolated
+        expr: slipring_warnings{code="isolated"} > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} reaches too few members to serve requests"
+          action: "slipring-admin status on that node names them, and its log says why"
       - alert: SlipringRequestsFail
         expr: sum by (instance) (rate(slipring_requests_total{outcome="quorum_not_reached"}[5m])) > 0
         for: 2m
@@ -17,14 +24,15 @@ groups:
           summary: "{{ $labels.instance }} finds too few replicas"
           action: "slipring-admin status names the nodes that are missing"
       - alert: SlipringDiskFull
-        expr: slipring_read_only == 1 or slipring_disk_free_bytes < 5e9
+        expr: slipring_warnings{code="disk_full"} > 0 or slipring_disk_free_bytes < 5e9
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full, or soon will be"
           action: "free space or join a node (docs/members.md); writes resume once there is enough disk space"
       - alert: SlipringDiskStalled
-        expr: slipring_disk_stalled_seconds > 30
+        expr: slipring_warnings{code="disk_stalled"} > 0
+        for: 30s
         labels: {severity: page}
         annotations:
           summary: "the disk of {{ $labels.instance }} does not answer"
@@ -97,16 +105,30 @@ groups:
           summary: "{{ $labels.instance }} has found a gap in an archive"
           action: "slipring-admin archive list shows which times can be restored (docs/point-in-time-recovery.md)"
       - alert: SlipringCertificate
-        expr: slipring_tls_certificate_problems > 0
+        expr: slipring_warnings{code="certificate"} > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "the certificate of {{ $labels.instance }} is invalid or expires soon, or its renewal was refused"
           action: "slipring-admin status says which; replace the files, and the node takes them without a restart"
       - alert: SlipringStreamStuck
-        expr: slipring_stream_stalled_logs > 0
+        expr: slipring_warnings{code="stream_stuck"} > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "changes on {{ $labels.instance }} cannot reach their stream"
           action: "slipring-admin streams shows which shard cannot be read; bring its replicas back (docs/streams.md)"
+      - alert: SlipringThrottling
+        expr: slipring_warnings{code="throttling"} > 0 or slipring_warnings{code="connection_limit"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps throttling requests or refusing connections"
+          action: "slipring_table_requests_total names the table; add memory or nodes (docs/sizing.md)"
+      - alert: SlipringKeyFile
+        expr: slipring_warnings{code="key_file"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its changed secret or access keys"
+          action: "slipring-admin status says why; correct the file"

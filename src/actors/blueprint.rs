@@ -22,6 +22,7 @@ use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::replicas::copies::{Quorum, QuorumError};
 use crate::dynamo::ring::RingError;
 use crate::dynamo::versions::version::ReplicaId;
+use crate::memory::{Memory, Shares};
 use crate::messages::cluster::{FoundedCluster, LeftCluster, View};
 use crate::messages::lives::RunsTwice;
 use crate::messages::storage::StorageFailed;
@@ -62,6 +63,7 @@ pub struct Blueprint {
     pub indexes: Arc<IndexRegister>,
     /// The partitions that this node lost with its disk, and has not fetched yet.
     pub unfilled: Arc<Unfilled>,
+    pub memory: Memory,
     pub metrics: Metrics,
     /// Notified when the storage has failed.
     pub storage_failed: Recipient<StorageFailed>,
@@ -153,4 +155,14 @@ impl Blueprint {
 /// Returns an empty register of connected peers.
 pub fn nobody_connected() -> ConnectedPeers {
     Arc::default()
+}
+
+/// Divides `node.memory_bytes`.
+pub fn shares_of(config: &Config, workers: usize) -> Shares {
+    Shares::of(config.node.memory_bytes, workers, config.storage.cache_bytes, config.storage.engine_cache_bytes)
+}
+
+/// Returns the pools of a node with this configuration.
+pub fn memory_of(config: &Config, workers: usize) -> Memory {
+    Memory::new(shares_of(config, workers), Duration::from_millis(config.limits.request_timeout_ms))
 }

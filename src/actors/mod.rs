@@ -51,3 +51,4 @@ pub use sequencer::{sideliner, write_sequencer};
 pub use tombstones::garbage_collector;
 #[doc(hidden)]
 pub use transactions::{transaction_coordinator, transaction_recovery};
+pub(crate) mod warnings;

@@ -37,6 +37,9 @@ pub enum Failure {
         /// The error of each address.
         errors: Vec<ConnectError>,
     },
+    /// The console has too little memory for a command's result.
+    #[error("these items take more memory than the console has: ask for fewer, or use `slipring-admin`")]
+    TooManyItems,
     /// The secret file cannot be used; nothing was sent.
     #[error("the secret file {path} {source}")]
     Secret { path: String, source: SecretError },
@@ -143,6 +146,7 @@ impl Failure {
                 Exit::Auth
             }
             Self::Connect { .. } => Exit::Unavailable,
+            Self::TooManyItems => Exit::Failed,
             Self::Secret { .. } | Self::CaFile { .. } => Exit::Auth,
             Self::Write(error) => write_exit(error),
             Self::Read(error) => read_exit(error),

@@ -136,6 +136,8 @@ fn answer(objects: &mut BTreeMap<String, Vec<u8>>, request: &Request) -> MockRes
     let ok = |body: Vec<u8>| (200, String::new(), body);
     match (request.method.as_str(), objects.get(&request.key), request.headers.get("range")) {
         ("GET", ..) if request.key.is_empty() => ok(listing(objects, &request.query).into()),
+        // A bucket with Object Lock demands this header.
+        ("PUT", ..) if !request.headers.contains_key("content-md5") => error(400, "InvalidRequest"),
         ("PUT", Some(_), _) if request.headers.contains_key("if-none-match") => error(412, "PreconditionFailed"),
         ("PUT", ..) => {
             objects.insert(request.key.clone(), request.body.clone());

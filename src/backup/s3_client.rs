@@ -8,8 +8,11 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use md5::{Digest as _, Md5};
 use object_store::ClientOptions;
 use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::{HttpClient, HttpConnector as _, HttpError, HttpRequest, ReqwestConnector};
@@ -206,6 +209,9 @@ impl S3Client {
         }
         if request.method == Method::PUT {
             signed.headers_mut().insert(CONTENT_LENGTH, request.body.len().into());
+            // A bucket with Object Lock refuses an upload without it.
+            let digest = STANDARD.encode(Md5::digest(&request.body));
+            signed.headers_mut().insert("content-md5", digest.parse().map_err(io::Error::other)?);
         }
         let credential = (self.access.credential)();
         AwsAuthorizer::new(&credential, "s3", &self.region)

@@ -56,7 +56,14 @@ declare_config! {
         /// more.
         workers: usize = 0,
             unit "threads", within Rule::Integer { min: 0, max: WORKERS_MAX as i64 },
-            choose "Leave it at 0 on a dedicated machine. Use 1 if several nodes share a small machine.";
+            choose "Leave it at 0 on a dedicated machine. Use 1 if several nodes share a small machine. \
+                The default also leaves each thread 256 MiB of `memory_bytes`.";
+        /// The memory that this node stays within. Requests that do not fit wait, and are then
+        /// throttled. 0 means the limit of its container or service, or else the machine's memory.
+        memory_bytes: u64 = 0,
+            unit "bytes", within Rule::Integer { min: 0, max: 64 * TIB },
+            choose "Leave it at 0 unless the node shares its machine without such a limit. Use at least 512 MiB. \
+                What the node does not need serves as page cache.";
     }
 
     /// The cluster that this node belongs to.
@@ -73,19 +80,20 @@ declare_config! {
             choose "One address is enough, and more help if that one is down. A node with seeds waits for \
                 `slipring-admin cluster join` and never founds a cluster. Once the cluster has other members, give \
                 the founder seeds too, so that it finds its cluster after losing its disk.";
-        /// Bridge addresses of all nodes that found the cluster together, including this one. Empty
-        /// means that this node founds it alone.
+        /// Bridge addresses of all nodes that found the cluster together. Empty means that this
+        /// node founds it alone. A node that is not in the list uses it as its seeds.
         founders: Vec<String> = Vec::new(),
             unit "", within Rule::Addresses,
-            choose "Give every founder the same list of advertised addresses, and no seeds. It only matters at the \
-                first start; later, change members with `slipring-admin cluster`.";
+            choose "Give every node the same list of advertised addresses, and no seeds. After the first start, \
+                change members with `slipring-admin cluster`.";
         /// A file with the shared secret that authenticates nodes and clients on the bridge. Empty
         /// means none.
         secret_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
             choose "Set it if other machines can reach the bridge. Use the same 16 to 4,096 bytes on every node, \
                 readable only by the owner (`umask 077; openssl rand -hex 32 > FILE`). If another user owns the \
-                file, the node's group may read it. Read-only container mounts may have any permissions.";
+                file, the node's group may read it. Read-only container mounts may have any permissions. \
+                The node rereads the file, and also accepts a secret in FILE.next.";
         /// Allows listening on addresses other than loopback without authentication.
         insecure: bool = false,
             unit "", within Rule::Switch,
@@ -127,7 +135,7 @@ declare_config! {
             unit "", within Rule::Path { optional: true },
             choose "Set it if other machines can reach HTTP. Write one line `ID SECRET [ROLE [TABLE ...]]` per \
                 key, the same on every node, readable only by the owner. Clients use them as `aws_access_key_id` and \
-                `aws_secret_access_key`. The node reads the file at startup.";
+                `aws_secret_access_key`. The node rereads the file while it runs.";
         /// The origins of web pages that may use both APIs from a browser. `*` after a host means
         /// any port, and `["*"]` means any page.
         cors_origins: Vec<String> = LOOPBACK_ORIGINS.map(str::to_owned).to_vec(),
@@ -255,17 +263,15 @@ declare_config! {
         sync_interval_ms: u64 = 100,
             unit "ms", within Rule::Integer { min: 1, max: 60_000 },
             choose "A power failure can lose this much time's writes. It has no effect with \"always\".";
-        /// The memory for the record cache.
-        cache_bytes: u64 = 96 << 20,
-            unit "bytes", within Rule::Integer { min: MIB, max: TIB },
-            choose "Make it large enough for frequently read items. The process also uses `engine_cache_bytes`, its \
-                buffers and about 2 bytes per item. The remaining memory serves as page cache.";
-        /// The memory for the storage engine's block cache. 0 means a sixteenth of the machine's or
-        /// container's memory.
+        /// The part of `node.memory_bytes` for the record cache. 0 means a sixteenth, up to 96 MiB.
+        cache_bytes: u64 = 0,
+            unit "bytes", within Rule::Integer { min: 0, max: TIB },
+            choose "Make it large enough for frequently read items. Requests get what the two caches leave.";
+        /// The part of `node.memory_bytes` for the storage engine's block cache. 0 means a
+        /// sixteenth.
         engine_cache_bytes: u64 = 0,
             unit "bytes", within Rule::Integer { min: 0, max: TIB },
-            choose "Leave it at 0 on a dedicated machine, and set it if the machine is shared. The memory is \
-                allocated only as the cache fills.";
+            choose "Leave it at 0, because the page cache backs it. The memory is allocated only as the cache fills.";
         /// The most reads that the node has under way at its disk. Each takes a thread.
         reader_threads: usize = 32,
             unit "", within Rule::Integer { min: 8, max: 1_024 },
@@ -290,7 +296,7 @@ declare_config! {
         /// `Overloaded`.
         inflight_requests: usize = 4096,
             unit "requests per worker", within Rule::Integer { min: 1, max: 1_000_000 },
-            choose "Use four times the product of a worker's throughput and latency. Lower it if memory is short.";
+            choose "Use four times the product of a worker's throughput and latency.";
         /// The number of connections that the bridge and HTTP each serve at a time. More are
         /// refused as `overloaded`.
         connections: usize = 1024,
@@ -314,11 +320,11 @@ declare_config! {
             unit "messages per link", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Raise it for high-latency links. Lower it to limit the memory that a slow peer ties up.";
         /// The number of queries that one worker runs at a time over HTTP, and likewise of scans
-        /// and of batch gets. More wait for up to `request_timeout_ms`, and are then throttled.
+        /// and of batch or transactional gets. More wait for up to `request_timeout_ms`, and are
+        /// then throttled.
         large_reads: usize = 32,
             unit "requests per worker", within Rule::Integer { min: 1, max: 1_000_000 },
-            choose "Each can take a few MiB, so lower it if memory is short. Raise it for small reads from distant \
-                replicas.";
+            choose "Raise it for small reads from distant replicas.";
         /// The number of concurrent long polls (`wait_ms`) in the KV API. More are refused as
         /// `overloaded`.
         long_polls: usize = 1024,

@@ -166,6 +166,14 @@ impl Config {
         self.http.access_keys_file.as_deref().map_or(Ok(Vec::new()), read_access_keys)
     }
 
+    /// Returns the members that this node asks to be joined by. Empty for a founder.
+    pub fn seeds(&self) -> &[String] {
+        let own = self.advertise_address();
+        let founders = &self.cluster.founders;
+        let is_founder = founders.iter().any(|founder| founder.eq_ignore_ascii_case(&own));
+        if is_founder || founders.is_empty() { &self.cluster.seeds } else { founders }
+    }
+
     /// Reads the secret that the nodes of this cluster share. Returns `None` if
     /// `cluster.secret_file` is not set.
     pub fn secret(&self) -> Result<Option<Secret>, SecretError> {

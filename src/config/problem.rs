@@ -201,7 +201,7 @@ pub enum Fault {
     /// An in-memory node is configured as a member of a larger cluster.
     #[error("{key} cannot be used with --in-memory: a node that keeps no data is always a cluster of its own")]
     InMemoryMember { key: &'static str },
-    /// The list of founders does not name this node.
+    /// Never reported, because such a node waits to be joined. The name is released.
     #[error(
         "cluster.founders = {value} lacks this node's own address {own} ({own_key}): list every founder, this one included"
     )]

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use super::setting::Field;
-use super::setting::TlsMode;
+use super::setting::{Field, TlsMode};
 use super::{BucketKey, Config, Fault, Origin, Problem, Secret, read_access_keys};
 
 /// Where each key that is set was written, by its path.
@@ -60,7 +59,7 @@ pub(super) const RELATIONS: &[Relation] = &[
     Relation { keys: &["tls.bridge", "tls.http", "tls.certificate_file", "tls.key_file", "tls.ca_file"], check: tls },
     Relation { keys: &["http.listen", "bridge.listen"], check: listeners_differ },
     Relation { keys: &["bridge.listen", "bridge.advertise"], check: advertise_is_known },
-    Relation { keys: &["cluster.founders", "bridge.advertise", "bridge.listen"], check: founders_hold_self },
+    Relation { keys: &["node.memory_bytes"], check: enough_memory },
     Relation { keys: &["cluster.seeds", "cluster.founders"], check: founds_or_joins },
     Relation { keys: &["backup.interval_s", "backup.directory"], check: backups_go_somewhere },
     Relation { keys: &["backup.directory", "backup.s3_key_file"], check: buckets_have_keys },
@@ -236,19 +235,13 @@ fn looks_like_an_address(path: &str) -> bool {
     first.contains(':') || path.to_ascii_lowercase().starts_with("s3//")
 }
 
-fn founders_hold_self(view: &View) -> Option<Fault> {
-    let (founders, bridge) = (&view.config.cluster.founders, &view.config.bridge);
-    let own = view.config.advertise_address();
-    // `advertise_is_known` reports an unspecified address, which the list cannot hold anyway.
-    let known = bridge.advertise.is_some() || !bridge.listen.ip().is_unspecified();
-    let lacking = !founders.is_empty() && !founders.iter().any(|founder| founder.eq_ignore_ascii_case(&own));
-    (known && lacking).then(|| Fault::FoundersWithoutSelf {
-        value: view.shown("cluster.founders", founders),
-        own: own.to_setting().to_string(),
-        own_key: match bridge.advertise {
-            Some(_) => "bridge.advertise",
-            None => "bridge.listen",
-        },
+fn enough_memory(view: &View) -> Option<Fault> {
+    const MIN_BYTES: u64 = 128 << 20;
+    let bytes = view.config.node.memory_bytes;
+    (1..MIN_BYTES).contains(&bytes).then(|| Fault::OutOfRange {
+        key: "node.memory_bytes".to_owned(),
+        value: view.shown("node.memory_bytes", &bytes),
+        allowed: format!("0, or at least {MIN_BYTES} (128 MiB)"),
     })
 }
 

@@ -16,6 +16,7 @@ use crate::admin::blocks::Block;
 use crate::admin::command::Command;
 use crate::admin::commands;
 use crate::admin::parse::Request;
+use crate::config::Role;
 use crate::http::relay::Reply;
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
@@ -29,6 +30,9 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let (role, scope) = needs(&command)?;
     visit.check(role, &scope)?;
     visit.check_binding(&form).await?;
+    if role == Role::Admin {
+        visit.audit(&line.to_string());
+    }
     let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
     let running = job.run(visit.session(), async move |session| {
         let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;

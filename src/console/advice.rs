@@ -4,7 +4,7 @@ use super::fields::address;
 use crate::admin::view::status::{DiskRow, StatusView};
 use crate::admin::view::top::{TopKeysView, TopNodesView};
 use crate::admin::view::units::{duration, shortened};
-use crate::messages::admin::{BACKUP_WARNING, TLS_WARNING};
+use crate::messages::health::WarningCode;
 
 /// A disk that is fuller than this asks for another node.
 const DISK_PERCENT_MAX: u64 = 80;
@@ -28,31 +28,38 @@ fn open(label: &'static str, address: &str) -> Remedy {
     Remedy::Open { label, address: address.to_owned() }
 }
 
-/// A warning names the commands that help, in backquotes. Only these fixed ones become buttons,
-/// because a warning may quote an error from elsewhere.
-pub(super) fn remedies(warning: &str) -> Vec<Remedy> {
-    let known = [
-        ("`nodes`", open("Nodes", "nodes")),
-        ("too few nodes", open("Nodes", "nodes")),
-        ("nodes are up", open("Nodes", "nodes")),
-        ("lack a majority", open("Nodes", "nodes")),
-        ("runs twice", open("Nodes", "nodes")),
-        ("but the cluster has", open("Add a node", "nodes")),
-        ("the disk is full", open("Add a node", "nodes")),
-        ("`tasks`", open("Tasks", "nodes#tasks")),
-        ("`metadata`", open("Metadata log", "nodes#metadata-log")),
-        (TLS_WARNING, open("Security", "nodes#security")),
-        ("`hints`", open("Hints", "repair")),
-        ("has lost its disk", open("Repair", "repair")),
-        ("`repair status`", Remedy::Run { label: "Repair now", command: "repair run" }),
-        ("`repair resume`", Remedy::Run { label: "Resume repair", command: "repair resume" }),
-        ("`cluster rebalance`", open("Balance", "load")),
-        (BACKUP_WARNING, open("Backups", "backups")),
-        ("neither served nor backed up", open("Tables", "tables")),
-    ];
-    let mut found: Vec<Remedy> = known.into_iter().filter(|(sign, _)| warning.contains(sign)).map(|it| it.1).collect();
-    found.dedup();
-    found
+pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
+    use WarningCode as Code;
+    let remedy = match code {
+        Code::NodesUnreachable | Code::Isolated | Code::NoQuorum | Code::DuplicateNode | Code::SubstituteLeaders => {
+            open("Nodes", "nodes")
+        }
+        Code::TooFewMembers | Code::DiskFull | Code::DiskBusy | Code::Throttling => open("Add a node", "nodes"),
+        Code::PartitionsMoving | Code::Converting => open("Tasks", "nodes#tasks"),
+        Code::NoMetadataLeader | Code::TooFewVoters => open("Metadata log", "nodes#metadata-log"),
+        Code::Certificate | Code::KeyFile => open("Security", "nodes#security"),
+        Code::HintsPending => open("Hints", "repair"),
+        Code::Refilling | Code::RepairOff => open("Repair", "repair"),
+        Code::RepairPaused => Remedy::Run { label: "Resume repair", command: "repair resume" },
+        Code::Imbalance => open("Balance", "load"),
+        Code::Backups => open("Backups", "backups"),
+        Code::StreamStuck => open("Tables", "tables"),
+        Code::Restoring => return vec![open("Tasks", "nodes#tasks"), open("Tables", "tables")],
+        Code::ReplicasDiffer => {
+            return vec![open("Hints", "repair"), Remedy::Run { label: "Repair now", command: "repair run" }];
+        }
+        Code::Starting
+        | Code::Connecting
+        | Code::Stopping
+        | Code::ClockWrong
+        | Code::DiskStalled
+        | Code::DiskErrors
+        | Code::ConnectionLimit
+        | Code::OpenFiles
+        | Code::LogFailing
+        | Code::Other => return Vec::new(),
+    };
+    vec![remedy]
 }
 
 /// What is known of the cluster's backups.

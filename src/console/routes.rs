@@ -134,7 +134,8 @@ async fn admitted<T>(visit: &Visit, needs: &Needs, handler: Handler<T>) -> Resul
         Needs::Table(role) => visit.check(*role, &Scope::Tables(Vec::from_iter(visit.query.get("table"))))?,
         Needs::Cluster(role) => visit.check(*role, &Scope::AllTables)?,
     }
-    let _permit = visit.state.permits.acquire().await;
+    let reads_items = matches!(needs, Needs::Table(_)) || visit.request.path == "run";
+    let _permit = visit.reserve_memory(reads_items).await?;
     handler(visit).await
 }
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::watch;
 
 use super::jobs::Jobs;
 use super::playground::Playground;
@@ -16,6 +16,7 @@ use crate::admin::connection::link::Link;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::config::{AccessKeyPair, Config};
 use crate::http::Health;
+use crate::memory::Memory;
 use crate::messages::backup::BackupSummary;
 use crate::metrics::Metrics;
 use crate::wire::handshake::Secret;
@@ -26,8 +27,8 @@ use crate::wire::transport::LocalDialler;
 /// up a renewed CA file.
 const LINK_LIFETIME: Duration = Duration::from_secs(60);
 
-/// Further requests wait, because each may hold a page of large items.
-const REQUESTS_MAX: usize = 16;
+/// No page or command decodes more items than this, however large the node is.
+const ITEMS_MAX_BYTES: usize = 256 << 20;
 
 /// The time in ms since the Unix epoch.
 pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -36,7 +37,8 @@ pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
 pub struct ConsoleParts {
     pub config: Arc<Config>,
     /// Visitors sign in with one of these, unless there are none.
-    pub keys: Vec<AccessKeyPair>,
+    pub keys: watch::Receiver<Vec<AccessKeyPair>>,
+    pub memory: Memory,
     pub secret: Option<Secret>,
     /// Set if the node dials other members with TLS.
     pub credentials: Option<CurrentCredentials>,
@@ -52,7 +54,6 @@ pub(crate) struct State {
     pub(crate) parts: ConsoleParts,
     pub(crate) jobs: Jobs,
     pub(crate) simulator: Simulator,
-    pub(crate) permits: Semaphore,
     pub(crate) survey: Recent<Survey>,
     pub(crate) backups: Recent<Vec<BackupSummary>>,
     clock: Arc<OnceLock<Clock>>,
@@ -63,11 +64,16 @@ impl State {
     pub(crate) fn new(parts: ConsoleParts, clock: Arc<OnceLock<Clock>>) -> Self {
         let (jobs, survey, backups, link) = Default::default();
         let simulator = Simulator::new(&parts.config.console, &parts.metrics);
-        Self { parts, jobs, simulator, permits: Semaphore::new(REQUESTS_MAX), survey, backups, clock, link }
+        Self { parts, jobs, simulator, survey, backups, clock, link }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.clock.get().map_or_else(now_ms, |clock| clock())
+    }
+
+    /// The most memory for the decoded items of one request.
+    pub(crate) fn items_max_bytes(&self) -> usize {
+        (self.parts.memory.shares.console / 2).min(ITEMS_MAX_BYTES)
     }
 
     /// Returns a session that may see all tables.

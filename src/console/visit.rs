@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use thiserror::Error;
+use tracing::info;
 
 use super::command_line::CommandLine;
 use super::fields::Fields;
@@ -15,15 +16,25 @@ use super::survey::Survey;
 use super::ticket::Tickets;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::commands::run::run;
+use crate::admin::connection::item_room::ItemRoom;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
 use crate::config::{AccessKeyPair, Denial, Rights, Role, Scope};
 use crate::http::relay::{Chunks, Request};
 use crate::item::TableBinding;
+use crate::item::footprint::{Footprint, NODE_BYTES};
+use crate::memory::{Permit, Tenant};
+use crate::system::AUDIT;
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.
 const FORM_BYTES_MAX: usize = 16 << 20;
+
+/// A form exists as it was sent, as fields, and as the command or the item that they spell.
+const FORM_COPIES: usize = 4;
+
+/// What a page without items takes.
+const PAGE_BYTES: usize = 1 << 20;
 
 /// The limit for a visitor who has not signed in.
 const SIGN_IN_BYTES_MAX: usize = 16 << 10;
@@ -62,19 +73,22 @@ pub(crate) struct Visit {
     pub(crate) query: Fields,
     /// The key that the visitor has signed in with.
     pub(crate) key: Option<AccessKeyPair>,
+    /// The access keys when the request arrived.
+    keys: Vec<AccessKeyPair>,
     body: RefCell<Option<Chunks>>,
 }
 
 impl Visit {
     pub(crate) fn new(state: &Rc<State>, request: Request, body: Chunks) -> Self {
         let query = Fields::parse(request.query.as_bytes());
-        let visit = Self { state: Rc::clone(state), request, query, key: None, body: RefCell::new(Some(body)) };
+        let keys = state.parts.keys.borrow().clone();
+        let visit = Self { state: Rc::clone(state), request, query, key: None, keys, body: RefCell::new(Some(body)) };
         Self { key: visit.holder_of_cookie().cloned(), ..visit }
     }
 
     pub(crate) fn tickets(&self) -> Tickets<'_> {
         let parts = &self.state.parts;
-        Tickets { cluster: &parts.config.cluster.name, keys: &parts.keys, now_s: self.state.now_ms() / 1000 }
+        Tickets { cluster: &parts.config.cluster.name, keys: &self.keys, now_s: self.state.now_ms() / 1000 }
     }
 
     fn holder_of_cookie(&self) -> Option<&AccessKeyPair> {
@@ -86,7 +100,7 @@ impl Visit {
     }
 
     pub(crate) fn must_sign_in(&self) -> bool {
-        self.key.is_none() && !self.state.parts.keys.is_empty()
+        self.key.is_none() && !self.keys.is_empty()
     }
 
     /// Returns the id of the visitor's key, which is empty on a node without keys.
@@ -123,7 +137,28 @@ impl Visit {
     pub(crate) fn session(&self) -> Session {
         let mut session = self.state.session();
         session.rights = self.key.as_ref().map_or_else(Rights::default, |key| key.rights.clone());
+        session.item_room = ItemRoom::of(self.state.items_max_bytes());
         session
+    }
+
+    /// Logs an administrative action.
+    pub(crate) fn audit(&self, action: &str) {
+        let key = self.key.as_ref().map(|key| key.id.as_str());
+        info!(target: AUDIT, action, key, address = self.request.address, "an administrative action was requested");
+    }
+
+    /// Waits for the memory that the request's form, its items and its page may take.
+    pub(crate) async fn reserve_memory(&self, reads_items: bool) -> Result<Permit, Problem> {
+        let mut bytes = PAGE_BYTES;
+        // An upload goes to a file.
+        if self.request.path != "import" {
+            let unknown = if self.request.headers.contains_key("transfer-encoding") { FORM_BYTES_MAX } else { 0 };
+            let declared = self.request.header("content-length").and_then(|length| length.parse().ok());
+            bytes += declared.unwrap_or(unknown).min(FORM_BYTES_MAX) * FORM_COPIES;
+            bytes += if reads_items { self.state.items_max_bytes() } else { 0 };
+        }
+        let permit = self.state.parts.memory.console.take(Tenant::of(self.key_id(), &self.request.path), bytes).await;
+        permit.map_err(|limit| Problem::Refused(limit.to_string()))
     }
 
     /// Runs a quick command, if the visitor may.
@@ -155,6 +190,9 @@ impl Visit {
     /// Reads the body as a form.
     pub(crate) async fn form(&self) -> Result<Fields, Problem> {
         let max = if self.must_sign_in() { SIGN_IN_BYTES_MAX } else { FORM_BYTES_MAX };
-        Ok(Fields::receive(self.body()?, max).await?)
+        let form = Fields::receive(self.body()?, max).await?;
+        let trees = form.iter().map(|(_, text)| Footprint::of_json(text.as_bytes(), NODE_BYTES).decoded());
+        self.state.parts.memory.check_size(trees.sum()).map_err(|shortage| Problem::Refused(shortage.to_string()))?;
+        Ok(form)
     }
 }

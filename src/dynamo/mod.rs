@@ -2,6 +2,7 @@
 
 pub mod anti_entropy;
 pub mod failure_detection;
+pub(crate) mod fair_share;
 pub mod feature_level;
 pub mod hints;
 pub mod indexes;

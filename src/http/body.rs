@@ -15,6 +15,11 @@ use actix_web::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use bytes::{Bytes, BytesMut};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use futures_util::{StreamExt, poll};
+use tokio::time::timeout;
+
+use super::entrance::{Entrance, claimed_key};
+use crate::memory::{Permit, Pool, SMALL_BYTES, STALL_MAX, Tenant};
+use crate::messages::Overloaded;
 
 /// The size limit of a body, both as sent and after decompression.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -35,40 +40,101 @@ pub(super) enum BodyError {
     UnknownEncoding,
 }
 
-/// Reads the whole body, without decompressing it.
-pub(super) async fn read(request: &HttpRequest, payload: &mut Payload, deadline: Duration) -> Result<Bytes, BodyError> {
+/// A body as it was sent, with the permit for its memory.
+#[derive(Default)]
+pub(super) struct Body {
+    pub(super) bytes: Bytes,
+    /// Set if the body was discarded for lack of memory.
+    pub(super) throttled: Option<Overloaded>,
+    _permit: Option<Permit>,
+}
+
+/// Reads the whole body, without decompressing it. A large one that names no known access key is
+/// discarded, and then fails authentication like an empty one.
+pub(super) async fn read(
+    request: &HttpRequest,
+    payload: &mut Payload,
+    deadline: Duration,
+    entrance: &Entrance,
+) -> Result<Body, BodyError> {
     let declared = request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-    if declared.is_some_and(|length| length > BODY_BYTES_MAX) {
-        return Err(BodyError::TooLarge);
-    }
-    let mut body = pin!(collect(payload));
+    bounded(declared.unwrap_or(0))?;
+    let mut body = pin!(collect(request, payload, declared, entrance));
     // Most bodies have already arrived and need no timer.
     if let Poll::Ready(body) = poll!(&mut body) {
         return body;
     }
-    match actix_web::rt::time::timeout(deadline, body).await {
-        Ok(body) => body,
-        Err(_) => Err(BodyError::TooSlow),
+    timeout(deadline, body).await.unwrap_or(Err(BodyError::TooSlow))
+}
+
+async fn collect(
+    request: &HttpRequest,
+    payload: &mut Payload,
+    declared: Option<usize>,
+    entrance: &Entrance,
+) -> Result<Body, BodyError> {
+    // Most bodies are one chunk, which needs no copy.
+    let mut bytes = next_chunk(payload).await?.unwrap_or_default();
+    while bytes.len() <= SMALL_BYTES {
+        let Some(chunk) = next_chunk(payload).await? else { return Ok(Body { bytes, ..Body::default() }) };
+        let mut longer = BytesMut::from(bytes);
+        longer.extend_from_slice(&chunk);
+        bytes = longer.freeze();
+    }
+    Box::pin(collect_large(request, payload, bytes, declared.unwrap_or(BODY_BYTES_MAX), entrance)).await
+}
+
+async fn collect_large(
+    request: &HttpRequest,
+    payload: &mut Payload,
+    beginning: Bytes,
+    length_max: usize,
+    entrance: &Entrance,
+) -> Result<Body, BodyError> {
+    if entrance.is_from_stranger(request) {
+        discard(payload, beginning.len()).await?;
+        return Ok(Body::default());
+    }
+    // The table is not known yet. Bodies of another order of magnitude get a queue of their own.
+    let tenant = Tenant::of(&claimed_key(request), &length_max.max(1).ilog10().to_string());
+    let pool = &entrance.memory.bodies;
+    let permit = match pool.take(tenant, length_max).await {
+        Ok(permit) => permit,
+        Err(limit) => {
+            discard(payload, beginning.len()).await?;
+            return Ok(Body { throttled: Some(limit), ..Body::default() });
+        }
+    };
+    let mut body = Vec::with_capacity(length_max);
+    let mut arrived = Some(beginning);
+    while let Some(chunk) = arrived {
+        bounded(body.len() + chunk.len())?;
+        body.extend_from_slice(&chunk);
+        arrived = next_chunk_unless_stalled(payload, pool).await?;
+    }
+    Ok(Body { bytes: body.into(), throttled: None, _permit: Some(permit) })
+}
+
+async fn next_chunk(payload: &mut Payload) -> Result<Option<Bytes>, BodyError> {
+    payload.next().await.transpose().map_err(broken)
+}
+
+async fn next_chunk_unless_stalled(payload: &mut Payload, pool: &Pool) -> Result<Option<Bytes>, BodyError> {
+    loop {
+        match timeout(STALL_MAX, next_chunk(payload)).await {
+            Ok(chunk) => return chunk,
+            Err(_) if pool.is_short() => return Err(BodyError::TooSlow),
+            Err(_) => {}
+        }
     }
 }
 
-async fn collect(payload: &mut Payload) -> Result<Bytes, BodyError> {
-    // Most bodies are one chunk, which needs no copy.
-    let Some(first) = payload.next().await.transpose().map_err(broken)? else {
-        return Ok(Bytes::new());
-    };
-    let Some(mut chunk) = payload.next().await.transpose().map_err(broken)? else {
-        return bounded(first.len()).map(|()| first);
-    };
-    let mut body = BytesMut::from(first);
-    loop {
-        bounded(body.len() + chunk.len())?;
-        body.extend_from_slice(&chunk);
-        match payload.next().await.transpose().map_err(broken)? {
-            Some(next) => chunk = next,
-            None => return Ok(body.freeze()),
-        }
+async fn discard(payload: &mut Payload, mut length: usize) -> Result<(), BodyError> {
+    while let Some(chunk) = next_chunk(payload).await? {
+        length += chunk.len();
+        bounded(length)?;
     }
+    Ok(())
 }
 
 fn bounded(bytes: usize) -> Result<(), BodyError> {

@@ -5,16 +5,19 @@
 //! `/metrics` read none, so they never wait for a client.
 //!
 //! Both APIs share the recipients of their worker (`store`), the limits on bodies (`body`),
-//! authentication (`caller`), the checks against foreign web pages (`pages`), and their
-//! registration with the server (`surface`).
+//! authentication and memory (`entrance`), the checks against foreign web pages (`pages`), and
+//! their registration with the server (`surface`).
 
 mod body;
-mod caller;
 mod client_deadline;
 mod closing_listener;
+mod connection_slots;
 pub mod dynamodb;
+mod entrance;
 mod front_page;
 pub mod gathering;
+mod health;
+mod held_reply;
 mod hosts;
 pub mod item_counts;
 pub mod kv;
@@ -27,24 +30,29 @@ pub mod store;
 mod surface;
 
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use actix_rt::ArbiterHandle;
 use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::{HttpResponse, web};
-use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::watch;
 
+use self::entrance::Entrance;
+use self::health::{show_liveness, show_readiness};
 use crate::actors::statement_relay::AttachEvaluator;
+use crate::config::AccessKeyPair;
+use crate::memory::Memory;
 use crate::messages::Overloaded;
 use crate::messages::statement::{RunStatement, StatementFailure, StatementPage};
-use crate::metrics::{Metrics, ReadMetrics, StatementMetrics};
+use crate::metrics::{Metrics, StatementMetrics};
 use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
-use dynamodb::{Api, ApiError, Caller, Endpoint, Operation, Reply, Request};
+use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
+pub use health::Health;
 pub use hosts::Hosts;
 pub(crate) use hosts::is_loopback;
 // `census` is the module's released name.
@@ -68,58 +76,6 @@ const NOT_SERVING: &str = "the node does not serve yet: see /health";
 
 const TLS_REQUIRED: &str = "this node requires TLS: use an https:// endpoint";
 
-/// Whether the node is serving and, if not, what it is waiting for.
-#[derive(Clone, Default)]
-pub struct Health {
-    waiting_for: Arc<Mutex<Option<String>>>,
-    stopping: Arc<AtomicBool>,
-    asked: Arc<Mutex<Option<Instant>>>,
-    /// Tells whether the disk is stalled.
-    reads: ReadMetrics,
-}
-
-impl Health {
-    /// Returns the state of a node that is not serving yet.
-    pub fn starting() -> Self {
-        let health = Self::default();
-        health.wait_for("starting");
-        health
-    }
-
-    /// Marks the node as not ready, because it is waiting for `what`.
-    pub fn wait_for(&self, what: &str) {
-        *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = Some(what.to_owned());
-    }
-
-    /// Marks the node as ready.
-    pub fn ready(&self) {
-        *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-
-    /// Marks the node as stopping. It keeps serving briefly, but load balancers should avoid it.
-    pub fn stopping(&self) {
-        self.stopping.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns whether `/health` was requested within this time, which suggests a load balancer.
-    pub fn was_asked_within(&self, time: Duration) -> bool {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|asked| asked.elapsed() < time)
-    }
-
-    /// Returns why the node is not serving, or `None` if it is.
-    pub(crate) fn held_up(&self) -> Option<String> {
-        match self.stopping.load(Ordering::Relaxed) {
-            true => Some("it is stopping".to_owned()),
-            false if self.reads.is_disk_stalled() => Some("its disk is stalled".to_owned()),
-            false => self.waiting_for(),
-        }
-    }
-
-    fn waiting_for(&self) -> Option<String> {
-        self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
 /// A worker thread of the server. Actors can be started on it, and it serves requests once its
 /// [`Door`] is opened.
 pub struct Worker {
@@ -134,8 +90,6 @@ pub struct Door {
     store: Arc<OnceLock<Store>>,
     /// If set, every request is refused for this reason.
     shut: Option<Closed>,
-    /// Counts the requests that their access key may not make.
-    denied: Counter,
     statements: StatementMetrics,
     /// Set once the server stops accepting connections, so that long polls end early.
     closing: Arc<AtomicBool>,
@@ -164,8 +118,7 @@ impl Closed {
 
 impl Door {
     fn of(closing: &Arc<AtomicBool>, metrics: &Metrics) -> Self {
-        let (denied, statements) = (metrics.security.denied_requests.clone(), metrics.statements.clone());
-        Self { closing: Arc::clone(closing), denied, statements, ..Self::default() }
+        Self { closing: Arc::clone(closing), statements: metrics.statements.clone(), ..Self::default() }
     }
 
     /// Returns a door that refuses every request.
@@ -218,6 +171,9 @@ impl Door {
 pub struct Admission {
     /// Requests to both APIs must be signed with one of these keys, unless the list is empty.
     pub keys: Vec<AccessKey>,
+    /// Replaces `keys` whenever it changes.
+    pub key_changes: Option<watch::Receiver<Vec<AccessKeyPair>>>,
+    pub memory: Memory,
     /// Web pages of these origins may use both APIs.
     pub origins: Origins,
     /// The host names that unsigned requests may use.
@@ -236,6 +192,8 @@ impl Default for Admission {
     fn default() -> Self {
         Self {
             keys: Vec::new(),
+            key_changes: None,
+            memory: Memory::default(),
             origins: Origins::None,
             hosts: Hosts::default(),
             connections_max: CONNECTIONS_MAX,
@@ -252,15 +210,10 @@ impl Api for Door {
             Ok(store) => {
                 let operation = request.operation();
                 let reply = store.run(request, caller).await;
-                if matches!(
-                    operation,
-                    Operation::ExecuteStatement | Operation::BatchExecuteStatement | Operation::ExecuteTransaction
-                ) {
+                if operation.runs_statements() {
                     self.count_statements(operation.name(), reply.as_ref().err());
                 }
-                reply.inspect_err(|error| {
-                    self.denied.inc_by(matches!(error, ApiError::AccessDenied { .. }).into());
-                })
+                reply
             }
             Err(Closed::LacksTls) => Err(ApiError::AccessDenied { message: TLS_REQUIRED.into() }),
             Err(Closed::Full(limit)) => Err(ApiError::Throttling { message: limit.to_string().into() }),
@@ -270,6 +223,10 @@ impl Api for Door {
 
     fn time(&self) -> SystemTime {
         Self::time(self)
+    }
+
+    fn has_table(&self, name: &str) -> bool {
+        self.store().is_some_and(|store| store.views.borrow().table(name).is_some())
     }
 }
 
@@ -282,7 +239,7 @@ pub fn serve(
     admission: Admission,
     started: UnboundedSender<Worker>,
 ) -> std::io::Result<Server> {
-    let health = Health { reads: metrics.reads.clone(), ..health };
+    let health = health.with_reads(metrics.reads.clone());
     server::start(listener, workers, &Site { health, metrics, admission, client_timeout: CLIENT_TIMEOUT }, &started)
 }
 
@@ -300,40 +257,31 @@ impl Site {
     /// has a single path and most of the requests, while the KV API's paths need regular
     /// expressions.
     fn register(&self, config: &mut web::ServiceConfig, door: Door) {
-        let Admission { keys, origins, hosts, long_polls_max, tls, console, .. } = self.admission.clone();
+        let entrance = || Entrance::new(&self.admission, &self.metrics);
+        let Admission { origins, hosts, long_polls_max, tls, console, .. } = self.admission.clone();
         let pages = Pages { origins, hosts, refused: self.metrics.process.http_refused_pages.clone() };
         let (health, scheme) = (self.health.clone(), if tls.is_some() { "https" } else { "http" });
         Endpoint::new(door.clone())
-            .keys(keys.clone())
+            .entrance(entrance())
             .pages(pages.clone())
             .health(health)
             .scheme(scheme)
             .console(console.is_some())
             .register(config);
         let refusal = door.shut.as_ref().map(Closed::as_refusal);
-        KvEndpoint::new(door, long_polls_max, self.metrics.kv.clone()).keys(keys).pages(pages).register(config);
+        KvEndpoint::new(door, long_polls_max, self.metrics.kv.clone())
+            .entrance(entrance())
+            .pages(pages)
+            .register(config);
         config.app_data(web::Data::new(self.health.clone())).app_data(web::Data::new(self.metrics.clone()));
-        let health = web::resource("/health").route(web::get().to(show_health)).route(web::head().to(show_health));
+        let health =
+            web::resource("/health").route(web::get().to(show_readiness)).route(web::head().to(show_readiness));
         let metrics = web::resource("/metrics").route(web::get().to(show_metrics)).route(web::head().to(show_metrics));
-        config.service(health).service(metrics);
+        let live =
+            web::resource("/health/live").route(web::get().to(show_liveness)).route(web::head().to(show_liveness));
+        config.service(health).service(live).service(metrics);
         if let Some(relay) = console {
             ConsoleEndpoint { relay, refusal }.register(config);
-        }
-    }
-}
-
-async fn show_health(health: web::Data<Health>) -> HttpResponse {
-    *health.asked.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-    if health.stopping.load(Ordering::Relaxed) {
-        return HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "stopping" }));
-    }
-    if health.reads.is_disk_stalled() {
-        return HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "disk_stalled" }));
-    }
-    match health.waiting_for() {
-        None => HttpResponse::Ok().json(serde_json::json!({ "status": "ready" })),
-        Some(what) => {
-            HttpResponse::ServiceUnavailable().json(serde_json::json!({ "status": "starting", "waiting_for": what }))
         }
     }
 }

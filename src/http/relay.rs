@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::body::BODY_DEADLINE;
 use super::client_deadline::{pause_deadline, restart_deadline};
+use super::entrance::client_address;
 use super::surface::{self, Surface};
 
 /// How many chunks of a body may wait for their reader.
@@ -50,6 +51,8 @@ pub(crate) struct Request {
     pub(crate) path: String,
     pub(crate) query: String,
     pub(crate) headers: HeaderMap,
+    /// Where the request comes from, for the log.
+    pub(crate) address: String,
 }
 
 impl Request {
@@ -123,6 +126,7 @@ impl Surface for ConsoleEndpoint {
             path: path.to_owned(),
             query: request.query_string().to_owned(),
             headers: request.headers().clone(),
+            address: client_address(request),
         };
         let ((chunks, body), (reply, replied)) = (Chunks::channel(), oneshot::channel());
         // If the console is gone, `replied` fails.

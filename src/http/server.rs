@@ -2,9 +2,7 @@
 //!
 //! ```text
 //!   listener ──▶ acceptor ──▶ the worker with the fewest connections ──▶ actix-http ──▶ the APIs
-//!                   ├─ over the connection limit: the APIs answer "overloaded", /health and
-//!                   │  /metrics answer as usual, and the connection is closed
-//!                   └─ the spare connections are in use too: closed at once
+//!                   └─ `connection_slots` decides what happens over the connection limit
 //!
 //!   open ── close ──▶ no new connections; each reply is the last on its connection
 //!        ── drain ──▶ idle connections are closed
@@ -19,8 +17,8 @@ use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream as StdStream};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix_http::error::DispatchError;
@@ -39,6 +37,8 @@ use tracing::{error, warn};
 
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
+use super::connection_slots::{Occupant, Slots};
+use super::held_reply::hold;
 use super::{Closed, Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
@@ -52,8 +52,13 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long a closing connection waits for the client to read the end of its reply.
 const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// How many connections beyond the limit are accepted, to tell their clients about the overload.
-const SPARES: usize = 32;
+tokio::task_local! {
+    /// The connection that the current task serves.
+    static OCCUPANT: Arc<Occupant>;
+}
+
+/// The most displaced connections that may still be open.
+const DISPLACED_MAX: usize = 8;
 
 /// The maximum lifetime of a spare connection.
 const SPARE_MAX: Duration = Duration::from_secs(5);
@@ -77,6 +82,7 @@ struct Traffic {
     phase: watch::Sender<Phase>,
     closing: Arc<AtomicBool>,
     open: AtomicUsize,
+    slots: Mutex<Slots>,
     max: usize,
     emptied: Notify,
     /// Whether the listener's backlog may still hold connections.
@@ -140,18 +146,27 @@ impl Traffic {
         let _ = self.phase.subscribe().wait_for(|phase| *phase >= wanted).await;
     }
 
-    /// Takes a slot for a new connection. Returns `None` if even the spare slots are in use.
-    fn enter(self: &Arc<Self>, worker: &WorkerQueue) -> Option<ConnectionSlot> {
-        let number = self.open.fetch_add(1, Ordering::Relaxed) + 1;
-        self.metrics.http_connections.inc();
+    fn slots(&self) -> MutexGuard<'_, Slots> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn enter(self: &Arc<Self>, worker: &WorkerQueue) -> ConnectionSlot {
+        self.open.fetch_add(1, Ordering::Relaxed);
         worker.open.fetch_add(1, Ordering::Relaxed);
-        let is_spare = number > self.max;
-        // If the connection is refused, dropping the slot decrements the counts again.
-        let slot = ConnectionSlot { traffic: Arc::clone(self), at_worker: Arc::clone(&worker.open), is_spare };
-        if is_spare {
+        let mut slots = self.slots();
+        let occupant = slots.enter(self.max, std::time::Instant::now());
+        self.metrics.http_connections.set(slots.len() as i64);
+        if occupant.is_spare {
             self.metrics.http_refused_connections.inc();
         }
-        (number <= self.max + SPARES).then_some(slot)
+        ConnectionSlot { traffic: Arc::clone(self), at_worker: Arc::clone(&worker.open), occupant }
+    }
+
+    /// Waits until the workers have closed the displaced connections, which still hold their files.
+    async fn displaced_are_closed(&self) {
+        while self.open.load(Ordering::Relaxed) > self.slots().len() + DISPLACED_MAX {
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 }
 
@@ -159,13 +174,15 @@ impl Traffic {
 struct ConnectionSlot {
     traffic: Arc<Traffic>,
     at_worker: Arc<AtomicUsize>,
-    is_spare: bool,
+    occupant: Arc<Occupant>,
 }
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.at_worker.fetch_sub(1, Ordering::Relaxed);
-        self.traffic.metrics.http_connections.dec();
+        let mut slots = self.traffic.slots();
+        slots.leave(&self.occupant);
+        self.traffic.metrics.http_connections.set(slots.len() as i64);
         if self.traffic.open.fetch_sub(1, Ordering::Release) == 1 {
             self.traffic.emptied.notify_waiters();
         }
@@ -198,6 +215,7 @@ pub(super) fn start(
         phase: watch::Sender::new(Phase::Open),
         closing: Arc::default(),
         open: AtomicUsize::new(0),
+        slots: Mutex::default(),
         max,
         emptied: Notify::new(),
         accepting: watch::Sender::new(true),
@@ -247,6 +265,7 @@ impl Acceptor {
                 Ok(stream) => {
                     is_failing = false;
                     self.deal(stream);
+                    traffic.displaced_are_closed().await;
                 }
                 Err(error) if is_client_abort(&error) => {}
                 Err(error) => {
@@ -278,10 +297,8 @@ impl Acceptor {
         let Some(at) = in_turn.min_by_key(|at| self.workers[*at].open.load(Ordering::Relaxed)) else { return };
         self.next = at + 1;
         let worker = &self.workers[at];
-        if let Some(slot) = self.traffic.enter(worker) {
-            // A worker is gone only when the process is ending.
-            let _ = worker.arrivals.send(Arrival { stream, slot });
-        }
+        // A worker is gone only when the process is ending.
+        let _ = worker.arrivals.send(Arrival { stream, slot: self.traffic.enter(worker) });
     }
 }
 
@@ -303,30 +320,60 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     while let Some(Arrival { stream, slot }) = arriving.recv().await {
         let shared = Rc::clone(&shared);
         actix_rt::spawn(async move {
-            let (site, [served, full, plain]) = &*shared;
-            let Some(Accepted { stream, lacks_tls }) = begun(stream, site.admission.tls.as_ref(), &slot).await else {
-                return;
-            };
-            let service = match (lacks_tls, slot.is_spare) {
-                (true, _) => plain,
-                (false, true) => full,
-                (false, false) => served,
-            };
-            let serving = serve_with_deadline(site.client_timeout, service.call((stream, Protocol::Http1, None)));
-            match slot.is_spare {
-                true => drop(timeout(SPARE_MAX, serving).await),
-                false => serving.await,
+            let (site, services) = &*shared;
+            let serving = OCCUPANT.scope(Arc::clone(&slot.occupant), serve(stream, &slot, site, services));
+            tokio::select! {
+                biased;
+                () = serving => {}
+                () = slot.occupant.displaced.notified() => {}
             }
         });
     }
+}
+
+async fn serve(
+    stream: StdStream,
+    slot: &ConnectionSlot,
+    site: &Site,
+    [served, full, plain]: &[impl Service<Connection>; 3],
+) {
+    let address = stream.peer_addr().ok();
+    let Some(Accepted { stream, lacks_tls }) = begun(stream, site.admission.tls.as_ref(), slot).await else { return };
+    let service = match (lacks_tls, slot.occupant.is_spare) {
+        (true, _) => plain,
+        (false, true) => full,
+        (false, false) => served,
+    };
+    let serving = serve_with_deadline(site.client_timeout, service.call((stream, Protocol::Http1, address)));
+    match slot.occupant.is_spare {
+        true => drop(timeout(SPARE_MAX, serving).await),
+        false => serving.await,
+    }
+}
+
+/// Keeps the connection from being displaced while `handler` runs, and for good once it has made a
+/// request that only a client of the APIs can make.
+async fn occupy(handler: impl Future<Output = Result<ServiceResponse, Error>>) -> Result<ServiceResponse, Error> {
+    let was_in_use = OCCUPANT.with(|occupant| occupant.is_in_use.swap(true, Ordering::Relaxed));
+    let response = handler.await?;
+    if !was_in_use {
+        let path = response.request().path();
+        let is_probe =
+            path.starts_with("/health") || path == "/metrics" || (path == "/" && response.request().method().is_safe());
+        let is_valid = !is_probe && !response.status().is_client_error();
+        OCCUPANT.with(|occupant| occupant.is_in_use.store(is_valid, Ordering::Relaxed));
+    }
+    Ok(response)
 }
 
 /// Waits for the first bytes of a connection. One that stays idle is closed silently, because an
 /// unsolicited response confuses clients.
 async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) -> Option<Accepted> {
     stream.set_nonblocking(true).ok()?;
+    // Otherwise the end of a reply waits for the client's delayed acknowledgement.
+    stream.set_nodelay(true).ok()?;
     let stream = TcpStream::from_std(stream).ok()?;
-    let idle_timeout = if slot.is_spare { SPARE_MAX } else { IDLE_MAX };
+    let idle_timeout = if slot.occupant.is_spare { SPARE_MAX } else { IDLE_MAX };
     let accepted = async {
         let Some(tls) = tls else {
             stream.readable().await?;
@@ -345,7 +392,7 @@ async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) 
     }
 }
 
-/// A connection as actix-http takes it. No API needs the client's address.
+/// A connection as actix-http takes it.
 type Connection = (Box<dyn ByteStream>, Protocol, Option<SocketAddr>);
 
 /// Builds the service that reads requests from connections and passes them to the APIs behind
@@ -357,13 +404,14 @@ async fn dispatcher(
     traffic: &Arc<Traffic>,
 ) -> Result<impl Service<Connection, Response = (), Error = DispatchError> + use<>, ()> {
     let (closing, draining) = (Arc::clone(&traffic.closing), Arc::clone(traffic));
+    let replies = site.admission.memory.replies.clone();
     let app = App::new().configure(|config| site.register(config, door));
-    let surfaces = app.wrap_fn(|request, routes| suspend_deadline(routes.call(request))).into_factory();
+    let surfaces = app.wrap_fn(|request, routes| occupy(suspend_deadline(routes.call(request)))).into_factory();
     let surfaces = surfaces.map_err(|error: Error| error.error_response()).map(move |mut answer: ServiceResponse| {
         if closing.load(Ordering::Relaxed) {
             answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
         }
-        answer
+        hold(answer, &replies)
     });
     let http = HttpService::build()
         .keep_alive(keep_alive)

@@ -45,6 +45,7 @@ mod codec;
 pub mod expiry;
 pub mod expression;
 mod fingerprint;
+pub(crate) mod footprint;
 mod index_key_rules;
 mod index_keys;
 mod json;

@@ -22,6 +22,9 @@ use super::value::Item;
 /// fit into one entry of the log.
 const CHANGES_BYTES: usize = 64 << 10;
 
+/// A turn also ends once the replies to its steps hold this many bytes of items.
+const OUTCOMES_BYTES: usize = 4 << 20;
+
 /// One operation that the sequencer applies to an item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
@@ -118,8 +121,9 @@ impl Held {
 #[derive(Clone, Debug)]
 pub struct Turn {
     held: Held,
-    /// The item of `held`, decoded.
+    /// The item of `held`, decoded, unless the turn has been [packed](Self::pack).
     item: Option<Item>,
+    outcomes_bytes: usize,
     /// The key attributes.
     key: Item,
     index_keys: IndexKeyRules,
@@ -156,6 +160,7 @@ impl Turn {
         Ok(Self {
             held,
             item,
+            outcomes_bytes: 0,
             key,
             index_keys: IndexKeyRules::default(),
             now_ms,
@@ -198,7 +203,13 @@ impl Turn {
 
     /// Whether further steps must be left to the next turn.
     pub(crate) fn is_full(&self) -> bool {
-        self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
+        self.outcomes_bytes >= OUTCOMES_BYTES
+            || self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
+    }
+
+    /// Frees the decoded item while the result is being written. No step may follow.
+    pub(crate) fn pack(&mut self) {
+        self.item = None;
     }
 
     /// Records that the stored item is hidden from `at_ms` on.
@@ -286,6 +297,7 @@ impl Turn {
     fn change(&mut self, modification: &Modification) -> StepOutcome {
         let Held::Item(present) = &self.held else { return StepOutcome::Waits };
         let old = present.clone();
+        self.outcomes_bytes += old.as_ref().map_or(0, Bytes::len);
         match modification.decide_under(&self.index_keys, self.item.as_ref(), &self.key) {
             Ok(next) => {
                 let new = next.as_ref().map(Item::to_bytes);

@@ -13,9 +13,9 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::LinkError;
 use super::admin::AdminError;
 use super::replica::{StaleEpoch, StorageRefusal};
+use super::{LinkError, Overloaded};
 use crate::dynamo::leaders::freshness::ReplicaProgress;
 use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
 use crate::dynamo::node_id::NodeId;
@@ -169,6 +169,8 @@ pub(crate) struct ProposeWrite {
 pub(crate) enum LeadError {
     /// This node does not lead the log, or cannot take the write now. Nothing was written.
     Retry,
+    /// The logs have no room until their followers or their stream catch up. Nothing was written.
+    Backlog(Overloaded),
     /// The disk is full. Nothing was written.
     Refused(StorageRefusal),
     /// The write may or may not be committed.

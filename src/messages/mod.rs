@@ -12,6 +12,7 @@ pub mod client;
 pub mod cluster;
 pub mod detection;
 pub mod garbage;
+pub mod health;
 pub mod hints;
 pub mod index;
 pub mod leaders;

@@ -11,10 +11,12 @@ mod console;
 mod detection;
 mod disk;
 mod garbage;
+mod health;
 mod indexes;
 mod kv;
 mod leaders;
 mod load;
+mod memory;
 mod metadata;
 mod process;
 mod reads;
@@ -25,6 +27,7 @@ mod routing;
 mod security;
 mod statements;
 mod streams;
+mod tables;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -71,6 +74,7 @@ pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
 pub(crate) use statements::StatementMetrics;
 pub(crate) use streams::StreamMetrics;
+pub(crate) use tables::TableMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
@@ -311,6 +315,9 @@ pub struct Registered {
     pub process: ProcessMetrics,
     /// TLS and access keys.
     pub security: SecurityMetrics,
+    pub(crate) health: health::HealthMetrics,
+    pub(crate) memory: memory::MemoryMetrics,
+    pub(crate) tables: TableMetrics,
     pub repair: RepairMetrics,
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
@@ -394,16 +401,8 @@ impl Metrics {
         );
         let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
         registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
-        let (repair, garbage) = (RepairMetrics::new(&mut registry), GarbageMetrics::new(&mut registry));
         let indexes = IndexMetrics::new(&mut registry);
         let backups = BackupMetrics::new(&mut registry);
-        let (metadata, ring) = (MetadataMetrics::new(&mut registry), RingMetrics::new(&mut registry));
-        let (routing, reads) = (RoutingMetrics::new(&mut registry), ReadMetrics::new(&mut registry));
-        let (load, kv) = (LoadMetrics::new(&mut registry), KvMetrics::new(&mut registry));
-        let (process, disk) = (ProcessMetrics::new(&mut registry), DiskMetrics::new(&mut registry));
-        let (transactions, console) = (TransactionMetrics::new(&mut registry), ConsoleMetrics::new(&mut registry));
-        let (statements, streams) = (StatementMetrics::new(&mut registry), StreamMetrics::new(&mut registry));
-        let (leaders, security) = (LeaderMetrics::new(&mut registry), SecurityMetrics::new(&mut registry));
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -420,7 +419,6 @@ impl Metrics {
         let (read_repairs, hints_dropped) = register_losses(&mut registry);
         let [hint_keys, hint_bytes, hint_ages] = register_hints(&mut registry);
         Self(Arc::new(Registered {
-            registry: Mutex::new(registry),
             requests,
             link_errors,
             peers,
@@ -445,26 +443,30 @@ impl Metrics {
             hedges_withheld,
             shed,
             stale_epochs,
-            garbage,
+            garbage: GarbageMetrics::new(&mut registry),
             indexes,
             backups,
-            metadata,
-            ring,
-            load,
-            kv,
-            process,
-            security,
-            repair,
-            routing,
-            transactions,
-            leaders,
-            streams,
-            reads,
-            console,
-            statements,
+            metadata: MetadataMetrics::new(&mut registry),
+            ring: RingMetrics::new(&mut registry),
+            load: LoadMetrics::new(&mut registry),
+            kv: KvMetrics::new(&mut registry),
+            process: ProcessMetrics::new(&mut registry),
+            security: SecurityMetrics::new(&mut registry),
+            repair: RepairMetrics::new(&mut registry),
+            routing: RoutingMetrics::new(&mut registry),
+            transactions: TransactionMetrics::new(&mut registry),
+            leaders: LeaderMetrics::new(&mut registry),
+            streams: StreamMetrics::new(&mut registry),
+            reads: ReadMetrics::new(&mut registry),
+            console: ConsoleMetrics::new(&mut registry),
+            statements: StatementMetrics::new(&mut registry),
             connections,
             refused_connections,
-            disk,
+            disk: DiskMetrics::new(&mut registry),
+            health: health::HealthMetrics::new(&mut registry),
+            memory: memory::MemoryMetrics::new(&mut registry),
+            tables: TableMetrics::new(&mut registry),
+            registry: Mutex::new(registry),
         }))
     }
 

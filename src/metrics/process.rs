@@ -5,6 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
+use crate::messages::health::{Warning, WarningCode};
 
 /// The percentage of the open file limit from which the operator is warned.
 const OPEN_FILES_WARNING_PERCENT: i64 = 90;
@@ -49,15 +50,15 @@ impl ProcessMetrics {
         Self {
             log_lines_dropped: counter(registry, "log_lines_dropped", "Log lines that could not be written"),
             log_failing: gauge(registry, "log_failing", "1 while log lines are dropped"),
-            open_files: gauge(registry, "open_files", "Files that are open now, connections included"),
-            open_files_max: gauge(registry, "open_files_max", "Files that may be open"),
+            open_files: gauge(registry, "open_files", "Open file descriptors, including connections"),
+            open_files_max: gauge(registry, "open_files_max", "The limit on open file descriptors"),
             open_files_missing: gauge(
                 registry,
                 "open_files_missing",
-                "Files that may not be open, although limits.connections asks for them",
+                "How far the limit on open files is below what limits.connections needs",
             ),
             http_connections: gauge(registry, "http_connections", "HTTP connections now open"),
-            http_connections_max: gauge(registry, "http_connections_max", "HTTP connections that are served at a time"),
+            http_connections_max: gauge(registry, "http_connections_max", "The limit on HTTP connections"),
             http_refused_connections: counter(
                 registry,
                 "http_refused_connections",
@@ -66,34 +67,38 @@ impl ProcessMetrics {
             http_refused_pages: counter(
                 registry,
                 "http_refused_pages",
-                "Requests refused for the web page or the host name that they came by",
+                "Requests refused for their Origin or Host header",
             ),
-            stopping: gauge(registry, "stopping", "1 while the node finishes what is under way and then ends"),
+            stopping: gauge(registry, "stopping", "1 while the node is shutting down"),
         }
     }
 
     /// What an operator should look at, one sentence each.
     pub fn warnings(&self) -> Vec<String> {
+        self.coded_warnings().into_iter().map(|warning| warning.message).collect()
+    }
+
+    pub(crate) fn coded_warnings(&self) -> Vec<Warning> {
         let (open, max, missing) = (self.open_files.get(), self.open_files_max.get(), self.open_files_missing.get());
         let mut warnings = Vec::new();
         if self.stopping.get() > 0 {
-            warnings.push("this node is stopping: it finishes what is under way".to_owned());
+            warnings.push(WarningCode::Stopping.says("this node is stopping after its running requests"));
         }
         if missing > 0 {
-            warnings.push(format!(
+            warnings.push(WarningCode::OpenFiles.says(format!(
                 "this process may have {max} files open, {missing} too few for limits.connections: HTTP takes {} connections; \
                  raise the limit (LimitNOFILE of systemd, `ulimit -Hn`)",
                 self.http_connections_max.get()
-            ));
+            )));
         }
         if max > 0 && open.saturating_mul(100) >= max.saturating_mul(OPEN_FILES_WARNING_PERCENT) {
-            warnings.push(format!("{open} of {max} files that this process may have open are open"));
+            warnings.push(WarningCode::OpenFiles.says(format!("{open} of {max} allowed files are open")));
         }
         if self.log_failing.get() > 0 {
             let dropped = self.log_lines_dropped.get();
-            warnings.push(format!(
+            warnings.push(WarningCode::LogFailing.says(format!(
                 "the log cannot be written, or is not read: {dropped} line(s) were dropped since the start"
-            ));
+            )));
         }
         warnings
     }

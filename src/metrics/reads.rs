@@ -5,6 +5,7 @@ use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
 use crate::messages::admin::DISK_WARNING;
+use crate::messages::health::{Warning, WarningCode};
 
 /// `status` warns while this many reads are waiting.
 const LONG_QUEUE: i64 = 1_000;
@@ -49,16 +50,18 @@ impl ReadMetrics {
         self.stalled_s.get() > 0
     }
 
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<Warning> {
         let (stalled_s, failed, waiting) = (self.stalled_s.get(), self.failed.get(), self.waiting.get());
         if stalled_s > 0 {
-            return Some(format!("{DISK_WARNING} has hung for {stalled_s} s: check the device, or stop this node"));
+            let message = format!("{DISK_WARNING} has hung for {stalled_s} s: check the device, or stop this node");
+            return Some(WarningCode::DiskStalled.says(message));
         }
         if failed > 0 {
-            return Some(format!("{DISK_WARNING} has failed {failed} read(s) since the start: check the device"));
+            let message = format!("{DISK_WARNING} has failed {failed} read(s) since the start: check the device");
+            return Some(WarningCode::DiskErrors.says(message));
         }
-        (waiting >= LONG_QUEUE).then(|| {
-            format!("{waiting} reads are waiting for the disk: add memory or nodes, or raise storage.reader_threads")
-        })
+        let message =
+            format!("{waiting} reads are waiting for the disk: add memory or nodes, or raise storage.reader_threads");
+        (waiting >= LONG_QUEUE).then(|| WarningCode::DiskBusy.says(message))
     }
 }

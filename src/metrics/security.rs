@@ -9,6 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use super::registry::Registry;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::TLS_WARNING;
+use crate::messages::health::{Warning, WarningCode};
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
@@ -16,6 +17,7 @@ type Labels<const N: usize> = [(&'static str, &'static str); N];
 #[derive(Clone, Debug, Default)]
 pub struct SecurityMetrics {
     pub(crate) denied_requests: Counter,
+    authentication_failures: Family<Labels<1>, Counter>,
     access_keys: Family<Labels<1>, Gauge>,
     tls_mode: Family<Labels<2>, Gauge>,
     plain_connections: Family<Labels<1>, Counter>,
@@ -23,12 +25,24 @@ pub struct SecurityMetrics {
     certificate_expiry: Gauge,
     certificate_problems: Gauge,
     problems: Arc<Mutex<Vec<String>>>,
+    key_file_problems: Arc<Mutex<Vec<String>>>,
+    cluster_secrets: Gauge,
 }
 
 impl SecurityMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let own = Self::default();
         registry.register("access_denied", "Requests that their access key may not make", own.denied_requests.clone());
+        registry.register(
+            "authentication_failures",
+            "Requests refused for their signature, by reason",
+            own.authentication_failures.clone(),
+        );
+        registry.register(
+            "cluster_secrets",
+            "The cluster secrets that the node accepts: 2 during a rotation",
+            own.cluster_secrets.clone(),
+        );
         registry.register("access_keys", "Access keys, by role", own.access_keys.clone());
         registry.register("tls_mode", "1 for the TLS mode of each port", own.tls_mode.clone());
         registry.register(
@@ -48,7 +62,7 @@ impl SecurityMetrics {
         );
         registry.register(
             "tls_certificate_problems",
-            "Above 0 while the certificate is invalid or expires within 14 days, or its renewal is refused",
+            "Above 0 while the certificate is invalid or expires soon, or its renewal is refused",
             own.certificate_problems.clone(),
         );
         own
@@ -56,6 +70,27 @@ impl SecurityMetrics {
 
     pub fn add_access_key(&self, role: &'static str) {
         self.access_keys.get_or_create(&[("role", role)]).inc();
+    }
+
+    /// Replaces the counts of access keys.
+    pub fn set_access_keys(&self, roles: impl IntoIterator<Item = &'static str>) {
+        self.access_keys.clear();
+        for role in roles {
+            self.add_access_key(role);
+        }
+    }
+
+    pub fn set_cluster_secrets(&self, count: usize) {
+        self.cluster_secrets.set(count as i64);
+    }
+
+    /// Says why changes to the secret or to the access keys are not in use.
+    pub fn set_key_file_problems(&self, problems: &[String]) {
+        *self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner) = problems.to_vec();
+    }
+
+    pub(crate) fn authentication_failed(&self, reason: &'static str) {
+        self.authentication_failures.get_or_create(&[("reason", reason)]).inc();
     }
 
     /// Shows a port's TLS mode. Returns its counters of plain connections and of failed handshakes.
@@ -72,8 +107,14 @@ impl SecurityMetrics {
     }
 
     /// The warnings name this node, because `status` shows them through every member.
-    pub(crate) fn warnings(&self, local: &NodeId) -> Vec<String> {
-        let problems = self.problems.lock().unwrap_or_else(PoisonError::into_inner);
-        problems.iter().map(|problem| format!("{TLS_WARNING}{local}: {problem}")).collect()
+    pub(crate) fn warnings(&self, local: &NodeId) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        for problem in self.problems.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            warnings.push(WarningCode::Certificate.says(format!("{TLS_WARNING}{local}: {problem}")));
+        }
+        for problem in self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            warnings.push(WarningCode::KeyFile.says(format!("{local} keeps using its earlier keys: {problem}")));
+        }
+        warnings
     }
 }

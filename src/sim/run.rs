@@ -93,6 +93,8 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
         Some(Defect::SurvivorDoesNotCopy) => {
             plan = Plan { defect, nodes: 1, hints_max_bytes: 0, ..Plan::of_operator(seed) }
         }
+        // With fewer nodes, a cut leaves every leader its majority.
+        Some(Defect::CutOffLeaderStays) => plan = Plan { defect, nodes: 5, ..Plan::of_operator(seed) },
         Some(defect) if defect.concerns_operator() => plan = Plan { defect: Some(defect), ..Plan::of_operator(seed) },
         Some(defect) => defect.prepare(&mut plan),
         None => plan = plan.with_slow_reads(seed),

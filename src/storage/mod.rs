@@ -38,7 +38,7 @@ pub use directory::atomic_file::atomic_write;
 pub use directory::data_directory::{ClaimedDirectory, DataDirectory, StateFile};
 pub use errors::{CommitError, OpenError, ReadError, StateFileError};
 pub use fjall::errors::EngineOpenError;
-pub use fjall::machine_memory::fitting_cache_bytes;
+pub use fjall::machine_memory::{available_bytes, fitting_cache_bytes};
 pub use fjall::options::EngineOptions;
 pub use fjall::storage::FjallStorage;
 pub use group_commit::{CommitOutcome, Committer, CommitterSource, Durability, GroupCommit, OutcomeSink, Ticket};

@@ -4,3 +4,13 @@
 pub mod log_queue;
 pub mod open_files;
 pub mod tasks;
+
+/// The target of the log lines about administrative actions and refused keys.
+pub(crate) const AUDIT: &str = "slipring::audit";
+
+/// Returns the memory that this process occupies, without files that the system can drop.
+pub(crate) fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB"))?;
+    Some(kibibytes.parse::<u64>().ok()? << 10)
+}

@@ -192,7 +192,7 @@ pub fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     Ok((first, U::deserialize(&mut values).ok()))
 }
 
-fn deserializer(payload: &[u8]) -> Deserializer<ReadRefReader<'_, [u8]>> {
+pub(super) fn deserializer(payload: &[u8]) -> Deserializer<ReadRefReader<'_, [u8]>> {
     let mut deserializer = Deserializer::from_read_ref(payload);
     deserializer.set_max_depth(DEPTH_MAX);
     deserializer

@@ -15,12 +15,14 @@
 //!
 //! Version, cluster name and UUID are checked before anything else is parsed. Until `Ready`, no
 //! message is longer than 64 KiB. If there is a secret, each side proves that it knows it by an
-//! HMAC over both nonces. The secret itself is never sent.
+//! HMAC over both nonces. The secret itself is never sent. During a rotation, the listener appends
+//! a proof of the next secret, and the dialler answers with either.
 
+use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
 
 use hmac::{Hmac, KeyInit, Mac};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use thiserror::Error;
@@ -42,14 +44,23 @@ pub const PROTOCOL_VERSION: u16 = 5;
 /// The maximum length of a handshake message.
 const MESSAGE_MAX_BYTES: u32 = 64 * 1024;
 
-/// The secret that the members of a cluster share.
+/// The secret that the members of a cluster share. Clones see its changes.
 #[derive(Clone)]
-pub struct Secret(Vec<u8>);
+pub struct Secret(Arc<RwLock<Vec<Vec<u8>>>>);
 
 impl Secret {
     /// Wraps the bytes of the secret file.
     pub fn new(bytes: Vec<u8>) -> Self {
-        Self(bytes)
+        Self(Arc::new(RwLock::new(vec![bytes])))
+    }
+
+    /// Changes the secret for new connections. `next` is accepted too.
+    pub fn replace(&self, current: Vec<u8>, next: Option<Vec<u8>>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = [current].into_iter().chain(next).collect();
+    }
+
+    fn accepted(&self) -> Vec<Vec<u8>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -264,13 +275,17 @@ pub async fn dial_as(
     if theirs != PROTOCOL_VERSION {
         return Err(HandshakeError::OtherVersion { theirs });
     }
-    let (welcome, theirs) = read_with::<Result<Welcome, Refusal>>(stream).await?;
+    let answer = read_message(stream).await?;
+    let (welcome, theirs) = decode::<Result<Welcome, Refusal>>(&answer)?;
     let welcome = welcome?;
+    let mut proof = None;
     if let Some(secret) = secret {
-        verify(secret, "listener", hello, &welcome.nonce, welcome.proof.as_ref())
-            .map_err(|_| HandshakeError::WrongSecret)?;
+        let offered = [welcome.proof, second_proof(&answer)];
+        let is_shared =
+            |own: &Vec<u8>| offered.iter().any(|proof| proves(own, "listener", hello, &welcome.nonce, *proof));
+        let shared = secret.accepted().into_iter().find(is_shared).ok_or(HandshakeError::WrongSecret)?;
+        proof = Some(prove(&shared, "dialler", hello, &welcome.nonce));
     }
-    let proof = secret.map(|secret| prove(secret, "dialler", hello, &welcome.nonce));
     let mut message = Vec::new();
     append(&mut message, &Proof { proof });
     send(stream, &message).await?;
@@ -311,14 +326,15 @@ pub async fn accept_as<T>(
         Ok(welcome) => welcome,
         Err(refusal) => return refuse(stream, refusal).await,
     };
-    welcome.proof = secret.map(|secret| prove(secret, "listener", &hello, &welcome.nonce));
+    let secrets = secret.map(Secret::accepted).unwrap_or_default();
+    let nonce = welcome.nonce;
+    let mut proofs = secrets.iter().map(|secret| prove(secret, "listener", &hello, &nonce));
+    welcome.proof = proofs.next();
     let mut message = Vec::new();
-    append_with::<Result<Welcome, Refusal>>(&mut message, &Ok(welcome.clone()), claim);
+    append_parts::<Result<Welcome, Refusal>>(&mut message, &Ok(welcome), claim, proofs.next());
     send(stream, &message).await?;
-    let proof: Proof = read(stream).await?;
-    if let Some(secret) = secret
-        && verify(secret, "dialler", &hello, &welcome.nonce, proof.proof.as_ref()).is_err()
-    {
+    let Proof { proof } = read(stream).await?;
+    if secret.is_some() && !secrets.iter().any(|secret| proves(secret, "dialler", &hello, &nonce, proof)) {
         return refuse(stream, Refusal::WrongSecret).await;
     }
     let entered = match enter(&hello, dialler) {
@@ -355,11 +371,18 @@ fn append<T: Serialize>(bytes: &mut Vec<u8>, message: &T) {
 }
 
 fn append_with<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Claim>) {
+    append_parts(bytes, message, claim, None);
+}
+
+fn append_parts<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Claim>, second_proof: Option<[u8; 32]>) {
     let start = bytes.len();
     bytes.extend([0; 4]);
     bytes.extend(rmp_serde::to_vec(message).expect("a handshake is plain data"));
-    if let Some(claim) = claim {
-        rmp_serde::encode::write_named(bytes, claim).expect("a claim is plain data");
+    if claim.is_some() || second_proof.is_some() {
+        rmp_serde::encode::write_named(bytes, &claim).expect("a claim is plain data");
+    }
+    if let Some(proof) = second_proof {
+        rmp_serde::encode::write(bytes, &proof).expect("a proof is plain data");
     }
     let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
     bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
@@ -378,17 +401,33 @@ async fn read<T: DeserializeOwned>(stream: &mut (impl ByteStream + ?Sized)) -> R
 async fn read_with<T: DeserializeOwned>(
     stream: &mut (impl ByteStream + ?Sized),
 ) -> Result<(T, Option<Claim>), HandshakeError> {
+    decode(&read_message(stream).await?)
+}
+
+async fn read_message(stream: &mut (impl ByteStream + ?Sized)) -> Result<Vec<u8>, HandshakeError> {
     let length = stream.read_u32_le().await?;
     if length > MESSAGE_MAX_BYTES {
         return Err(HandshakeError::NotUnderstood);
     }
     let mut bytes = vec![0; length as usize];
     stream.read_exact(&mut bytes).await?;
-    super::frame::decode_with(0, &bytes).map_err(|_| HandshakeError::NotUnderstood)
+    Ok(bytes)
 }
 
-fn mac(secret: &Secret, side: &str, hello: &Hello, listener_nonce: &[u8; 16]) -> Option<Hmac<Sha256>> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(&secret.0).ok()?;
+fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<(T, Option<Claim>), HandshakeError> {
+    super::frame::decode_with(0, message).map_err(|_| HandshakeError::NotUnderstood)
+}
+
+/// Returns the proof that follows the welcome and the claim, if there is one.
+fn second_proof(message: &[u8]) -> Option<[u8; 32]> {
+    let mut values = super::frame::deserializer(message);
+    IgnoredAny::deserialize(&mut values).ok()?;
+    IgnoredAny::deserialize(&mut values).ok()?;
+    Deserialize::deserialize(&mut values).ok()
+}
+
+fn mac(secret: &[u8], side: &str, hello: &Hello, listener_nonce: &[u8; 16]) -> Option<Hmac<Sha256>> {
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;
     let mut said = Vec::new();
     append(&mut said, hello);
     for part in [side.as_bytes(), &said, listener_nonce] {
@@ -397,20 +436,12 @@ fn mac(secret: &Secret, side: &str, hello: &Hello, listener_nonce: &[u8; 16]) ->
     Some(mac)
 }
 
-fn prove(secret: &Secret, side: &str, hello: &Hello, listener_nonce: &[u8; 16]) -> [u8; 32] {
+fn prove(secret: &[u8], side: &str, hello: &Hello, listener_nonce: &[u8; 16]) -> [u8; 32] {
     mac(secret, side, hello, listener_nonce).map(|mac| mac.finalize().into_bytes().into()).unwrap_or_default()
 }
 
-fn verify(
-    secret: &Secret,
-    side: &str,
-    hello: &Hello,
-    nonce: &[u8; 16],
-    proof: Option<&[u8; 32]>,
-) -> Result<(), HandshakeError> {
-    let proof = proof.ok_or(HandshakeError::WrongSecret)?;
-    let mac = mac(secret, side, hello, nonce).ok_or(HandshakeError::WrongSecret)?;
-    mac.verify_slice(proof).map_err(|_| HandshakeError::WrongSecret)
+fn proves(secret: &[u8], side: &str, hello: &Hello, nonce: &[u8; 16], proof: Option<[u8; 32]>) -> bool {
+    mac(secret, side, hello, nonce).zip(proof).is_some_and(|(mac, proof)| mac.verify_slice(&proof).is_ok())
 }
 
 #[cfg(test)]

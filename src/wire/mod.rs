@@ -11,6 +11,7 @@ pub mod frame;
 pub mod handshake;
 pub mod operation;
 pub mod outbox;
+pub(crate) mod outline;
 pub mod question;
 pub mod tls;
 pub mod transport;

@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::handshake::Role;
 use crate::messages::{
-    admin, archive, backup, balancing, client, detection, garbage, hints, index, leaders, lives, load, metadata,
-    modify, repair, replica, ring, statement, streams, transaction,
+    admin, archive, backup, balancing, client, detection, garbage, health, hints, index, leaders, lives, load,
+    metadata, modify, repair, replica, ring, statement, streams, transaction,
 };
 
 /// A message that travels over the bridge.
@@ -252,4 +252,6 @@ operations! {
     DescribeStreams = 123 for Client, streams::DescribeStreams => Vec<streams::StreamDescription>, streams::StreamError;
     /// Run a PartiQL statement.
     RunStatement = 130 for Admin, statement::RunStatement => statement::StatementPage, statement::StatementFailure;
+    /// The warnings of a node, with their codes.
+    DescribeHealth = 140 for Admin, health::DescribeHealth => health::HealthReport, admin::AdminError;
 }

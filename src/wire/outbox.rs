@@ -19,7 +19,10 @@ use super::transport::send;
 const HIGH_WATER_BYTES: usize = 4 * 1024 * 1024;
 
 /// A buffer that a burst has grown beyond this size is freed.
-const KEPT_BYTES: usize = 1024 * 1024;
+const KEPT_BYTES: usize = 256 * 1024;
+
+/// The first size of a connection's read buffer.
+const READ_BYTES: usize = 64 * 1024;
 
 /// The outgoing half of a connection. Clones share it.
 #[derive(Clone)]
@@ -29,6 +32,10 @@ pub struct Outbox {
 
 struct Shared {
     buffer: Mutex<BytesMut>,
+    /// What is dropped once the frames in `buffer` are written.
+    permits: Mutex<Vec<Box<dyn Send>>>,
+    /// Counts the beginnings and the ends of writes, so it is odd during one.
+    write_steps: AtomicU64,
     frame_max_bytes: AtomicUsize,
     closed: AtomicBool,
     /// The number of replies pushed so far.
@@ -46,6 +53,8 @@ impl Outbox {
             shared: Arc::new(Shared {
                 buffer: Mutex::new(BytesMut::new()),
                 frame_max_bytes: AtomicUsize::new(frame_max_bytes),
+                permits: Mutex::default(),
+                write_steps: AtomicU64::new(0),
                 closed: AtomicBool::new(false),
                 replies: AtomicU64::new(0),
                 filled: Notify::new(),
@@ -93,6 +102,18 @@ impl Outbox {
         Ok(())
     }
 
+    /// Keeps a permit until the frames that are queued now have been written.
+    pub(crate) fn keep_until_written(&self, permit: impl Send + 'static) {
+        self.permits().push(Box::new(permit));
+        self.shared.filled.notify_one();
+    }
+
+    /// Identifies the write that is in progress, if any. It stays the same while nobody reads.
+    pub(crate) fn current_write(&self) -> Option<u64> {
+        let steps = self.shared.write_steps.load(Ordering::Relaxed);
+        (steps % 2 == 1).then_some(steps)
+    }
+
     /// Bytes waiting to be written.
     pub fn queued_bytes(&self) -> usize {
         self.buffer().len()
@@ -119,8 +140,10 @@ impl Outbox {
         // Swap two buffers, so that both keep their capacity.
         let mut batch = BytesMut::new();
         loop {
+            let permits = std::mem::take(&mut *self.permits());
             std::mem::swap(&mut *self.buffer(), &mut batch);
             if batch.is_empty() {
+                drop(permits);
                 if self.is_closed() {
                     return writer.shutdown().await;
                 }
@@ -128,7 +151,11 @@ impl Outbox {
                 continue;
             }
             self.shared.taken.notify_one();
-            send(&mut writer, &batch).await?;
+            for part in batch.chunks(KEPT_BYTES) {
+                self.shared.write_steps.fetch_add(1, Ordering::Relaxed);
+                send(&mut writer, part).await?;
+                self.shared.write_steps.fetch_add(1, Ordering::Relaxed);
+            }
             batch.clear();
             if batch.capacity() > KEPT_BYTES {
                 batch = BytesMut::new();
@@ -140,7 +167,12 @@ impl Outbox {
         self.shared.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn drained(&self) {
+    fn permits(&self) -> MutexGuard<'_, Vec<Box<dyn Send>>> {
+        self.shared.permits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits while the outbox is backed up because the other side does not read.
+    pub(crate) async fn drained(&self) {
         while self.queued_bytes() > HIGH_WATER_BYTES && !self.is_closed() {
             self.shared.taken.notified().await;
         }
@@ -169,7 +201,7 @@ pub async fn read_batches(
     outbox: &Outbox,
     hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
-    read_frames(reader, outbox.frame_max_bytes(), Some(outbox), hand_on).await
+    read_frames(reader, outbox, |_| outbox.drained(), hand_on).await
 }
 
 /// Like [`read_batches`], for the side that sends the requests. It keeps reading however full
@@ -179,26 +211,30 @@ pub(crate) async fn read_replies(
     outbox: &Outbox,
     hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
-    read_frames(reader, outbox.frame_max_bytes(), None, hand_on).await
+    read_frames(reader, outbox, |_| std::future::ready(()), hand_on).await
 }
 
-async fn read_frames(
+/// `before_read` may delay a read. It gets the length of the frame that is incomplete, or 0.
+pub(crate) async fn read_frames<F: Future<Output = ()>>(
     mut reader: impl AsyncRead + Unpin,
-    frame_max_bytes: usize,
-    pause_for: Option<&Outbox>,
+    outbox: &Outbox,
+    before_read: impl Fn(usize) -> F,
     mut hand_on: impl FnMut(Vec<Frame>),
 ) -> ReadStopped {
-    let mut buffer = BytesMut::with_capacity(64 * 1024);
+    let frame_max_bytes = outbox.frame_max_bytes();
+    let mut buffer = BytesMut::with_capacity(READ_BYTES);
     loop {
-        if let Some(outbox) = pause_for {
-            outbox.drained().await;
-        }
+        let announced = buffer.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
+        before_read(announced).await;
         buffer.reserve(16 * 1024);
         match reader.read_buf(&mut buffer).await {
             Ok(0) => return ReadStopped::Closed,
             Ok(_) => {}
+            // TLS reports a close without a farewell in this way. Frames show if they are cut off.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return ReadStopped::Closed,
             Err(error) => return ReadStopped::Io(error),
         }
+        let has_grown = buffer.len() > KEPT_BYTES;
         let mut batch = Vec::new();
         loop {
             match Frame::take(&mut buffer, frame_max_bytes) {
@@ -208,6 +244,10 @@ async fn read_frames(
             }
         }
         if !batch.is_empty() {
+            if has_grown {
+                // The frames own the large buffer now, and free it.
+                buffer = BytesMut::from(&buffer[..]);
+            }
             hand_on(batch);
         }
     }

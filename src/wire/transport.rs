@@ -3,14 +3,23 @@
 
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, DuplexStream};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, timeout};
+use tracing::warn;
 
 /// How many bytes a connection within the process buffers in each direction.
 const PIPE_BYTES: usize = 256 * 1024;
+
+/// The resolver waits five seconds for each silent name server, and for each search domain.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A connection in both directions.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
@@ -30,6 +39,11 @@ pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Box<dyn ByteStream>
 pub trait Connector {
     /// Connects to `address`, a "host:port".
     fn connect(&self, address: &str) -> Connecting;
+
+    /// How long `connect` may spend on looking the host up. Callers add it to their timeouts.
+    fn lookup_timeout(&self, _address: &str) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// A pending accept, which yields the stream and the remote address.
@@ -65,11 +79,28 @@ impl Connector for TcpConnector {
     fn connect(&self, address: &str) -> Connecting {
         let address = address.to_owned();
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
+            let found = look_up(&address).await?;
+            let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&found[..])).await??;
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as Box<dyn ByteStream>)
         })
     }
+
+    fn lookup_timeout(&self, address: &str) -> Duration {
+        if address.parse::<SocketAddr>().is_ok() { Duration::ZERO } else { LOOKUP_TIMEOUT }
+    }
+}
+
+/// Every failure has the kind `NotFound`, which a connection never has.
+async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
+    let failed = |reason: String| io::Error::new(io::ErrorKind::NotFound, format!("the DNS lookup failed: {reason}"));
+    let began = Instant::now();
+    let found = timeout(LOOKUP_TIMEOUT, lookup_host(address)).await.map_err(|_| failed("timed out".to_owned()))?;
+    let found = found.map_err(|error| failed(error.to_string()))?;
+    if began.elapsed() > CONNECT_TIMEOUT {
+        warn!(address, seconds = began.elapsed().as_secs(), "a DNS lookup was slow: is a name server down?");
+    }
+    Ok(found.collect())
 }
 
 /// Connects to the bridge of this process without a socket. So it works even if the node's

@@ -239,7 +239,7 @@ fn tables_of_text_are_read_field_by_field() {
 #[test]
 fn a_table_without_the_key_says_which_columns_there_are() {
     let reason = decoded(b"number;name\n1;a\n", None).unwrap_err();
-    assert!(reason.contains("the columns number, name: `--key COLUMN`"), "{reason}");
+    assert!(reason.contains("the columns number, name: choose the key column with `--key COLUMN`"), "{reason}");
     assert_eq!(decoded(b"id,a,a\n1,2,3\n", None).unwrap_err(), "two columns are called \"a\"");
     assert!(decoded(b"hello\n", None).unwrap_err().contains("malformed JSON"));
     let damaged = decoded(b"\"a\", \"n\": 1}\n{\"id\": \"b\"}\n", None).unwrap();

@@ -216,7 +216,7 @@ fn the_status() {
     clocks      2 known, 3600.500 s apart
     warning     b cannot be reached from here: see `nodes`
     "#);
-    insta::assert_snapshot!(json(&view), @r#"{"node":"a","version":"0.1.0","cluster":"slipring","cluster_uuid":"de8f6667-81b3-4949-b1f2-6eef213326dc","uptime_s":93600,"members":2,"reachable":1,"quorum":{"n":3,"r":2,"w":2},"effective_quorum":{"n":2,"r":2,"w":2},"sloppy":true,"durability":"always","disk_used_bytes":1536,"disk_free_bytes":21474836480,"read_only":false,"hints":[{"target":"b","keys":1204,"bytes":99000}],"clocks":[{"node":"a","ahead_s":0.0,"wrong":false},{"node":"b","ahead_s":-3600.5,"wrong":true}],"disks":[],"warnings":["b cannot be reached from here: see `nodes`"]}"#);
+    insta::assert_snapshot!(json(&view), @r#"{"node":"a","version":"0.1.0","cluster":"slipring","cluster_uuid":"de8f6667-81b3-4949-b1f2-6eef213326dc","uptime_s":93600,"members":2,"reachable":1,"quorum":{"n":3,"r":2,"w":2},"effective_quorum":{"n":2,"r":2,"w":2},"sloppy":true,"durability":"always","disk_used_bytes":1536,"disk_free_bytes":21474836480,"read_only":false,"hints":[{"target":"b","keys":1204,"bytes":99000}],"clocks":[{"node":"a","ahead_s":0.0,"wrong":false},{"node":"b","ahead_s":-3600.5,"wrong":true}],"disks":[],"warnings":["b cannot be reached from here: see `nodes`"],"problems":[{"code":"other","message":"b cannot be reached from here: see `nodes`"}]}"#);
 }
 
 #[test]
@@ -224,7 +224,11 @@ fn advice_leaves_the_health_and_the_warnings_alone() {
     let plain = StatusView::from(Status { reachable: 2, warnings: Vec::new(), ..status() });
     let advised = StatusView { advice: Some("convert it".to_owned()), ..plain.clone() };
     assert_eq!(text(&advised), text(&plain) + "advice      convert it\n");
-    assert!(json(&advised).trim_end().ends_with(r#""warnings":[],"advice":"convert it"}"#), "{}", json(&advised));
+    assert!(
+        json(&advised).trim_end().ends_with(r#""warnings":[],"problems":[],"advice":"convert it"}"#),
+        "{}",
+        json(&advised)
+    );
 }
 
 #[test]
@@ -254,11 +258,7 @@ fn a_status_with_several_warnings() {
     let shown = text(&view);
     let warnings: Vec<&str> = shown.lines().filter(|line| line.starts_with("warning")).collect();
     assert_eq!(warnings, said.map(|warning| format!("warning     {warning}")));
-    assert!(
-        json(&view).trim_end().ends_with(&format!(r#""warnings":["{}","{}"]}}"#, said[0], said[1])),
-        "{}",
-        json(&view)
-    );
+    assert!(json(&view).contains(&format!(r#""warnings":["{}","{}"],"#, said[0], said[1])), "{}", json(&view));
 }
 
 #[test]

@@ -132,7 +132,7 @@ fn numbers_out_of_range_name_the_range() {
         ),
         (
             "[storage]\ncache_bytes = 99999999999999999999",
-            "node.toml:2: storage.cache_bytes = 99999999999999999999 is out of range: must be 1048576..=1099511627776",
+            "node.toml:2: storage.cache_bytes = 99999999999999999999 is out of range: must be 0..=1099511627776",
         ),
         (
             "[bridge]\nframe_max_bytes = 1024",
@@ -324,19 +324,9 @@ fn origins_that_no_browser_sends_or_that_let_everybody_in_are_refused() {
 }
 
 #[test]
-fn founders_without_this_node_are_refused() {
-    assert_said(&[
-        (
-            "[cluster]\nfounders = [\"127.0.0.1:7401\"]",
-            "node.toml:2: cluster.founders = [\"127.0.0.1:7401\"] lacks this node's own address \"127.0.0.1:7400\" \
-             (bridge.listen): list every founder, this one included",
-        ),
-        (
-            "[cluster]\nfounders = [\"127.0.0.1:7400\"]\n[bridge]\nadvertise = \"db1:7400\"",
-            "node.toml:2: cluster.founders = [\"127.0.0.1:7400\"] lacks this node's own address \"db1:7400\" \
-             (bridge.advertise): list every founder, this one included",
-        ),
-    ]);
+fn a_memory_size_without_its_unit_is_refused() {
+    let said = "node.toml:2: node.memory_bytes = 512 is out of range: must be 0, or at least 134217728 (128 MiB)";
+    assert_said(&[("[node]\nmemory_bytes = 512", said)]);
 }
 
 #[test]

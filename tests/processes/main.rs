@@ -21,9 +21,12 @@ mod in_memory;
 mod leader_tables;
 mod machine;
 mod operator_cases;
+#[cfg(target_os = "linux")]
+mod overload;
 mod pages;
 mod python;
 mod restores;
+mod routine;
 mod security;
 mod streams;
 
@@ -126,7 +129,7 @@ mod ordinary_day {
     mod lost_voters;
     mod open_files;
     #[cfg(target_os = "linux")]
-    mod preload;
+    pub mod preload;
     mod released_data;
     mod rolled_back_disk;
     #[cfg(target_os = "linux")]

@@ -89,6 +89,16 @@ fn an_operator_recovers_from_every_incident() {
     swept.expect("every run can be made");
 }
 
+/// Each pool admits about one request at a time, so requests wait and are throttled under faults.
+#[test]
+fn nodes_that_are_short_of_memory_lose_nothing() {
+    for seed in 0..3 {
+        let report = run_plan(seed, &Plan { memory_bytes: 16 << 20, ..Plan::drawn_from(seed) }).expect("a run");
+        assert_eq!(report.violations, [], "{}", report.explain());
+        assert!(report.acknowledged > 100, "seed {seed} proves little");
+    }
+}
+
 /// A full disk refuses to delete the mark of a dropped index, and the index is created anew.
 #[test]
 fn an_index_that_comes_back_on_a_full_disk_does_not_count_as_built() {

@@ -47,6 +47,7 @@ use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::detection::FollowSilence;
+use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, HandOverLeadership};
 use crate::messages::metadata::{AwaitViewOf, FollowMetadata, MetadataChanged};
@@ -79,6 +80,11 @@ impl Control {
     /// Subscribes `follower` to the cluster's metadata. It receives the current state at once.
     pub fn follow_metadata(&self, follower: Recipient<MetadataChanged>) {
         self.log.do_send(FollowMetadata(follower));
+    }
+
+    /// Returns the actor that reports this node's health, and updates its gauges as it does.
+    pub fn health(&self) -> Recipient<DescribeHealth> {
+        self.admin.clone().recipient()
     }
 
     /// Returns the actor that hands this node's leaderships over before a stop.
@@ -162,6 +168,7 @@ pub fn start_control(
     ring.do_send(Subscribe(links.recipient()));
     let leaders = start_leader_tables(blueprint, view, shards, (&ring, &log), (&handoff, &repair));
     let admin = AdminSession::new(AdminParts {
+        memory: blueprint.memory.clone(),
         view: ring.clone().recipient(),
         hints: handoff.clone().recipient(),
         lost_hints: handoff.clone().recipient(),

@@ -20,6 +20,7 @@ use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
 use crate::messages::detection::{DescribeLinks, Gossip};
 use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
+use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
 use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
@@ -110,6 +111,7 @@ pub(super) fn routes(
         .each::<ReadLives>(lives.clone())
         .each::<RunStatement>(statements.clone())
         .each::<DescribeStatus>(admin.clone())
+        .each::<DescribeHealth>(admin.clone())
         .each::<ReadMetrics>(admin.clone())
         .each::<DescribeNodes>(ring.clone())
         .each::<DescribeRing>(ring.clone())

@@ -110,6 +110,8 @@ pub fn start_worker(
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
         routes: routes(foundation, &clients, &streams, &coordinator, &statements),
+        memory: blueprint.memory.clone(),
+        throttled: blueprint.metrics.tables.throttled.clone(),
         refused: blueprint.metrics.refused_connections.clone(),
     };
     let parts = ListenerParts {

@@ -34,7 +34,7 @@ use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept_as};
-use crate::wire::outbox::{Outbox, ReadStopped, read_batches};
+use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::transport::{Acceptor, ByteStream};
 
 /// A connection that has not introduced itself within this time is closed.
@@ -256,11 +256,21 @@ impl ListenerState {
                 let knock = Knock { claim, address, born_by: greeted_at, alive_at: greeted_at };
                 self.parts.connected.enter(&member.member.id, &knock, Dialled::There, outbox).map(Some)
             }
-            // Without a claim, only the address identifies the member.
-            (Role::Peer { member, .. }, None) if !knows(&self.view.borrow().members, member) => {
+            // Without a claim, only the address identifies the member of a link.
+            (Role::Peer { member, .. }, None)
+                if hello.cluster_uuid.is_some() && !knows(&self.view.borrow().members, member) =>
+            {
                 Err(Refusal::NotAMember { node: member.member.id.clone(), address: member.address.clone() })
             }
             _ => Ok(None),
+        }
+    }
+
+    /// A member that cannot find its peers calls on its seeds. It has shown its enrolled disk.
+    fn notice_new_address(&self, member: &MemberAddress) {
+        let view = self.view.borrow();
+        if !knows(&view.members, member) && !view.reachable.contains(&member.member.id) {
+            self.parts.moved.do_send(MemberMoved(member.clone()));
         }
     }
 
@@ -278,7 +288,7 @@ impl ListenerState {
                 Some(Registered::enter(self, member, *directory))
             }
             // A node that is still looking for its cluster needs only the handshake.
-            Role::Peer { .. } => return,
+            Role::Peer { member, .. } => return self.notice_new_address(member),
             Role::Client | Role::Admin => {
                 // Serve no client before the members have had time to refuse this process as a
                 // duplicate.
@@ -292,11 +302,20 @@ impl ListenerState {
             Role::Client | Role::Admin => from,
         };
         let surroundings = Rc::clone(&self.parts.surroundings);
-        let session = BridgeSession::new(who.clone(), hello.role, outbox.clone(), surroundings).start();
+        let session = BridgeSession::new(who.clone(), hello.role, outbox.clone(), surroundings);
+        let intake = Rc::clone(&session.intake);
+        let session = session.start();
         let (reader, writer) = tokio::io::split(stream);
         let (heard, asked) = (Cell::new(Instant::now()), ReceivedRequests::nothing());
         let ends = self.leaves[usize::from(guest.is_some())].subscribe();
-        let reading = read_batches(reader, &outbox, |frames| {
+        let before_read = async |announced| {
+            outbox.drained().await;
+            if guest.is_none() {
+                intake.before_read(announced).await;
+            }
+        };
+        let reading = read_frames(reader, &outbox, before_read, |mut frames| {
+            intake.arrived(&mut frames);
             heard.set(Instant::now());
             asked.hear(&frames);
             if let Some(entry) = &entered {
@@ -315,6 +334,9 @@ impl ListenerState {
                 why => debug!(from = who, %why, "a connection has ended"),
             },
             _ = outbox.write_to(writer) => {}
+            () = intake.stalled(&outbox), if guest.is_none() => {
+                warn!(from = who, "closing the connection of a stalled client, because others need its memory");
+            }
             () = take_leave(ends, &asked, &outbox) => {}
             () = silence(&heard), if guest.is_some() => warn!(from = who, "a peer has fallen silent: the connection is closed"),
         }

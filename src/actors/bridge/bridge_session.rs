@@ -7,17 +7,22 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, Message};
+use actix::{Actor, AsyncContext, Context, Handler, Message};
 use prometheus_client::metrics::counter::Counter;
 use tracing::warn;
 
+use super::audit::log_action;
+use super::demands::{Need, refusal};
+use super::intake::Intake;
 use super::link::FramesArrived;
-use super::routes::{Misbehaviour, Requests, Routes};
+use super::routes::{Misbehaviour, Requests, Routes, operation_of};
 #[doc(hidden)]
 pub use super::session_recipients::SessionRecipients;
 use crate::actors::cluster_time::ClusterTime;
-use crate::wire::frame::{Frame, FrameKind};
+use crate::memory::{Grant, Memory, Shortage};
+use crate::wire::frame::{Frame, FrameKind, UNSENT_REPLY};
 use crate::wire::handshake::Role;
+use crate::wire::operation::Operation;
 use crate::wire::outbox::Outbox;
 
 /// What all connections of a worker share.
@@ -26,6 +31,9 @@ pub struct Surroundings {
     pub time: Arc<ClusterTime>,
     /// Where operations go.
     pub routes: Routes,
+    pub memory: Memory,
+    /// Counts the requests that were refused for lack of memory.
+    pub throttled: Counter,
     /// Counts the connections that were closed for protocol violations.
     pub refused: Counter,
 }
@@ -36,6 +44,16 @@ pub struct BridgeSession {
     role: Role,
     outbox: Outbox,
     surroundings: Rc<Surroundings>,
+    pub(super) intake: Rc<Intake>,
+}
+
+/// A request has waited for its memory.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Waited {
+    operation: Operation,
+    frame: Frame,
+    outcome: Result<Grant, Shortage>,
 }
 
 /// The connection has ended.
@@ -46,22 +64,69 @@ pub(crate) struct ConnectionEnded;
 impl BridgeSession {
     /// `who` names the other side in the logs.
     pub fn new(who: String, role: Role, outbox: Outbox, surroundings: Rc<Surroundings>) -> Self {
-        Self { who, role, outbox, surroundings }
+        let intake = Rc::new(Intake::new(surroundings.memory.clone(), &who));
+        Self { who, role, outbox, surroundings, intake }
     }
 
     /// Dispatches the frames of one read. Pings are answered at once.
-    fn take(&self, frames: &[Frame]) -> Result<(), Misbehaviour> {
+    fn take(&self, frames: &[Frame], ctx: &Context<Self>) -> Result<(), Misbehaviour> {
         let mut requests = Requests::default();
         for frame in frames {
             match frame.kind {
-                FrameKind::Request => requests.add(frame, &self.role)?,
+                FrameKind::Request => {
+                    let operation = operation_of(frame, &self.role)?;
+                    log_action(operation, frame, &self.who);
+                    let need = Need::of(operation, &frame.payload, self.intake.connection);
+                    let Some(grant) = need.try_admit(&self.surroundings.memory) else {
+                        self.wait(operation, frame.clone(), need, ctx);
+                        continue;
+                    };
+                    requests.add(operation, frame, grant);
+                }
                 FrameKind::Ping => {
                     self.outbox.push(FrameKind::Pong, 0, frame.id, &self.surroundings.time.own_ms())?;
                 }
                 FrameKind::Reply | FrameKind::Pong => {}
             }
+            self.intake.left(frame);
         }
-        self.surroundings.routes.pass_on(&requests, &self.role, &self.outbox)
+        self.surroundings.routes.pass_on(requests, &self.role, &self.outbox)
+    }
+
+    fn wait(&self, operation: Operation, frame: Frame, need: Need, ctx: &Context<Self>) {
+        let memory = self.surroundings.memory.clone();
+        let session = ctx.address();
+        actix::spawn(async move {
+            let outcome = need.admit(&memory).await;
+            session.do_send(Waited { operation, frame, outcome });
+        });
+    }
+
+    fn take_waited(&self, Waited { operation, frame, outcome }: Waited) -> Result<(), Misbehaviour> {
+        self.intake.left(&frame);
+        if matches!(outcome, Err(Shortage::Busy(_))) {
+            self.surroundings.throttled.inc();
+        }
+        match outcome {
+            Ok(grant) => {
+                let mut requests = Requests::default();
+                requests.add(operation, &frame, grant);
+                self.surroundings.routes.pass_on(requests, &self.role, &self.outbox)?;
+            }
+            Err(shortage) => match refusal(operation, shortage.clone()) {
+                Some(error) => {
+                    self.outbox.push_payload(FrameKind::Reply, operation.number(), frame.id, error.as_ref())?
+                }
+                None => self.outbox.push(FrameKind::Reply, UNSENT_REPLY, frame.id, &shortage.to_string())?,
+            },
+        }
+        Ok(())
+    }
+
+    fn close(&self, misbehaviour: &Misbehaviour) {
+        self.surroundings.refused.inc();
+        warn!(from = self.who, %misbehaviour, "the connection is closed");
+        self.outbox.close();
     }
 }
 
@@ -76,11 +141,19 @@ impl Actor for BridgeSession {
 impl Handler<FramesArrived> for BridgeSession {
     type Result = ();
 
-    fn handle(&mut self, FramesArrived(frames): FramesArrived, _: &mut Self::Context) {
-        if let Err(misbehaviour) = self.take(&frames) {
-            self.surroundings.refused.inc();
-            warn!(from = self.who, %misbehaviour, "the connection is closed");
-            self.outbox.close();
+    fn handle(&mut self, FramesArrived(frames): FramesArrived, ctx: &mut Self::Context) {
+        if let Err(misbehaviour) = self.take(&frames, ctx) {
+            self.close(&misbehaviour);
+        }
+    }
+}
+
+impl Handler<Waited> for BridgeSession {
+    type Result = ();
+
+    fn handle(&mut self, waited: Waited, _: &mut Self::Context) {
+        if let Err(misbehaviour) = self.take_waited(waited) {
+            self.close(&misbehaviour);
         }
     }
 }

@@ -11,6 +11,7 @@
 //! pings, so a hung peer is detected as well as a dead one. It ends when its owner aborts the task.
 
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +103,8 @@ impl Link {
         let mut backoff = BACKOFF_MIN;
         let mut last_refusal = String::new();
         loop {
-            match timeout(DIAL_TIMEOUT, self.connect(connector.as_ref())).await {
+            let patience = DIAL_TIMEOUT + connector.lookup_timeout(&self.peer.address);
+            match timeout(patience, self.connect(connector.as_ref())).await {
                 Ok(Ok(Connected { stream, outbox, claimed })) => {
                     backoff = BACKOFF_MIN;
                     last_refusal.clear();
@@ -116,6 +118,9 @@ impl Link {
                 }
                 Err(_) => self.register.met(&self.peer.member.id, false),
                 Ok(Err(HandshakeError::Io(error))) if TlsError::within(&error).is_none() => {
+                    if error.kind() == io::ErrorKind::NotFound {
+                        self.report_once(&error.to_string(), &mut last_refusal);
+                    }
                     self.register.met(&self.peer.member.id, false);
                 }
                 Ok(Err(error)) => {
@@ -138,7 +143,8 @@ impl Link {
         let mut stream = connector.connect(&self.peer.address).await?;
         let (asked_at, claim) = (self.register.now(), self.register.claim(self.number));
         self.held_ms = claim.as_ref().map_or(0, |claim| claim.held_ms);
-        let (welcome, theirs) = dial_as(stream.as_mut(), &hello, claim.as_ref(), self.secret.as_ref()).await?;
+        let handshake = dial_as(stream.as_mut(), &hello, claim.as_ref(), self.secret.as_ref());
+        let (welcome, theirs) = timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
         self.check(&welcome.member.member.id, welcome.founded.map(|founded| founded.identity.uuid))?;
         let outbox = Outbox::new(self.frame_max_bytes);
         let claimed = theirs.map(|claim| self.enter(claim, asked_at, &outbox)).transpose()?;

@@ -23,6 +23,7 @@ use super::peer::{EndLink, Peer, PeerParts};
 use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
 use crate::dynamo::node_id::NodeId;
+use crate::memory::Shares;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
 use crate::messages::detection::LinkMeasured;
 use crate::metrics::Metrics;
@@ -44,6 +45,8 @@ pub struct LinksParts {
     pub frame_max_bytes: usize,
     /// The most requests in flight on each link.
     pub inflight_max: usize,
+    /// Bounds the frames that wait to be sent.
+    pub shares: Shares,
     /// How long a request waits for its reply.
     pub request_timeout: Duration,
     /// The register of connected peer processes.
@@ -142,6 +145,7 @@ impl Links {
             worker: parts.worker,
             frame_max_bytes: parts.frame_max_bytes,
             inflight_max: parts.inflight_max,
+            shares: parts.shares,
             request_timeout: parts.request_timeout,
             register: Arc::clone(&parts.register),
             connector: Rc::clone(&parts.connector),
@@ -368,7 +372,13 @@ mod tests {
         let routes = Routes::default()
             .from_sender::<Gossip>(fake_node.clone(), |gossip| &gossip.0.from)
             .together::<ReadRoot>(fake_node.clone());
-        Rc::new(Surroundings { time: right_clock(), routes, refused: metrics.refused_connections.clone() })
+        Rc::new(Surroundings {
+            throttled: Default::default(),
+            memory: Default::default(),
+            time: right_clock(),
+            routes,
+            refused: metrics.refused_connections.clone(),
+        })
     }
 
     /// A node that others dial.
@@ -513,6 +523,7 @@ mod tests {
             let (reports, told) = (Reports::default(), Told::default());
             let detector = Detector(Rc::clone(&reports)).start();
             let links = Links::new(LinksParts {
+                shares: Default::default(),
                 members,
                 local: member("a", "a"),
                 directory: 1,

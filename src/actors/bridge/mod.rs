@@ -1,8 +1,11 @@
 //! Connections with other nodes and with native clients.
 
+mod audit;
 pub mod bridge_listener;
 pub mod bridge_session;
+mod demands;
 pub(super) mod farewell;
+mod intake;
 pub(super) mod link;
 pub mod links;
 pub mod peer;

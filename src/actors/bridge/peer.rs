@@ -21,6 +21,7 @@ use tracing::warn;
 use super::link::{FramesArrived, Link, LinkDown, LinkPinged, LinkUp};
 use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
+use crate::memory::{MEMORY_SETTING, Shares};
 use crate::messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp};
 use crate::messages::detection::LinkMeasured;
 use crate::messages::together::Together;
@@ -49,6 +50,8 @@ pub struct PeerParts {
     pub frame_max_bytes: usize,
     /// The most requests in flight.
     pub inflight_max: usize,
+    /// Bounds the frames that wait to be sent.
+    pub shares: Shares,
     /// How long a request waits for its reply.
     pub request_timeout: Duration,
     /// The register of connected peer processes.
@@ -113,6 +116,9 @@ impl Peer {
         let max = self.parts.inflight_max;
         if self.waiting.len() >= max {
             return Err(Overloaded { limit: "limits.peer_inflight".to_owned(), max: max as u64 }.into());
+        }
+        if outbox.queued_bytes() > self.parts.shares.link {
+            return Err(Overloaded { limit: MEMORY_SETTING.to_owned(), max: self.parts.shares.total }.into());
         }
         self.next_id += 1;
         outbox.push_payload(FrameKind::Request, operation.number(), self.next_id, message).map_err(|error| {

@@ -1,7 +1,7 @@
 //! Which actor receives which operation of a connection. `assembly` has one line for each.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
@@ -11,6 +11,7 @@ use tracing::warn;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
+use crate::memory::Grant;
 use crate::messages::together::{Answers, Together};
 use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
 use crate::wire::handshake::Role;
@@ -36,7 +37,7 @@ pub struct Routes(BTreeMap<Operation, Box<dyn Route>>);
 
 /// Takes the requests of one operation that came in one read.
 trait Route {
-    fn pass_on(&self, frames: &[&Frame], role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour>;
+    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour>;
 }
 
 impl Routes {
@@ -96,10 +97,10 @@ impl Routes {
     }
 
     /// Dispatches the requests of one read, ordered by operation.
-    pub(super) fn pass_on(&self, requests: &Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        for (operation, frames) in &requests.0 {
+    pub(super) fn pass_on(&self, requests: Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+        for (operation, frames) in requests.0 {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
-            self.0.get(operation).ok_or(unknown)?.pass_on(frames, role, outbox)?;
+            self.0.get(&operation).ok_or(unknown)?.pass_on(frames, role, outbox)?;
         }
         Ok(())
     }
@@ -107,18 +108,42 @@ impl Routes {
 
 /// The requests of one read, by operation.
 #[derive(Default)]
-pub(super) struct Requests<'a>(BTreeMap<Operation, Vec<&'a Frame>>);
+pub(super) struct Requests<'a>(BTreeMap<Operation, Vec<(&'a Frame, Grant)>>);
 
 impl<'a> Requests<'a> {
-    /// Adds a request, unless it is not for this role.
-    pub(super) fn add(&mut self, frame: &'a Frame, role: &Role) -> Result<(), Misbehaviour> {
-        let number = frame.operation;
-        let operation = Operation::from_number(number).ok_or(Misbehaviour::UnknownOperation { number })?;
-        if !operation.is_for(role) {
-            return Err(Misbehaviour::WrongRole { operation, role: role.name() });
+    pub(super) fn add(&mut self, operation: Operation, frame: &'a Frame, grant: Grant) {
+        self.0.entry(operation).or_default().push((frame, grant));
+    }
+}
+
+/// Returns the operation of a request, unless it is not for this role.
+pub(super) fn operation_of(frame: &Frame, role: &Role) -> Result<Operation, Misbehaviour> {
+    let number = frame.operation;
+    let operation = Operation::from_number(number).ok_or(Misbehaviour::UnknownOperation { number })?;
+    if !operation.is_for(role) {
+        return Err(Misbehaviour::WrongRole { operation, role: role.name() });
+    }
+    Ok(operation)
+}
+
+/// A request that has not been answered yet.
+struct Running {
+    id: u64,
+    grant: Mutex<Grant>,
+}
+
+impl Running {
+    fn new(frame: &Frame, grant: Grant) -> Self {
+        Self { id: frame.id, grant: Mutex::new(grant) }
+    }
+
+    /// The memory for the reply stays reserved until the other side has taken it.
+    fn reply(&self, outbox: &Outbox, operation: Operation, answer: &dyn Payload) {
+        push_reply(outbox, operation, self.id, answer);
+        let grant = std::mem::take(&mut *self.grant.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(permit) = grant.reply {
+            outbox.keep_until_written(permit);
         }
-        self.0.entry(operation).or_default().push(frame);
-        Ok(())
     }
 }
 
@@ -130,18 +155,18 @@ fn spawn_boxed(task: LocalBoxFuture<'static, ()>) {
 struct Each<M: BridgeRequest>(Recipient<M>);
 
 impl<M: BridgeRequest> Route for Each<M> {
-    fn pass_on(&self, frames: &[&Frame], _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        for frame in frames {
+    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+        for (frame, grant) in frames {
             let message: M = frame.decode()?;
-            spawn_boxed(Box::pin(answer(self.0.send(message), outbox.clone(), frame.id)));
+            spawn_boxed(Box::pin(answer(self.0.send(message), outbox.clone(), Running::new(frame, grant))));
         }
         Ok(())
     }
 }
 
-async fn answer<M: BridgeRequest>(asked: RecipientRequest<M>, outbox: Outbox, id: u64) {
+async fn answer<M: BridgeRequest>(asked: RecipientRequest<M>, outbox: Outbox, running: Running) {
     match asked.await {
-        Ok(answer) => push_reply(&outbox, M::OPERATION, id, &answer),
+        Ok(answer) => running.reply(&outbox, M::OPERATION, &answer),
         Err(_) => outbox.close(),
     }
 }
@@ -161,25 +186,25 @@ impl<M: BridgeRequest> Several<M> {
 }
 
 impl<M: BridgeRequest> Route for Several<M> {
-    fn pass_on(&self, frames: &[&Frame], role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        let mut by_receiver: Vec<(Vec<u64>, Vec<M>)> = Vec::new();
+    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+        let mut by_receiver: Vec<(Vec<Running>, Vec<M>)> = Vec::new();
         by_receiver.resize_with(self.receivers.len(), Default::default);
-        for frame in frames {
+        for (frame, grant) in frames {
             let message: M = frame.decode()?;
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
             let receiver = (self.partition)(&message).shard_of(self.receivers.len());
-            let (ids, requests) = &mut by_receiver[receiver];
-            ids.push(frame.id);
+            let (running, requests) = &mut by_receiver[receiver];
+            running.push(Running::new(frame, grant));
             requests.push(message);
         }
-        for (receiver, (ids, requests)) in self.receivers.iter().zip(by_receiver) {
+        for (receiver, (running, requests)) in self.receivers.iter().zip(by_receiver) {
             if requests.is_empty() {
                 continue;
             }
             let replies = outbox.clone();
-            let answers = Answers::new(move |at: usize, answer| push_reply(&replies, M::OPERATION, ids[at], &answer));
+            let answers = Answers::new(move |at: usize, answer| running[at].reply(&replies, M::OPERATION, &answer));
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());
@@ -255,7 +280,9 @@ mod tests {
             outbox.queued_bytes() > 0
         };
         gate.close();
-        routes.pass_on(&Requests([(operation, vec![&frame])].into()), &Role::Client, &outbox).unwrap();
+        routes
+            .pass_on(Requests([(operation, vec![(&frame, Grant::default())])].into()), &Role::Client, &outbox)
+            .unwrap();
         assert!(!is_answered().await);
         gate.open();
         assert!(is_answered().await);

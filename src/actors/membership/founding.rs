@@ -158,7 +158,7 @@ fn decide(
     if !local.seeds.is_empty() {
         let address = &local.member.address;
         return Ok(Decision::Wait(format!(
-            "waiting to be joined: `cluster join {address}` at a member does it{}",
+            "waiting to be joined: run `cluster join {address}` on a member{}",
             said_by(answers)
         )));
     }
@@ -262,7 +262,8 @@ pub async fn found_or_join(
         let others = if local.seeds.is_empty() { &local.founders } else { &local.seeds };
         for seed in others.iter().filter(|seed| **seed != local.member.address) {
             let nonce = rng.random();
-            let answer = timeout(ANSWER_TIMEOUT, ask_node(local, seed, connector.as_ref(), secret, nonce)).await;
+            let patience = ANSWER_TIMEOUT + connector.lookup_timeout(seed);
+            let answer = timeout(patience, ask_node(local, seed, connector.as_ref(), secret, nonce)).await;
             if let Ok(Err(HandshakeError::Refused(Refusal::NotAMember { .. }))) = &answer
                 && !local.seeds.is_empty()
                 && checked.insert(seed.clone())
@@ -270,7 +271,7 @@ pub async fn found_or_join(
                 // Fail early. Once an operator has joined this node, partitions would wait for a
                 // node that cannot start.
                 let asked = check_shape(local, seed, connector.as_ref(), secret, rng.random());
-                timeout(ANSWER_TIMEOUT, asked).await.unwrap_or(Ok(()))?;
+                timeout(patience, asked).await.unwrap_or(Ok(()))?;
             }
             let welcome = match answer {
                 Ok(Ok((welcome, _))) => Ok(welcome),
@@ -298,7 +299,7 @@ pub async fn found_or_join(
 }
 
 /// Asks the node at this address for its identity, its cluster and its feature level.
-pub(crate) async fn ask_node(
+pub async fn ask_node(
     local: &LocalIdentity,
     address: &str,
     connector: &dyn Connector,

@@ -102,6 +102,8 @@ pub struct NodeLimits {
     pub hints: HintBounds,
     /// The size of this shard's record cache, in bytes.
     pub cache_bytes: u64,
+    /// The most bytes in all logs that this shard leads.
+    pub logs_bytes: usize,
     /// For how long an expired value stays on the disk, in ms.
     pub expired_min_age_ms: u64,
     /// Whether digests of the records are kept, for anti-entropy.

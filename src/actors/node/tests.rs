@@ -90,6 +90,7 @@ impl Shard {
             storage: Arc::new(disk.storage.clone()),
             committer: Box::new(Arc::clone(&disk)),
             limits: NodeLimits {
+                logs_bytes: usize::MAX,
                 siblings_warn: 25,
                 siblings_max: 100,
                 siblings_max_bytes: 8 << 20,

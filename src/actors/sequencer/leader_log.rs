@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use tokio::time::{Instant, sleep};
 
 use crate::dynamo::leaders::log::{Ballot, Captured, LogId};
 use crate::dynamo::node_id::NodeId;
@@ -17,6 +18,9 @@ use crate::messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutc
 use crate::messages::cluster::View;
 use crate::messages::leaders::{CountKey, LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
 use crate::messages::modify::ModifyError;
+
+/// The pause before a write is proposed again that found no room in the logs.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 
 /// Connects a sequencer to the logs of its shard. Until then, it refuses changes of leader tables.
 #[derive(Clone, Message)]
@@ -69,7 +73,15 @@ impl LeaderLog<'_> {
         let value = change.as_ref().and_then(|change| change.value.as_ref());
         let changes = stream.and_then(|(stream, _)| Captured::new(stream, changes.to_vec(), value));
         let propose = ProposeWrite { log, key, ballot, seen, change, changes, may_be_asynchronous, timeout };
-        self.node.propose.send(propose).await.map_err(|_| LinkError::Stopped)?.map_err(|error| self.failure(error))
+        let began = Instant::now();
+        loop {
+            let attempt = ProposeWrite { timeout: timeout.saturating_sub(began.elapsed()), ..propose.clone() };
+            match self.node.propose.send(attempt).await.map_err(|_| LinkError::Stopped)? {
+                // The rest of the time is for the commit.
+                Err(LeadError::Backlog(_)) if began.elapsed() < timeout / 3 => sleep(BACKLOG_PAUSE).await,
+                outcome => return outcome.map_err(|error| self.failure(error)),
+            }
+        }
     }
 
     /// Refuses a turn that cannot be committed, while it is still certain that nothing is written.
@@ -94,6 +106,7 @@ impl LeaderLog<'_> {
     fn failure(&self, error: LeadError) -> ModifyError {
         match error {
             LeadError::Retry => ModifyError::NotFirst,
+            LeadError::Backlog(limit) => limit.into(),
             LeadError::Refused(refusal) => {
                 let reason = FailureReason::Write(refusal.into());
                 self.no_majority(

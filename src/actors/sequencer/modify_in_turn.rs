@@ -46,7 +46,7 @@ pub(crate) struct TurnContext {
 /// Runs a turn. Returns the steps that must wait for a transaction, or found the turn full.
 pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
     let now = Instant::now();
-    for late in queue.extract_if(.., |queued| queued.overdue_at <= now) {
+    for late in queue.extract_if(.., |queued| queued.is_late(now)) {
         let refused = if late.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
         late.answer.give(Err(refused));
     }
@@ -64,6 +64,7 @@ pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> V
     let may_be_asynchronous = !queue.iter().any(is_of_transaction);
     let confirms = subject.decides() || matches!(found, Found::Leader(_));
     let Taken { answers, waiting } = take_all(queue, &mut turn, confirms);
+    turn.pack();
     let done = match (found, turn.to_write()) {
         (_, None) if answers.is_empty() => Ok(()),
         (Found::Leader(basis), _) => cx.propose(&subject, basis, &turn, may_be_asynchronous).await,
@@ -342,10 +343,20 @@ pub(crate) fn decision_after_abort(id: TransactionId, reply: Result<Modified, Mo
 /// A change whose turn has not come yet.
 pub(crate) struct Queued {
     pub(crate) modify: Modify,
+    pub(crate) arrived_at: Instant,
     pub(crate) overdue_at: Instant,
     /// Whether a transaction blocked the change in an earlier turn.
     pub(crate) has_waited: bool,
     pub(crate) answer: ModifyReply,
+}
+
+impl Queued {
+    /// A change that has spent half of its time behind others is refused, because it could
+    /// otherwise time out with an unknown outcome.
+    fn is_late(&self, now: Instant) -> bool {
+        let half_time = self.arrived_at + (self.overdue_at - self.arrived_at) / 2;
+        now >= if self.has_waited { self.overdue_at } else { half_time }
+    }
 }
 
 /// Where one answer goes.

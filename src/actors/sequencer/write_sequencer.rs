@@ -157,7 +157,13 @@ impl WriteSequencer {
             let overloaded = Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.waiting_max as u64 };
             return answer.give(Err(overloaded.into()));
         }
-        let queued = Queued { overdue_at: self.overdue_at(&modify), modify, has_waited: false, answer };
+        let queued = Queued {
+            arrived_at: Instant::now(),
+            overdue_at: self.overdue_at(&modify),
+            modify,
+            has_waited: false,
+            answer,
+        };
         self.waiting += 1;
         let queue = self.queues.entry(key.clone()).or_default();
         // A `Settle` step jumps the queue, because the other requests may be waiting for it.

@@ -223,7 +223,9 @@ async fn propose(
     loop {
         match cx.logs.propose.send(write.clone()).await.map_err(|_| Lost)? {
             Ok(()) => return Ok(()),
-            Err(LeadError::Retry) if Instant::now() < deadline && present_ballot(cx, stored).await? == ballot => {
+            Err(LeadError::Retry | LeadError::Backlog(_))
+                if Instant::now() < deadline && present_ballot(cx, stored).await? == ballot =>
+            {
                 sleep(RETRY_PAUSE).await;
             }
             Err(_) => return Err(Lost),

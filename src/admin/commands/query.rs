@@ -216,7 +216,7 @@ impl Searched {
         loop {
             let found = read_slice(session, arguments, &mut self.search, SLICE, self.items.is_empty()).await?;
             self.read += found.items.len() as u64;
-            if self.take(found.items, arguments.limit as usize)? {
+            if self.take(session, found.items, arguments.limit as usize)? {
                 return Ok(());
             }
             match found.next {
@@ -227,13 +227,19 @@ impl Searched {
     }
 
     /// Adds the matching items. Returns whether there are more than `limit`.
-    fn take(&mut self, found: Vec<(Option<EntryPlace>, Vec<Version>)>, limit: usize) -> Result<bool, Failure> {
+    fn take(
+        &mut self,
+        session: &Session,
+        found: Vec<(Option<EntryPlace>, Vec<Version>)>,
+        limit: usize,
+    ) -> Result<bool, Failure> {
         for (place, versions) in found {
-            for (_, item) in self.search.matches(place.as_ref(), versions)? {
+            for (version, item) in self.search.matches(place.as_ref(), versions)? {
                 if self.items.len() == limit {
                     self.more = true;
                     return Ok(true);
                 }
+                session.item_room.take(version.value.as_deref().unwrap_or_default())?;
                 self.items.push(item_to_json(&item));
             }
         }

@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use bytes::Bytes;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -80,7 +79,7 @@ async fn first_of_table(session: &Session, arguments: &ScanArguments) -> Result<
         };
         let reply = session.link.ask(&message).await?;
         cursor = reply.next;
-        if view.take(&reply.items, arguments, cursor.is_some())? {
+        if view.take(session, &reply.items, arguments, cursor.is_some())? {
             return Ok(view);
         }
     }
@@ -103,7 +102,7 @@ async fn first_of_partition(
             timeout_ms: session.timeout_ms,
         };
         let reply = session.link.ask(&message).await?;
-        if view.take(&reply.items, arguments, reply.next.is_some())? {
+        if view.take(session, &reply.items, arguments, reply.next.is_some())? {
             return Ok(view);
         }
         range = range.after(reply.next.unwrap_or_default());
@@ -118,13 +117,21 @@ impl ScanView {
     }
 
     /// Adds the found items. Returns whether the scan is done.
-    fn take(&mut self, found: &[Vec<Version>], arguments: &ScanArguments, goes_on: bool) -> Result<bool, Failure> {
-        let values = found.iter().flatten().filter_map(|version| version.value.as_ref());
-        let item = |bytes: &Bytes| Item::from_bytes(bytes).map(|item| item_to_json(&item));
-        self.items.extend(values.map(item).collect::<Result<Vec<_>, _>>()?);
-        let limit = arguments.limit as usize;
-        self.more = self.items.len() > limit;
-        self.items.truncate(limit);
+    fn take(
+        &mut self,
+        session: &Session,
+        found: &[Vec<Version>],
+        arguments: &ScanArguments,
+        goes_on: bool,
+    ) -> Result<bool, Failure> {
+        for bytes in found.iter().flatten().filter_map(|version| version.value.as_ref()) {
+            if self.items.len() == arguments.limit as usize {
+                self.more = true;
+                break;
+            }
+            session.item_room.take(bytes)?;
+            self.items.push(item_to_json(&Item::from_bytes(bytes)?));
+        }
         Ok(self.more || !goes_on)
     }
 }

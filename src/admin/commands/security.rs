@@ -7,13 +7,20 @@ use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::security::{MemberSecurity, Security, SecurityView};
+use crate::item::TableSchema;
 use crate::messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
     let view = SecurityView(join_all(members.iter().map(|member| of_member(session, member))).await);
     let unknown = members.iter().zip(&view.0).filter(|(_, row)| row.security.is_none());
-    let notes = join_all(unknown.map(|(member, _)| why_unknown(session, member))).await;
+    let mut notes = join_all(unknown.map(|(member, _)| why_unknown(session, member))).await;
+    let tables = session.tables().await?;
+    let encrypted: Vec<_> = tables.iter().filter(|table| table.settings.echoed.encrypted_with.is_some()).collect();
+    if !encrypted.is_empty() {
+        let names = TableSchema::list_briefly(&encrypted);
+        notes.push(format!("DescribeTable reports KMS encryption for {names}, but Slipring encrypts no data on disk"));
+    }
     Ok(notes.into_iter().fold(Answer::of(&view, format), Answer::note))
 }
 

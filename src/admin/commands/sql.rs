@@ -57,6 +57,7 @@ impl Rows {
             let reply = session.link.client().await?.request(&message).await;
             let page = reply.map_err(|error| Failure::Statement { error, writes })?;
             for bytes in &page.items {
+                session.item_room.take(bytes)?;
                 rows.items.push(Item::from_bytes(bytes)?);
             }
             (rows.read, rows.next_token) = (rows.read + page.read as usize, page.next_token);

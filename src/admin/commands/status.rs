@@ -8,9 +8,8 @@ use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
-use crate::messages::admin::{
-    BACKUP_WARNING, DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status, TLS_WARNING,
-};
+use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use crate::messages::health::{DescribeHealth, HealthReport, Warning, WarningCode};
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
@@ -21,25 +20,47 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
 /// Clock offsets come from the node's metrics, because the status reply of an earlier version has
 /// no field for them.
 pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
-    let mut status = session.link.ask(&DescribeStatus).await?;
+    let status = session.link.ask(&DescribeStatus).await?;
+    let health = if knows_codes(&status) { session.link.ask_if_known(&DescribeHealth).await? } else { None };
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
-    let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
-    let other_rows = || nodes.iter().filter(|row| !row.this_node);
-    let others = join_all(other_rows().map(|row| session.ask_member(row, &DescribeStatus))).await;
-    let silent = other_rows().zip(&others).filter(|(_, status)| status.is_none());
-    status.warnings.extend(join_all(silent.map(|(row, _)| session.tls_warning(row))).await.into_iter().flatten());
-    let mut disks: Vec<DiskRow> = others.iter().flatten().chain([&status]).map(disk).collect();
-    let warnings = others.into_iter().flatten().flat_map(|other| other.warnings);
-    status
-        .warnings
-        .extend(warnings.filter(|warning| warning.starts_with(BACKUP_WARNING) || warning.starts_with(TLS_WARNING)));
+    let memory = health.as_ref().map(|health| health.memory.clone());
+    let mut problems = warnings(&status, health);
+    let mut disks = vec![disk(&status)];
+    let others = nodes.iter().filter(|row| !row.this_node);
+    for (disk, warnings) in join_all(others.map(|row| of_member(session, row))).await {
+        disks.extend(disk);
+        problems.extend(warnings.into_iter().filter(|warning| warning.code.concerns_cluster()));
+    }
     disks.sort_by(|a, b| a.node.cmp(&b.node));
+    let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
+    problems.extend(refills.into_iter().flatten().map(|message| WarningCode::Refilling.says(message)));
+    let voters = session.link.ask(&DescribeMetadata).await?.voters.len();
+    problems.extend(too_few_voters(status.members, voters).map(|message| WarningCode::TooFewVoters.says(message)));
+    let warnings = problems.iter().map(|warning| warning.message.clone()).collect();
     let advice = conversion_advice(&session.tables().await?);
-    let mut view = StatusView { clocks: clocks(&metrics), disks, advice, ..status.into() };
-    view.warnings.extend(refills.into_iter().flatten());
-    view.warnings.extend(too_few_voters(view.members, session.link.ask(&DescribeMetadata).await?.voters.len()));
-    Ok(view)
+    Ok(StatusView { clocks: clocks(&metrics), disks, advice, warnings, problems, memory, ..status.into() })
+}
+
+/// All versions up to 0.3.0 call themselves 0.1.0. They would close the connection if asked.
+fn knows_codes(status: &Status) -> bool {
+    status.version != "0.1.0"
+}
+
+fn warnings(status: &Status, health: Option<HealthReport>) -> Vec<Warning> {
+    match health {
+        Some(health) => health.warnings,
+        None => status.warnings.iter().cloned().map(Warning::from_text).collect(),
+    }
+}
+
+async fn of_member(session: &Session, row: &NodeRow) -> (Option<DiskRow>, Vec<Warning>) {
+    let Some(status) = session.ask_member(row, &DescribeStatus).await else {
+        let refusal = session.tls_warning(row).await;
+        return (None, Vec::from_iter(refusal.map(|message| WarningCode::Certificate.says(message))));
+    };
+    let health = if knows_codes(&status) { session.ask_member(row, &DescribeHealth).await } else { None };
+    (Some(disk(&status)), warnings(&status, health))
 }
 
 /// A node with a new disk votes again only once it has caught up with the metadata log.

@@ -57,7 +57,9 @@ impl Link {
             options.timeout = connect_timeout + TRAVEL_TIME;
             change_timeout = options.timeout;
         }
-        if let Some(path) = &arguments.secret_file {
+        // A container's health check runs with the node's environment.
+        let of_node = std::env::var_os("SLIPRING__CLUSTER__SECRET_FILE").filter(|path| !path.is_empty());
+        if let Some(path) = &arguments.secret_file.clone().or(of_node.map(Into::into)) {
             let secret =
                 Secret::read(path).map_err(|source| Failure::Secret { path: path.display().to_string(), source })?;
             options.secret = Some(handshake::Secret::new(secret.as_bytes().to_vec()));

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
 use crate::admin::answer::say;
@@ -36,6 +37,7 @@ pub struct Session {
     pub(crate) report: Option<Report>,
     /// The session sees only the tables that these rights cover.
     pub(crate) rights: Rights,
+    pub(crate) item_room: ItemRoom,
     tables: TableNames,
     seen: Mutex<Option<Context>>,
 }
@@ -71,6 +73,7 @@ impl Session {
             interactive: false,
             report: None,
             rights: Rights::default(),
+            item_room: ItemRoom::of(usize::MAX),
             tables: TableNames::default(),
             seen: Mutex::default(),
         }

@@ -30,6 +30,9 @@ pub(crate) struct Security {
     /// The number of access keys of each role.
     access_keys: BTreeMap<String, u64>,
     denied_requests: u64,
+    failed_authentications: u64,
+    /// `null` for an earlier version.
+    cluster_secrets: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -59,6 +62,10 @@ impl Security {
             certificate_expires: (expiry_s > 0).then(|| utc(expiry_s.saturating_mul(1000))),
             access_keys: keys.collect(),
             denied_requests: value("access_denied_total", None)?,
+            failed_authentications: all("authentication_failures_total")
+                .filter_map(|it| it.value.parse::<u64>().ok())
+                .sum(),
+            cluster_secrets: value("cluster_secrets", None),
         })
     }
 
@@ -70,6 +77,8 @@ impl Security {
             Cell::new(self.certificate_expires.as_deref().unwrap_or("-")),
             Cell::new(if keys.is_empty() { "not required".to_owned() } else { keys.join(", ") }),
             Cell::new(grouped(self.denied_requests)),
+            Cell::new(grouped(self.failed_authentications)),
+            Cell::new(self.cluster_secrets.map_or_else(|| "-".to_owned(), grouped)),
         ]
     }
 }
@@ -84,8 +93,17 @@ impl Port {
 
 impl View for SecurityView {
     fn blocks(&self) -> Vec<Block> {
-        let header = ["NODE", "BRIDGE TLS", "HTTP TLS", "CERTIFICATE EXPIRES", "ACCESS KEYS", "DENIED"];
-        let mut grid = Grid::new(&header).numbers(&[5]);
+        let header = [
+            "NODE",
+            "BRIDGE TLS",
+            "HTTP TLS",
+            "CERTIFICATE EXPIRES",
+            "ACCESS KEYS",
+            "DENIED",
+            "BAD SIGNATURES",
+            "SECRETS",
+        ];
+        let mut grid = Grid::new(&header).numbers(&[5, 6, 7]);
         for MemberSecurity { node, security } in &self.0 {
             let cells = security.as_ref().map_or_else(|| vec![alarming("unknown", true)], Security::cells);
             grid.row([Cell::new(node)].into_iter().chain(cells));

@@ -10,7 +10,8 @@ use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
 use crate::admin::mode::Mode;
 use crate::item::TableSchema;
-use crate::messages::admin::{BACKUP_WARNING, DISK_WARNING, Status, TLS_WARNING};
+use crate::messages::admin::Status;
+use crate::messages::health::{MemoryReport, Warning};
 use crate::messages::hints::HintsPending;
 
 /// A one-screen summary of a node and its cluster.
@@ -54,6 +55,11 @@ pub struct StatusView {
     pub disks: Vec<DiskRow>,
     /// Problems that need attention, one sentence each.
     pub warnings: Vec<String>,
+    /// The same warnings, each with a code for programs.
+    pub problems: Vec<Warning>,
+    /// Omitted for a node of an earlier version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoryReport>,
     /// A suggestion that says nothing about the cluster's health. Omitted if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -106,7 +112,9 @@ impl From<Status> for StatusView {
             disk_free_bytes: status.disk_free_bytes,
             read_only: status.read_only,
             hints: status.hints.into_iter().map(HintsRow::from).collect(),
+            problems: status.warnings.iter().cloned().map(Warning::from_text).collect(),
             warnings: status.warnings,
+            memory: None,
             clocks: Vec::new(),
             disks: Vec::new(),
             advice: None,
@@ -132,13 +140,8 @@ impl StatusView {
         } else if self.read_only {
             troubles.push("writes are refused, the disk is full".to_owned());
         }
-        let summaries = [
-            (DISK_WARNING, "the disk needs attention"),
-            (BACKUP_WARNING, "backups need attention"),
-            (TLS_WARNING, "certificates need attention"),
-        ];
-        for (beginning, summary) in summaries {
-            if self.warnings.iter().any(|warning| warning.starts_with(beginning)) {
+        for summary in self.problems.iter().filter_map(|warning| warning.code.summary()) {
+            if !troubles.iter().any(|trouble| trouble == summary) {
                 troubles.push(summary.to_owned());
             }
         }
@@ -191,7 +194,16 @@ impl StatusView {
             ("hints", self.hints_in_short()),
         ];
         let lines = lines.into_iter().chain(self.clocks_in_short().map(|clocks| ("clocks", clocks)));
+        let lines = lines.chain(self.memory.as_ref().map(|memory| ("memory", memory_in_short(memory))));
         lines.chain(self.disks_in_short().map(|disks| ("other disks", disks))).collect()
+    }
+}
+
+fn memory_in_short(memory: &MemoryReport) -> String {
+    let budget = bytes(memory.budget_bytes);
+    match memory.resident_bytes {
+        Some(resident) => format!("{} used of {budget}", bytes(resident)),
+        None => format!("at most {budget}"),
     }
 }
 

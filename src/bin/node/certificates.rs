@@ -20,7 +20,8 @@ use tracing::{info, warn};
 /// How often the files are read.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The node warns this long before its certificate expires.
+/// The node warns this long before its certificate expires, or in the last quarter of a shorter
+/// lifetime. Tools renew when a third is left.
 const EXPIRY_NOTICE_S: u64 = 14 * 86_400;
 
 /// Why the files cannot be used.
@@ -61,7 +62,8 @@ impl Certificates {
     pub fn warning(&self) -> Option<String> {
         let credentials = self.current.borrow();
         let until_s = credentials.valid_until().as_secs();
-        let expires_soon = until_s < UnixTime::now().as_secs() + EXPIRY_NOTICE_S;
+        let notice_s = EXPIRY_NOTICE_S.min(credentials.lifetime().as_secs() / 4);
+        let expires_soon = until_s < UnixTime::now().as_secs() + notice_s;
         match check(&self.config, &credentials) {
             Err(error) => Some(format!("new connections fail, because {error}")),
             Ok(()) => expires_soon.then(|| format!("the certificate expires at {}: renew it", utc(until_s * 1000))),
@@ -106,7 +108,9 @@ fn check(config: &Config, credentials: &Credentials) -> Result<(), TlsError> {
 /// Blames the node's key or its certificate.
 fn in_own_files(config: &Config, error: TlsError) -> CertificateError {
     match error {
-        TlsError::NoKey | TlsError::OtherKey => invalid("tls.key_file", config.tls.key_file.as_ref(), error),
+        TlsError::NoKey | TlsError::UnsupportedKey | TlsError::OtherKey => {
+            invalid("tls.key_file", config.tls.key_file.as_ref(), error)
+        }
         _ => invalid("tls.certificate_file", config.tls.certificate_file.as_ref(), error),
     }
 }

@@ -2,13 +2,18 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
 
 use socket2::SockRef;
 use thiserror::Error;
+use tracing::warn;
 
 /// The listen backlog, if the kernel allows that much. It absorbs the clients that reconnect after
 /// a restart.
 const BACKLOG: i32 = 4096;
+
+/// After this many retries, the node leaves further ones to its service manager.
+const RETRIES: usize = 5;
 
 /// A port cannot be listened on. Nothing was started.
 #[derive(Debug, Error)]
@@ -20,8 +25,26 @@ pub struct ListenError {
     source: io::Error,
 }
 
-/// Listens on an address.
-pub fn listen(key: &'static str, address: SocketAddr) -> Result<TcpListener, ListenError> {
+impl ListenError {
+    /// Whether the machine may still get the address, as it does some time after a boot.
+    pub fn may_pass(&self) -> bool {
+        self.source.kind() == ErrorKind::AddrNotAvailable
+    }
+}
+
+/// Listens on an address, and waits a little if the machine does not have it yet.
+pub fn listen_patiently(key: &'static str, address: SocketAddr) -> Result<TcpListener, ListenError> {
+    for _ in 0..RETRIES {
+        match listen(key, address) {
+            Err(error) if error.may_pass() => warn!("retrying in a second: {error}"),
+            outcome => return outcome,
+        }
+        std::thread::sleep(Duration::from_secs(1));
+    }
+    listen(key, address)
+}
+
+fn listen(key: &'static str, address: SocketAddr) -> Result<TcpListener, ListenError> {
     let listener = TcpListener::bind(address).and_then(|listener| {
         listener.set_nonblocking(true)?;
         SockRef::from(&listener).listen(BACKLOG)?;

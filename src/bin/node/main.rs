@@ -1,13 +1,17 @@
 //! `slipring-node`: one member of a cluster, or a whole cluster on this machine for trying things
 //! out.
 
+mod allocator;
 mod certificates;
 mod gate;
+mod key_files;
 mod listen;
 mod log;
+mod peers;
 mod playground;
 mod ports;
 mod process;
+mod sizing;
 mod stop;
 mod transport;
 
@@ -23,9 +27,6 @@ use slipring::seed::Seed;
 use certificates::Certificates;
 use log::{Log, LogError, complain, show};
 use process::Options;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The exit code for a wrong argument or configuration, as for the other programs.
 const USAGE: u8 = 2;
@@ -139,6 +140,7 @@ fn main() -> ExitCode {
             };
         }
     };
+    allocator::return_freed_memory();
     let options = Options {
         in_memory: arguments.in_memory,
         is_restored: arguments.restored,

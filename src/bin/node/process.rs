@@ -19,7 +19,7 @@ use slipring::actors::assembly::{
     Foundation, Sequencer, Shard, WorkerDoors, start_control, start_sequencer, start_shard, start_worker,
 };
 use slipring::actors::backup::blocking::Blocking;
-use slipring::actors::blueprint::{Blueprint, ViewError, nobody_connected};
+use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected, shares_of};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
@@ -32,12 +32,13 @@ use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
 use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
-use slipring::http::dynamodb::signature::AccessKey;
 use slipring::http::gathering::Gathering;
 use slipring::http::large_reads::LargeReads;
 use slipring::http::store::{Store, Traces};
 use slipring::http::{self, Admission, Health, Hosts, Origins, Worker};
+use slipring::memory::Memory;
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
+use slipring::messages::health::DescribeHealth;
 use slipring::messages::leaders::HandOverLeadership;
 use slipring::messages::lives::RunsTwice;
 use slipring::messages::storage::StorageFailed;
@@ -46,7 +47,6 @@ use slipring::seed::{Seed, SeedError, SeedTarget};
 use slipring::storage::{
     ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, EngineOptions, FjallStorage, GroupCommit,
     OpenError, ReadError, ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
-    fitting_cache_bytes,
 };
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::wire::handshake::Secret;
@@ -57,8 +57,11 @@ use tracing::{info, warn};
 
 use super::certificates::{CertificateError, Certificates};
 use super::gate::Gated;
-use super::listen::{ListenError, listen};
+use super::key_files::{KeyFileError, KeyFiles};
+use super::listen::{ListenError, listen_patiently};
 use super::log::show;
+use super::peers::Peers;
+use super::sizing;
 use super::stop::{Connections, StopSignals};
 use super::transport::Transport;
 
@@ -68,6 +71,8 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the open files are counted.
 const COUNT_INTERVAL: Duration = Duration::from_secs(5);
 
+const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The generation of an in-memory node. The upper half of a generation counts the starts.
 const FIRST_GENERATION: u64 = 1 << 32;
 
@@ -76,10 +81,8 @@ const FIRST_GENERATION: u64 = 1 << 32;
 pub enum StartError {
     #[error("node.name: {0}")]
     Name(#[from] NodeIdError),
-    #[error("cluster.secret_file: {0}")]
-    Secret(#[from] slipring::config::SecretError),
-    #[error("http.access_keys_file: {0}")]
-    AccessKeys(#[from] slipring::config::AccessKeysError),
+    #[error(transparent)]
+    KeyFile(#[from] KeyFileError),
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     #[error(transparent)]
@@ -131,6 +134,7 @@ impl StartError {
         match self {
             Self::System(_) | Self::WorkerLost | Self::StorageFailed { .. } | Self::Storage(_) => 1,
             Self::Rollback(RollbackError::Read(_) | RollbackError::Write(_)) => 1,
+            Self::Listen(error) if error.may_pass() => 1,
             _ => 2,
         }
     }
@@ -147,12 +151,15 @@ pub struct Options {
 /// Runs a node until it is told to stop.
 pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(), StartError> {
     metrics.backups.interval.set(config.backup.interval_s);
+    sizing::fit(&mut config);
     let files = divide_files(&mut config, &metrics);
+    let (keys, follow_keys) = KeyFiles::load(&config, &metrics)?;
+    std::thread::Builder::new().name("key files".to_owned()).spawn(follow_keys)?;
     let certificates = Certificates::load(&config)?;
     let transport = Transport::new(&config, certificates.as_ref().map(Certificates::current), &metrics);
     certificates.map(|certificates| certificates.keep_renewing(metrics.clone())).transpose()?;
-    let bridge = listen("bridge.listen", config.bridge.listen)?;
-    let http = listen("http.listen", config.http.listen)?;
+    let bridge = listen_patiently("bridge.listen", config.bridge.listen)?;
+    let http = listen_patiently("http.listen", config.http.listen)?;
     let Home { local, founded, directory, storage } = if options.in_memory {
         // The system may have chosen the ports.
         (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
@@ -165,6 +172,8 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
     let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);
     let http_connections_max = files.http;
     let node = Opened {
+        memory: memory_of(&config, config.node.workers),
+        keys,
         config: Arc::new(config),
         local,
         founded,
@@ -237,7 +246,7 @@ fn note_lost_records(
 /// Raises the limit on open files as far as possible, and caps the connections of both listeners to
 /// fit.
 fn divide_files(config: &mut Config, metrics: &Metrics) -> OpenFiles {
-    let (workers, connections) = (config.worker_threads(cores()), config.limits.connections);
+    let (workers, connections) = (config.node.workers, config.limits.connections);
     let files = OpenFiles::divide(open_files::raise_limit(), workers, connections);
     config.limits.connections = files.bridge;
     let process = &metrics.process;
@@ -259,8 +268,17 @@ async fn count_files(metrics: Metrics) {
     }
 }
 
+/// Has the metrics of warnings and of memory updated periodically, forever.
+async fn refresh_health(reporter: Recipient<DescribeHealth>) {
+    while reporter.send(DescribeHealth).await.is_ok() {
+        tokio::time::sleep(HEALTH_INTERVAL).await;
+    }
+}
+
 /// The resources that the process owns while it runs.
 struct Opened {
+    memory: Memory,
+    keys: KeyFiles,
     config: Arc<Config>,
     local: LocalIdentity,
     /// The cluster that the data directory already belongs to, if any.
@@ -280,10 +298,10 @@ impl Opened {
     async fn live(self, bridge: StdListener, http: StdListener) -> Result<(), StartError> {
         let (health, metrics, mut signals) = (Health::starting(), self.metrics.clone(), StopSignals::listen());
         actix_rt::spawn(count_files(metrics.clone()));
-        let workers = self.config.worker_threads(cores());
+        let workers = self.config.node.workers;
         let (dialler, local_bridge) = LocalDialler::pair();
         let console = self.console(&health, dialler.clone())?;
-        let admission = self.admission(console.as_ref())?;
+        let admission = self.admission(console.as_ref());
         let (tell, mut started) = mpsc::unbounded_channel();
         let server = http::serve(http, workers, health.clone(), metrics.clone(), admission, tell)?;
         let mut handles: Vec<Worker> = Vec::new();
@@ -292,7 +310,7 @@ impl Opened {
         }
         let (guard, mut ended) = EndGuard::start_watching();
         let local = self.local.clone();
-        let secret = self.config.secret()?.map(|secret| Secret::new(secret.as_bytes().to_vec()));
+        let secret = self.keys.secret.clone();
         let founded = tokio::select! {
             biased;
             () = signals.next() => return Ok(()),
@@ -304,7 +322,7 @@ impl Opened {
         let rollback_guard = self.rollback_guard().await?;
         let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
         let starting = start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport);
-        let Started { stores, listeners, hand_over } = tokio::select! {
+        let Started { stores, listeners, hand_over, reporter } = tokio::select! {
             biased;
             error = &mut rolled_back => return Err(error.into()),
             started = starting => started?,
@@ -318,6 +336,8 @@ impl Opened {
             }
             gate.send_replace(true);
         }
+        actix_rt::spawn(refresh_health(reporter));
+        self.follow_peers(&health, stores[0].views.clone());
         handles.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
         console.inspect(|console| console.use_clock(Arc::clone(&blueprint.wall)));
         health.ready();
@@ -329,23 +349,43 @@ impl Opened {
         let open_connections = Connections { health, http: server, bridge: listeners, hand_over, metrics };
         let limits = &self.config.limits;
         let stopped = async {
-            signals.next().await;
-            open_connections.leave(limits, &mut signals).await;
+            tokio::select! {
+                biased;
+                Some(end) = ended.recv() => end.outcome()?,
+                () = signals.next() => {}
+            }
+            let failed = async {
+                while let Some(end) = ended.recv().await {
+                    end.outcome()?;
+                }
+                Ok(())
+            };
+            tokio::select! {
+                biased;
+                failure = failed => failure,
+                () = open_connections.leave(limits, &mut signals) => Ok(()),
+            }
         };
         tokio::select! {
             biased;
-            Some(end) = ended.recv() => match end {
-                End::StorageFailed { reason } => Err(StartError::StorageFailed { reason }),
-                End::RunsTwice(RunsTwice { said_by, other }) => Err(StartError::RunsTwice { said_by, other }),
-                End::LeftCluster => {
-                    info!("this node has left the cluster: its data directory can be deleted");
-                    Ok(())
-                }
-            },
             error = rolled_back => Err(error.into()),
             reason = failed_sync(&self.commit) => Err(StartError::StorageFailed { reason }),
-            () = stopped => Ok(()),
+            outcome = stopped => outcome,
         }
+    }
+
+    /// Makes `/health` depend on the other members.
+    fn follow_peers(&self, health: &Health, views: watch::Receiver<Arc<View>>) {
+        health.set_connecting(views.borrow().members.len() > 1);
+        health.follow(views.clone());
+        let health = health.clone();
+        let connector = self.transport.connector();
+        let peers = Peers { local: self.local.clone(), secret: self.keys.secret.clone(), connector, views };
+        actix_rt::spawn(async move {
+            peers.connected().await;
+            health.set_connecting(false);
+            peers.keep_announcing().await;
+        });
     }
 
     async fn rollback_guard(&self) -> Result<RollbackGuard, RollbackError> {
@@ -364,8 +404,9 @@ impl Opened {
         }
         let parts = ConsoleParts {
             config: Arc::clone(&self.config),
-            keys: self.config.access_keys()?,
-            secret: self.config.secret()?.map(|secret| Secret::new(secret.as_bytes().to_vec())),
+            keys: self.keys.access_keys.clone(),
+            memory: self.memory.clone(),
+            secret: self.keys.secret.clone(),
             credentials: self.transport.dialling.clone(),
             bridge,
             health: health.clone(),
@@ -375,18 +416,18 @@ impl Opened {
         Ok(Some(Console::start(parts)?))
     }
 
-    fn admission(&self, console: Option<&Console>) -> Result<Admission, StartError> {
-        let pairs = self.config.access_keys()?;
-        pairs.iter().for_each(|pair| self.metrics.security.add_access_key(pair.rights.role().name()));
-        Ok(Admission {
-            keys: pairs.into_iter().map(|pair| AccessKey::new(pair.id, pair.secret).with_rights(pair.rights)).collect(),
+    fn admission(&self, console: Option<&Console>) -> Admission {
+        Admission {
+            keys: Vec::new(),
+            key_changes: Some(self.keys.access_keys.clone()),
+            memory: self.memory.clone(),
             origins: Origins::of(&self.config.http.cors_origins),
             hosts: Hosts::known_to(&self.config),
             connections_max: self.http_connections_max,
             long_polls_max: self.config.limits.long_polls,
             tls: self.transport.http.clone(),
             console: console.map(Console::relay),
-        })
+        }
     }
 
     /// Returns the cluster of the data directory. If there is none, founds or joins one and stores
@@ -444,6 +485,7 @@ impl Opened {
             aside: Blocking::Threads,
             indexes: Arc::default(),
             unfilled: Arc::default(),
+            memory: self.memory.clone(),
             metrics: self.metrics.clone(),
             storage_failed: guard.clone().recipient(),
             left: guard.clone().recipient(),
@@ -484,6 +526,7 @@ struct Started {
     /// The listeners of the bridge.
     listeners: Vec<Recipient<TakeLeave>>,
     hand_over: Recipient<HandOverLeadership>,
+    reporter: Recipient<DescribeHealth>,
 }
 
 /// Starts all shards, then the control actors on this thread, then the rest of each worker.
@@ -527,7 +570,7 @@ async fn start_actors(
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
-    Ok(Started { stores, listeners, hand_over: foundation.control.hand_over() })
+    Ok(Started { stores, listeners, hand_over: foundation.control.hand_over(), reporter: foundation.control.health() })
 }
 
 /// Builds the store of a worker's HTTP APIs.
@@ -578,6 +621,20 @@ enum End {
     RunsTwice(RunsTwice),
 }
 
+impl End {
+    /// A node that has left its cluster stops as it does on a signal.
+    fn outcome(self) -> Result<(), StartError> {
+        match self {
+            Self::StorageFailed { reason } => Err(StartError::StorageFailed { reason }),
+            Self::RunsTwice(RunsTwice { said_by, other }) => Err(StartError::RunsTwice { said_by, other }),
+            Self::LeftCluster => {
+                info!("this node has left the cluster: its data directory can be deleted");
+                Ok(())
+            }
+        }
+    }
+}
+
 /// Receives the events that end the process, and forwards them to the main task.
 struct EndGuard {
     ended: mpsc::UnboundedSender<End>,
@@ -626,7 +683,7 @@ fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError
         member: MemberAddress { member, address: config.advertise_address() },
         directory,
         cluster_name: config.cluster.name.clone(),
-        seeds: config.cluster.seeds.clone(),
+        seeds: config.seeds().to_vec(),
         founders: config.cluster.founders.clone(),
         partitions: config.ring.partitions,
         n: config.replication.n,
@@ -660,10 +717,8 @@ fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {
 fn engine_options(config: &Config, files: usize) -> EngineOptions {
     EngineOptions {
         open_files: files / 2,
-        cache_bytes: match config.storage.engine_cache_bytes {
-            0 => fitting_cache_bytes(),
-            bytes => bytes,
-        },
+        cache_bytes: config.storage.engine_cache_bytes,
+        write_buffer_bytes: shares_of(config, config.node.workers).write_buffer(),
         reserve_bytes: Some(config.storage.reserve_bytes),
         cut_rotten_tail: config.storage.durability == Durability::Interval,
         ..EngineOptions::default()
@@ -677,10 +732,6 @@ fn durability(config: &Config) -> slipring::storage::Durability {
             sync_interval: Duration::from_millis(config.storage.sync_interval_ms),
         },
     }
-}
-
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
 fn rng() -> StdRng {

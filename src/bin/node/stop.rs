@@ -30,11 +30,13 @@ const HEALTH_CHECK_WINDOW: Duration = Duration::from_secs(60);
 const IDLE_GRACE: Duration = Duration::from_secs(1);
 
 /// The signals that stop a process: SIGTERM, SIGINT (Ctrl-C), and SIGHUP (the terminal is gone)
-/// unless it was ignored at the start, as with `nohup`.
+/// unless it was ignored at the start, as with `nohup`. Without a terminal, SIGHUP means "reload",
+/// which the node does by itself.
 pub struct StopSignals {
     terminate: Option<Signal>,
     interrupt: Option<Signal>,
     hang_up: Option<Signal>,
+    has_terminal: bool,
 }
 
 impl StopSignals {
@@ -48,16 +50,23 @@ impl StopSignals {
             terminate: hear(SignalKind::terminate()),
             interrupt: hear(SignalKind::interrupt()),
             hang_up: if ignores_hang_up() { None } else { hear(SignalKind::hangup()) },
+            has_terminal: std::fs::File::open("/dev/tty").is_ok(),
         }
     }
 
     /// Returns when the process is told to stop.
     pub async fn next(&mut self) {
-        tokio::select! {
-            biased;
-            () = one(&mut self.terminate) => {}
-            () = one(&mut self.interrupt) => {}
-            () = one(&mut self.hang_up) => {}
+        loop {
+            tokio::select! {
+                biased;
+                () = one(&mut self.terminate) => return,
+                () = one(&mut self.interrupt) => return,
+                () = one(&mut self.hang_up) => {}
+            }
+            if self.has_terminal {
+                return;
+            }
+            info!("got SIGHUP: changed keys, secrets and certificates are reread; other settings need a restart");
         }
     }
 }

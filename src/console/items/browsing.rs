@@ -61,8 +61,10 @@ pub(crate) async fn browse(
             (read, left) = (read + 1, left - 1);
             let siblings = versions.len();
             let matches = search.matches(place.as_ref(), versions).map_err(Failure::from)?;
-            let Some((_, item)) = matches.into_iter().next() else { continue };
-            let is_full = items.len() + 1 == arguments.limit as usize && (left > 0 || found.next.is_some());
+            let Some((version, item)) = matches.into_iter().next() else { continue };
+            session.item_room.take(version.value.as_deref().unwrap_or_default())?;
+            let is_last = items.len() + 1 == arguments.limit as usize || session.item_room.is_full();
+            let is_full = is_last && (left > 0 || found.next.is_some());
             let after = is_full.then(|| search.place_after(table, partition_of, place.as_ref(), &item));
             items.push((item, siblings));
             if let Some(after) = after {

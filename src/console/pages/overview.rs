@@ -24,6 +24,7 @@ use crate::console::traffic::Point;
 use crate::console::visit::{Problem, Visit};
 use crate::messages::admin::DescribeNodes;
 use crate::messages::backup::ListBackups;
+use crate::messages::health::WarningCode;
 use crate::messages::load::DescribeLoad;
 
 /// A little less than the time between two refreshes.
@@ -69,14 +70,14 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[String], advice: &[(Str
         section.panel.health.(tone) #health {
             header { h2 { (sentence(&health.text)) } (command(&"status".into())) }
             ul.findings {
-                @for warning in &status.warnings { li {
+                @for warning in &status.problems { li {
                     span.badge.warning { "Problem" }
-                    p { (sentence(warning)) }
+                    p { (sentence(&warning.message)) }
                     div.tools {
-                        @if warning.contains("cannot be reached") {
+                        @if warning.code == WarningCode::NodesUnreachable {
                             @for node in stopped { (order(&format!("Start {node}"), "start", node)) }
                         }
-                        @for one in remedies(warning) { (remedy(&one)) }
+                        @for one in remedies(warning.code) { (remedy(&one)) }
                     }
                 } }
                 @for (text, one) in advice {

@@ -2,12 +2,14 @@
 
 use actix_web::http::header::SET_COOKIE;
 use maud::{Markup, html};
+use tracing::warn;
 
 use crate::console::html::layout;
 use crate::console::html::outcome::Outcome;
 use crate::console::ticket::LIFETIME_S;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
+use crate::system::AUDIT;
 
 pub(crate) fn show(visit: &Visit) -> Markup {
     let form = html! {
@@ -29,6 +31,7 @@ pub(crate) async fn enter(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;
     let Some(ticket) = visit.tickets().issue(form.text("id").trim(), form.text("secret").trim()) else {
         visit.state.parts.metrics.console.failed_sign_ins.inc();
+        warn!(target: AUDIT, address = visit.request.address, "a sign-in to the console has failed");
         return Err(Problem::WrongKey);
     };
     Ok(reload_with(visit, &ticket, LIFETIME_S))

@@ -70,6 +70,7 @@
 //! replicas. A replica that has lost its disk votes again once it has copied the most recent log,
 //! and the highest promise, of all the others.
 
+pub(crate) mod backlog;
 pub mod candidate;
 pub mod feed;
 pub(crate) mod freshness;

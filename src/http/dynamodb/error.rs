@@ -16,6 +16,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::json_out::JsonWriter;
+use super::stored_item::StoredItem;
 use crate::item::Item;
 
 /// An error message for the client.
@@ -96,7 +97,7 @@ pub enum ApiError {
     ConditionalCheckFailed {
         /// The current item, if the request asked for it with
         /// `ReturnValuesOnConditionCheckFailure`.
-        item: Option<Box<Item>>,
+        item: Option<StoredItem>,
     },
     /// A transaction was cancelled, and none of its writes was applied.
     TransactionCanceled {
@@ -138,7 +139,7 @@ pub struct CancellationReason {
     /// The error message that the action would have received on its own.
     pub message: Option<Message>,
     /// The current item, if the action asked for it.
-    pub item: Option<Item>,
+    pub item: Option<StoredItem>,
 }
 
 /// The kind of a [`CancellationReason`].
@@ -187,7 +188,7 @@ impl CancellationReason {
     #[must_use]
     pub fn condition_failed(item: Option<Item>) -> Self {
         let message = Some(Cow::Borrowed(CONDITION_FAILED));
-        Self { code: CancellationCode::ConditionalCheckFailed, message, item }
+        Self { code: CancellationCode::ConditionalCheckFailed, message, item: item.map(Into::into) }
     }
 
     /// Returns the reason for an action that does not match its table's schema.
@@ -259,7 +260,7 @@ impl ApiError {
     /// Creates an [`ApiError::ConditionalCheckFailed`].
     #[must_use]
     pub fn condition_failed(item: Option<Item>) -> Self {
-        Self::ConditionalCheckFailed { item: item.map(Box::new) }
+        Self::ConditionalCheckFailed { item: item.map(Into::into) }
     }
 
     /// Returns the HTTP status of the reply.
@@ -405,7 +406,7 @@ impl ApiError {
                 out.name(self.message_field()).text(&message);
             }
             match self {
-                Self::ConditionalCheckFailed { item: Some(item) } => out.name("Item").item(item),
+                Self::ConditionalCheckFailed { item: Some(item) } => item.write(out.name("Item"), None),
                 Self::TransactionCanceled { reasons } => out.name("CancellationReasons").array(|out| {
                     reasons.iter().for_each(|reason| reason.write(out));
                 }),
@@ -436,7 +437,7 @@ impl CancellationReason {
                 out.name("Message").text(message);
             }
             if let Some(item) = &self.item {
-                out.name("Item").item(item);
+                item.write(out.name("Item"), None);
             }
         });
     }

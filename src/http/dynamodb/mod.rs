@@ -20,6 +20,7 @@
 //! No client input makes this code panic or reply with a 5xx status. Only the operations return
 //! such a status.
 
+mod demand;
 pub mod endpoint;
 mod error;
 mod json;
@@ -27,8 +28,10 @@ mod json_out;
 mod operation;
 pub mod operations;
 pub mod requests;
+mod roles;
 mod shapes;
 pub mod signature;
+mod stored_item;
 
 pub use endpoint::{Api, Caller, Endpoint, Reply};
 pub use error::{ApiError, CancellationCode, CancellationReason, Message};

@@ -2,12 +2,15 @@
 //!
 //! `?form=` selects the dialect of both the request and its reply. `item/json.rs` describes both.
 
-use serde_json::{Value, json};
+use std::fmt::Display;
+
+use serde_json::json;
 
 use super::failure::KvError;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
-use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json};
+use crate::http::dynamodb::JsonWriter;
+use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_json};
 use crate::record_reader::has_too_many_values;
 
 /// A dialect of JSON for items.
@@ -52,35 +55,44 @@ impl Form {
 
     /// Converts the visible versions of a key to JSON items. Reaped versions have no value and are
     /// skipped.
-    pub(super) fn siblings(self, versions: &[Version]) -> Result<Value, KvError> {
-        let items = versions.iter().filter_map(|version| version.value.as_deref());
-        let items: Vec<Value> =
-            items.map(|bytes| Ok(self.write(&Item::from_bytes(bytes)?))).collect::<Result<_, KvError>>()?;
-        Ok(items.into())
+    pub(super) fn siblings(self, versions: &[Version]) -> Result<String, KvError> {
+        let mut items = Vec::new();
+        for bytes in versions.iter().filter_map(|version| version.value.as_deref()) {
+            items.push(self.write(bytes)?);
+        }
+        Ok(format!("[{}]", items.join(",")))
     }
 
-    fn write(self, item: &Item) -> Value {
+    /// Each item becomes text at once, because its tree can be a hundred times as large.
+    fn write(self, stored: &[u8]) -> Result<String, KvError> {
         match self {
-            Self::Plain => item_to_json(item),
-            Self::Dynamodb => item_to_dynamodb_json(item),
+            Self::Plain => Ok(item_to_json(&Item::from_bytes(stored)?).to_string()),
+            Self::Dynamodb => {
+                let mut out = JsonWriter::with_capacity(stored.len());
+                out.stored_item(stored)?;
+                Ok(String::from_utf8(out.into_bytes()).expect("JSON is UTF-8"))
+            }
         }
     }
 }
 
 /// Builds the reply for one key: its siblings or their number, and the context.
-pub(super) fn of_key(siblings: impl Into<Value>, context: &Context) -> Value {
-    json!({ "siblings": siblings.into(), "context": context.to_string() })
+pub(super) fn of_key(siblings: impl Display, context: &Context) -> String {
+    format!(r#"{{"context":{},"siblings":{siblings}}}"#, json!(context.to_string()))
 }
 
 /// Builds the reply to a conditional write: the number of siblings after it.
-pub(super) fn of_change(siblings: u32) -> Value {
-    json!({ "siblings": siblings })
+pub(super) fn of_change(siblings: u32) -> String {
+    json!({ "siblings": siblings }).to_string()
 }
 
 /// Builds the reply to a range read.
-pub(super) fn of_range(items: Vec<Value>, next: Option<String>) -> Value {
-    let items: Vec<Value> = items.into_iter().map(|siblings| json!({ "siblings": siblings })).collect();
-    json!({ "items": items, "next": next })
+pub(super) fn of_range(items: Vec<String>, next: Option<String>) -> String {
+    let mut body = r#"{"items":["#.to_owned();
+    for (at, siblings) in items.into_iter().enumerate() {
+        body.extend([if at == 0 { "" } else { "," }, r#"{"siblings":"#, &siblings, "}"]);
+    }
+    body + &format!(r#"],"next":{}}}"#, json!(next))
 }
 
 #[cfg(test)]
@@ -96,7 +108,7 @@ mod tests {
         for (form, text) in cases {
             let item = form.read(text.as_bytes()).unwrap();
             let json: serde_json::Value = serde_json::from_str(text).unwrap();
-            assert_eq!(form.write(&item), json);
+            assert_eq!(form.write(&item.to_bytes()).unwrap(), json.to_string());
         }
     }
 

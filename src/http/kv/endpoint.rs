@@ -19,22 +19,24 @@ use actix_web::dev::Payload;
 use actix_web::http::{Method, StatusCode, header};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use bytes::Bytes;
-use serde_json::Value;
 
 use super::address;
+use super::allowance::Allowance;
 use super::failure::KvError;
 use super::long_poll::Waiters;
 use super::operations::{KvReply, KvRequest};
 use super::precondition::Precondition;
 use crate::config::{Role, Scope};
 use crate::dynamo::versions::context::{Context, ContextError};
-use crate::http::body::{self, BODY_DEADLINE, Unread};
-use crate::http::caller::identify;
+use crate::http::body::{self, BODY_DEADLINE, Body, Unread};
+use crate::http::dynamodb::Api as _;
 use crate::http::dynamodb::signature::AccessKey;
+use crate::http::entrance::Entrance;
 use crate::http::origins::{Origins, grant_preflight};
 use crate::http::pages::Pages;
 use crate::http::surface::{self, Surface};
-use crate::http::{Closed, Door};
+use crate::http::{Closed, Door, held_reply};
+use crate::memory::Tenant;
 use crate::messages::TraceId;
 use crate::metrics::KvMetrics;
 
@@ -51,7 +53,7 @@ const EXPOSED_HEADERS: &str = "etag, x-slipring-context, x-slipring-trace";
 /// The KV API of one worker, with its settings.
 pub struct KvEndpoint {
     door: Door,
-    keys: Vec<AccessKey>,
+    entrance: Entrance,
     pages: Pages,
     waiters: Rc<Waiters>,
     body_deadline: Duration,
@@ -64,7 +66,7 @@ impl KvEndpoint {
     pub fn new(door: Door, long_polls_max: usize, metrics: KvMetrics) -> Self {
         Self {
             door,
-            keys: Vec::new(),
+            entrance: Entrance::default(),
             pages: Pages::default(),
             waiters: Waiters::new(long_polls_max, metrics),
             body_deadline: BODY_DEADLINE,
@@ -75,7 +77,12 @@ impl KvEndpoint {
     /// Requires requests to be signed with one of these keys. An empty list disables the check.
     #[must_use]
     pub fn keys(self, keys: Vec<AccessKey>) -> Self {
-        Self { keys, ..self }
+        self.entrance.set_keys(keys);
+        self
+    }
+
+    pub(in crate::http) fn entrance(self, entrance: Entrance) -> Self {
+        Self { entrance, ..self }
     }
 
     /// Allows requests from web pages of these origins.
@@ -102,11 +109,15 @@ impl KvEndpoint {
         surface::register(self, web::service(["/kv", "/kv/{path:.*}"]), config);
     }
 
-    async fn run(&self, request: &HttpRequest, body: &Bytes, trace: TraceId) -> Result<KvReply, KvError> {
-        self.admit(request, body)?;
+    async fn run(&self, request: &HttpRequest, body: Body, table: &str, trace: TraceId) -> Result<KvReply, KvError> {
+        if let Some(limit) = body.throttled {
+            return Err(KvError::Overloaded(limit));
+        }
+        let allowance = Allowance::new(&self.entrance.memory, self.admit(request, &body.bytes, table)?);
         let store = self.door.enter()?;
         let asked = KvRequest {
             store,
+            allowance: &allowance,
             closing: &self.door.closing,
             waiters: &self.waiters,
             trace,
@@ -117,27 +128,47 @@ impl KvEndpoint {
             precondition: if is_write(request.method()) { Precondition::of(request.headers())? } else { None },
         };
         match *request.method() {
-            Method::GET | Method::HEAD => asked.get().await,
-            Method::PUT => asked.put(&body::unpacked(request, body)?).await,
-            Method::DELETE => asked.delete().await,
+            Method::GET | Method::HEAD => {
+                drop(body);
+                let reply = asked.get().await?;
+                if let KvReply::Body { body, .. } = &reply {
+                    held_reply::reserve(request, allowance.take(), body.len(), true).map_err(KvError::Overloaded)?;
+                }
+                Ok(reply)
+            }
+            Method::PUT => {
+                // A compressed body stays compressed while it waits.
+                let values = Allowance::values_of(&body::unpacked(request, &body.bytes)?);
+                let running = self.entrance.begin(allowance.admit_write(values).await?);
+                let reply = asked.put(&body::unpacked(request, &body.bytes)?).await;
+                running.end();
+                reply
+            }
+            Method::DELETE => {
+                allowance.admit_write(0).await?;
+                asked.delete().await
+            }
             _ => Err(KvError::MethodNotAllowed),
         }
     }
 
-    fn admit(&self, request: &HttpRequest, body: &Bytes) -> Result<(), KvError> {
-        if !self.keys.is_empty() {
-            let now = self.clock.map_or_else(|| self.door.time(), |clock| clock());
-            let (key, _) = identify(request, body, &self.keys, now).map_err(KvError::Signature)?;
-            return self.authorize(key, request);
+    fn admit(&self, request: &HttpRequest, body: &Bytes, table: &str) -> Result<Tenant, KvError> {
+        let keys = self.entrance.keys();
+        if keys.is_empty() {
+            self.pages.check(request).map_err(KvError::ForeignPage)?;
+            return Ok(Tenant::of("", table));
         }
-        self.pages.check(request).map_err(KvError::ForeignPage)
+        let now = self.clock.map_or_else(|| self.door.time(), |clock| clock());
+        let (key, _) = self.entrance.identify(request, body, &keys, now).map_err(KvError::Signature)?;
+        self.authorize(key, request)?;
+        Ok(Tenant::of(key.id(), table))
     }
 
     fn authorize(&self, key: &AccessKey, request: &HttpRequest) -> Result<(), KvError> {
         let role = if request.method().is_safe() { Role::Read } else { Role::Write };
         let table = address::table_in(request.uri().path())?;
         key.rights().check(role, &Scope::Tables(vec![&table])).map_err(|denial| {
-            self.door.denied.inc();
+            self.entrance.security.denied_requests.inc();
             KvError::AccessDenied(denial)
         })
     }
@@ -187,11 +218,12 @@ impl KvEndpoint {
 impl Surface for KvEndpoint {
     async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
         let trace = self.door.store().map(|store| store.traces.next());
-        let (outcome, unread) = match body::read(request, &mut payload, self.body_deadline).await {
+        let table = address::table_in(request.uri().path()).unwrap_or_default();
+        let (outcome, unread) = match body::read(request, &mut payload, self.body_deadline, &self.entrance).await {
             Ok(_) if *request.method() == Method::OPTIONS && request.headers().contains_key(header::ORIGIN) => {
                 return self.preflight(request);
             }
-            Ok(body) => (self.run(request, &body, trace.unwrap_or_default()).await, None),
+            Ok(body) => (self.run(request, body, &table, trace.unwrap_or_default()).await, None),
             Err(error) => (Err(error.into()), Some(payload)),
         };
         let answer = HttpReply::of(outcome, is_write(request.method()));
@@ -204,6 +236,8 @@ impl Surface for KvEndpoint {
             );
         }
         self.waiters.metrics.answered(label(request.method()), answer.status);
+        let table = if self.door.has_table(&table) { table.as_str() } else { "" };
+        self.entrance.count(table, label(request.method()), answer.status, answer.status == 429);
         self.respond(request, answer, trace, unread)
     }
 }
@@ -232,7 +266,7 @@ impl HttpReply {
         let text = |context: &Context| context.to_string();
         match outcome {
             Ok(KvReply::Body { body, context, tag }) => {
-                Self { status: 200, context: context.as_ref().map(text), tag, body: Some(line(&body)) }
+                Self { status: 200, context: context.as_ref().map(text), tag, body: Some(line(body)) }
             }
             // No context is returned, because the client's may cover more than the R replicas that
             // answered.
@@ -241,15 +275,15 @@ impl HttpReply {
                 status: error.status(),
                 context: error.context().map(text),
                 tag: None,
-                body: Some(line(&error.to_json(is_write))),
+                body: Some(line(error.to_json(is_write).to_string())),
             },
         }
     }
 }
 
-/// Serializes a body with a final newline, so that a shell prompt starts on its own line.
-fn line(body: &Value) -> Vec<u8> {
-    format!("{body}\n").into_bytes()
+/// Ends a body with a newline, so that a shell prompt starts on its own line.
+fn line(body: String) -> Vec<u8> {
+    (body + "\n").into_bytes()
 }
 
 /// Parses the context header of a request.

@@ -19,6 +19,7 @@
 //! No client input makes this code panic or reply with a 5xx status.
 
 mod address;
+mod allowance;
 mod cursor;
 mod document;
 mod endpoint;

@@ -15,10 +15,10 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::address::{self, Address, AddressedItems};
+use super::allowance::Allowance;
 use super::document::{self, Form};
 use super::failure::KvError;
 use super::long_poll::{Pauses, Waiters};
@@ -32,6 +32,7 @@ use crate::dynamo::versions::context::Context;
 use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
 use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Modification, Step, TableSchema};
+use crate::memory::{ITEM_RESERVE, PAGE_RESERVE};
 use crate::messages::TraceId;
 use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
 use crate::messages::cluster::View;
@@ -41,7 +42,7 @@ use crate::messages::modify::Modify;
 #[derive(Debug, PartialEq)]
 pub(super) enum KvReply {
     /// A body, with the context and entity tag if the request is about one key.
-    Body { body: Value, context: Option<Context>, tag: Option<String> },
+    Body { body: String, context: Option<Context>, tag: Option<String> },
     /// A long poll ended without a version that the request's context has not seen.
     NotModified,
 }
@@ -49,6 +50,7 @@ pub(super) enum KvReply {
 /// A request that has been admitted.
 pub(super) struct KvRequest<'a> {
     pub(super) store: &'a Store,
+    pub(super) allowance: &'a Allowance<'a>,
     pub(super) waiters: &'a Rc<Waiters>,
     /// Set when the server is shutting down, which ends long polls.
     pub(super) closing: &'a AtomicBool,
@@ -68,6 +70,7 @@ impl KvRequest<'_> {
             let view = self.store.view_with(&name).await;
             let table = known(&view, &name)?;
             check_n(&view, table, asked.basics)?;
+            self.allowance.reserve(PAGE_RESERVE).await?;
             let body = search::page(self.store, self.trace, &view, table, &asked).await?;
             return Ok(KvReply::Body { body, context: None, tag: None });
         }
@@ -83,6 +86,7 @@ impl KvRequest<'_> {
             AddressedItems::Range(partition) => {
                 let asked = RangeParameters::parse(self.query)?;
                 check_n(&view, table, asked.basics)?;
+                self.allowance.reserve(PAGE_RESERVE).await?;
                 self.get_range(table, partition, &asked).await
             }
         }
@@ -118,6 +122,7 @@ impl KvRequest<'_> {
             w: asked.w,
             timeout_ms: asked.basics.timeout_ms,
         };
+        drop(item);
         let answer = self.store.put.ask(put);
         let reply = answer.await.map_err(|_| failure::lost())?;
         written(reply, tag)
@@ -195,14 +200,15 @@ impl KvRequest<'_> {
         let mut pauses = Pauses::begin();
         let mut last: Result<GetReply, KvError> = Ok(self.look(get).await?);
         loop {
-            match last {
+            let outcome = match last {
                 Ok(reply) if self.has_unseen_version(&reply)? => return found(form, conflict, reply),
                 Err(error) if !error.is_transient() => return Err(error),
-                outcome => last = outcome,
-            }
+                outcome => outcome.map(drop),
+            };
+            self.allowance.take();
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || self.closing.load(Ordering::Relaxed) {
-                return last.map(|_| KvReply::NotModified);
+                return outcome.map(|()| KvReply::NotModified);
             }
             sleep(pauses.next().map_or(left, |pause| pause.min(left))).await;
             self.waiters.metrics.looks.inc();
@@ -217,6 +223,7 @@ impl KvRequest<'_> {
     }
 
     async fn look(&self, get: &Get) -> Result<GetReply, KvError> {
+        self.allowance.reserve(ITEM_RESERVE).await?;
         let answer = self.store.get.ask(get.clone());
         Ok(answer.await.map_err(|_| KvError::NotServing)??)
     }

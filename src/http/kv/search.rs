@@ -1,7 +1,6 @@
 //! Finds the items of a table that match a condition, page by page.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::failure::KvError;
 use super::parameters::SearchParameters;
@@ -22,6 +21,9 @@ const SLICE: u32 = 300;
 /// A page ends after this many items have been evaluated, however few matched.
 const READ_MAX: usize = 10_000;
 
+/// A page also ends once its JSON has this size.
+const PAGE_BYTES: usize = 4 << 20;
+
 /// Returns the next page of a search.
 pub(super) async fn page(
     store: &Store,
@@ -29,7 +31,7 @@ pub(super) async fn page(
     view: &View,
     table: &TableSchema,
     asked: &SearchParameters,
-) -> Result<Value, KvError> {
+) -> Result<String, KvError> {
     let condition = match &asked.condition {
         Some(text) => {
             Condition::from_plain_text(text).map_err(|error| KvError::parameter("where", error.to_string()))?
@@ -57,6 +59,7 @@ pub(super) async fn page(
     let _turn = store.large_reads.admit(kind).await?;
     let partition_of = |key: &Key| view.ring().partition_of(&key.partition_bytes());
     let (mut items, mut read, limit) = (Vec::new(), 0, asked.limit as usize);
+    let mut bytes = 0;
     let next = 'pages: loop {
         let found = match ask(store, search.slice(trace, SLICE, asked.basics.timeout_ms)).await? {
             Some(found) => found,
@@ -73,8 +76,11 @@ pub(super) async fn page(
             let (versions, matches): (Vec<Version>, Vec<Item>) =
                 search.matches(place.as_ref(), versions)?.into_iter().unzip();
             let Some(item) = matches.first() else { continue };
-            items.push(asked.basics.form.siblings(&versions)?);
-            if items.len() == limit && (left > 0 || next.is_some()) {
+            let siblings = asked.basics.form.siblings(&versions)?;
+            bytes += siblings.len();
+            items.push(siblings);
+            let is_full = items.len() == limit || bytes >= PAGE_BYTES;
+            if is_full && (left > 0 || next.is_some()) {
                 break 'pages search.place_after(table, partition_of, place.as_ref(), item);
             }
         }

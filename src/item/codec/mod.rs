@@ -37,6 +37,7 @@ mod value_serde;
 mod walk;
 
 use reader::Reader;
+pub(super) use walk::walk_alone;
 pub use walk::{Compound, Listener, Scalar, walk};
 
 /// The first byte of an encoded item.
@@ -127,6 +128,13 @@ impl Item {
             bytes => Err(CodecError::TrailingBytes { bytes }),
         }
     }
+}
+
+/// Encodes an item whose values are borrowed.
+pub(super) fn encode_borrowed(attributes: &BTreeMap<String, &AttributeValue>) -> Bytes {
+    let mut out = vec![VERSION];
+    put_entries(attributes.len(), attributes.iter().map(|(name, value)| (name, *value)), &mut out);
+    out.into()
 }
 
 fn put_entries<'a>(

@@ -142,3 +142,8 @@ fn walk_set<'a, T: Copy + Ord>(
     listener.end(compound);
     Ok(())
 }
+
+/// Like [`walk`], for a value that is encoded without an item.
+pub(in crate::item) fn walk_alone(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
+    walk_value(&mut Reader::open(bytes)?, 1, listener)
+}

@@ -67,9 +67,9 @@ impl Statement {
 }
 
 impl Select {
-    /// Returns the columns of an item. A nested one is named from its last name on, such as `b[0]`
-    /// for `a.b[0]`.
-    pub(crate) fn row(&self, item: Item) -> Item {
+    /// Returns the columns of an item, encoded. A nested one is named from its last name on, such
+    /// as `b[0]` for `a.b[0]`.
+    pub(crate) fn row(&self, item: &Item) -> bytes::Bytes {
         let name = |path: &DocumentPath| {
             path.steps().iter().fold(path.root().to_owned(), |name, step| match step {
                 PathStep::Name(next) => next.clone(),
@@ -77,8 +77,10 @@ impl Select {
             })
         };
         if self.columns.is_empty() {
-            return item;
+            return item.to_bytes();
         }
-        self.columns.iter().filter_map(|path| Some((name(path), path.find(&item)?.clone()))).collect()
+        // The values are not copied, because many columns can name the same large one.
+        let columns = self.columns.iter().filter_map(|path| Some((name(path), path.find(item)?)));
+        super::codec::encode_borrowed(&columns.collect())
     }
 }

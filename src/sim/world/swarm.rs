@@ -93,6 +93,8 @@ pub struct Plan {
     pub read_latency: Option<Delay>,
     /// The size of each node's record cache.
     pub cache_bytes: u64,
+    /// `node.memory_bytes`. 0 is so much that no request waits.
+    pub memory_bytes: u64,
     /// The limit on the hints for one target node.
     pub hints_max_bytes: u64,
     /// The largest error of a healthy clock.
@@ -181,6 +183,7 @@ impl Plan {
             spread: Spread::ALL.choose(rng).copied().unwrap_or(Spread::Even),
             disk: DiskHabits { latency_min_ms: 0, latency_max_ms: rng.random_range(1..=30), divides_instants: true },
             read_latency: None,
+            memory_bytes: 0,
             cache_bytes: if rng.random_bool(0.5) { 1 << 20 } else { 0 },
             hints_max_bytes: if rng.random_bool(0.3) { 16 << 10 } else { 64 << 20 },
             hints_max_age_s: if rng.random_bool(0.3) { rng.random_range(1..60) } else { 3_600 },

@@ -25,8 +25,8 @@ const LOCK: &str = "LOCK";
 const IDENTITY: &str = "IDENTITY";
 const ENGINE: &str = "engine";
 
-/// The folder that some file systems create in an otherwise empty directory.
-const LOST_AND_FOUND: &str = "lost+found";
+/// The folders that file systems and storage appliances create in an otherwise empty directory.
+const SYSTEM_FOLDERS: [&str; 5] = ["lost+found", ".snapshot", ".snapshots", ".snap", ".zfs"];
 
 /// The folder of `slipring-node playground`. It lies in the default data directory.
 const PLAYGROUND: &str = "playground";
@@ -212,7 +212,8 @@ fn refuse_if_not_ours(root: &Path) -> Result<(), OpenError> {
         if name == IDENTITY {
             return Ok(());
         }
-        if name != LOCK && name != LOST_AND_FOUND && name != PLAYGROUND && name != *identity_temporary {
+        let is_of_system = SYSTEM_FOLDERS.iter().any(|folder| name == *folder);
+        if name != LOCK && !is_of_system && name != PLAYGROUND && name != *identity_temporary {
             foreign.push(name.to_string_lossy().into_owned());
         }
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,6 +25,10 @@ impl Connector for TlsConnector {
             let stream = trust.connect(&address, TcpConnector.connect(&address).await?).await?;
             Ok(Box::new(stream) as Box<dyn ByteStream>)
         })
+    }
+
+    fn lookup_timeout(&self, address: &str) -> Duration {
+        TcpConnector.lookup_timeout(address)
     }
 }
 

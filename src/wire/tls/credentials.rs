@@ -1,6 +1,7 @@
 //! A node's certificate with its key, and the CAs that it trusts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
@@ -30,20 +31,22 @@ impl Credentials {
     /// Reads a chain that begins with the node's own certificate, and the key of that one.
     pub fn from_pem(chain: &[u8], key: &[u8], trust: Option<Trust>) -> Result<Self, TlsError> {
         let (chain, provider) = (certificates_in(chain)?, provider());
-        let own = Certificate::from_der(&chain[0]).map_err(|_| TlsError::NoCertificate)?;
-        let validity = own.tbs_certificate().validity();
-        let [valid_from, valid_until] =
-            [validity.not_before, validity.not_after].map(|time| UnixTime::since_unix_epoch(time.to_unix_duration()));
+        let (valid_from, valid_until) = validity_of(&chain)?;
         let key = PrivateKeyDer::from_pem_slice(&without_marks(key)).map_err(|_| TlsError::NoKey)?;
-        provider.key_provider.load_private_key(key.clone_key()).map_err(|_| TlsError::NoKey)?;
+        provider.key_provider.load_private_key(key.clone_key()).map_err(|_| TlsError::UnsupportedKey)?;
         let server = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let server = Arc::new(server.with_no_client_auth().with_single_cert(chain.clone(), key)?);
         Ok(Self { chain, valid_from, valid_until, server, trust })
     }
 
-    /// Returns when the node's own certificate expires.
+    /// Returns when the node's certificate or its issuer in the chain expires.
     pub fn valid_until(&self) -> UnixTime {
         self.valid_until
+    }
+
+    /// Returns for how long the certificate was issued.
+    pub fn lifetime(&self) -> Duration {
+        Duration::from_secs(self.valid_until.as_secs().saturating_sub(self.valid_from.as_secs()))
     }
 
     /// Checks that a node with the same CAs would accept these credentials at `address`. A wrong
@@ -59,5 +62,23 @@ impl Credentials {
             return Err(TlsError::Expired { at: self.valid_until });
         }
         Ok(())
+    }
+}
+
+/// Returns the time in which both the first certificate and its issuer are valid. Later ones do not
+/// count, because public chains end with cross-signatures that outlive their validity.
+fn validity_of(chain: &[CertificateDer<'_>]) -> Result<(UnixTime, UnixTime), TlsError> {
+    let parsed: Result<Vec<_>, _> = chain.iter().map(|bytes| Certificate::from_der(bytes)).collect();
+    let parsed = parsed.map_err(|_| TlsError::NoCertificate)?;
+    let span = |certificate: &Certificate| {
+        let validity = certificate.tbs_certificate().validity();
+        [validity.not_before, validity.not_after].map(|time| UnixTime::since_unix_epoch(time.to_unix_duration()))
+    };
+    let [from, until] = span(&parsed[0]);
+    let issuer = parsed[0].tbs_certificate().issuer();
+    let issuers = parsed[1..].iter().filter(|other| other.tbs_certificate().subject() == issuer);
+    match issuers.map(span).max_by_key(|[_, until]| *until) {
+        Some([issuer_from, issuer_until]) => Ok((from.max(issuer_from), until.min(issuer_until))),
+        None => Ok((from, until)),
     }
 }

@@ -46,6 +46,20 @@ pub enum TlsError {
     /// The other side did not answer with TLS.
     #[error("the other side did not answer with TLS: is `tls.bridge` off there?")]
     NotOffered,
+    /// The private key is intact, but of a kind that is not supported.
+    #[error(
+        "this kind of private key is not supported: use ECDSA P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits"
+    )]
+    UnsupportedKey,
+    /// The certificate's signature uses an algorithm that is not supported.
+    #[error("the certificate is signed with an unsupported algorithm: have it signed with SHA-256 or SHA-384")]
+    UnsupportedSignature,
+    /// The certificate is of X.509 version 1, which has no extensions.
+    #[error("the certificate has no extensions (X.509 version 1): issue it with a subjectAltName")]
+    NoExtensions,
+    /// The certificate may not be used by a server.
+    #[error("the certificate's extendedKeyUsage lacks serverAuth")]
+    NotForServers,
     /// Any other refusal of the TLS library.
     #[error("TLS failed: {0}")]
     Protocol(rustls::Error),
@@ -69,6 +83,12 @@ impl From<rustls::Error> for TlsError {
                     Self::OtherHost { host: expected.to_str().into_owned() }
                 }
                 CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => Self::IsAuthority,
+                CertificateError::Other(other) if other.to_string() == "UnsupportedCertVersion" => Self::NoExtensions,
+                CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+                | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                    Self::UnsupportedSignature
+                }
+                CertificateError::InvalidPurposeContext { .. } => Self::NotForServers,
                 _ => Self::Protocol(error),
             },
             _ => Self::Protocol(error),

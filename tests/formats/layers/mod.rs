@@ -27,6 +27,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("wire", 2),
     ("backup", 2),
     ("config", 2),
+    ("memory", 2),
     ("metrics", 2),
     ("system", 2),
     ("actors", 3),
@@ -40,7 +41,8 @@ const LAYERS: &[(&str, u8)] = &[
 ];
 
 /// Modules that a simulation runs in virtual time, with chance from a seed.
-const CORE: &[&str] = &["message_pack", "actors", "messages", "wire", "dynamo", "item", "consensus", "metadata", "sim"];
+const CORE: &[&str] =
+    &["message_pack", "actors", "memory", "messages", "wire", "dynamo", "item", "consensus", "metadata", "sim"];
 
 /// Modules that are nothing but values.
 const PURE: &[&str] = &["message_pack", "dynamo", "item", "consensus", "metadata"];

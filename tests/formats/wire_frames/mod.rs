@@ -6,6 +6,7 @@
 //! no record yet; `SLIPRING_BLESS=overwrite` replaces records.
 
 mod backups;
+mod health;
 mod indexes;
 mod leaders;
 mod modify;
@@ -110,6 +111,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ReadStream", 122),
     ("DescribeStreams", 123),
     ("RunStatement", 130),
+    ("DescribeHealth", 140),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -266,6 +268,7 @@ fn record_operations() -> Records {
     leaders::admin_operations(&mut records);
     leaders::metadata_changes(&mut records);
     statements::operations(&mut records);
+    health::operations(&mut records);
     streams::feeds(&mut records);
     streams::reads(&mut records);
     streams::metadata_changes(&mut records);

@@ -392,7 +392,16 @@ impl Node {
     }
 
     pub fn wait_until_ready(&self) {
-        self.wait_until("is ready", || http_get(&self.http, "/health").is_some_and(|(status, _)| status == 200));
+        // The node serves, whether or not its peers are there.
+        let serves = |(_, text): (u16, String)| {
+            ["ready", "connecting", "isolated"].iter().any(|status| text == format!(r#"{{"status":"{status}"}}"#))
+        };
+        self.wait_until("is ready", || http_get(&self.http, "/health").is_some_and(serves));
+    }
+
+    /// Waits until a load balancer would use the node.
+    pub fn wait_until_healthy(&self) {
+        self.wait_until("is healthy", || http_get(&self.http, "/health").is_some_and(|(status, _)| status == 200));
     }
 
     /// Waits until it says that it waits to be joined.

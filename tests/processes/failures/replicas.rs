@@ -89,3 +89,32 @@ fn a_follower_that_is_cut_off_from_its_leader_answers_no_read_alone() {
         single() >= before + 2.0 * KEYS as f64
     });
 }
+
+#[test]
+fn a_move_ends_although_the_only_replica_of_a_log_is_lost() {
+    let mut cluster = Cluster::start_with(3, &[FEW_PARTITIONS]);
+    cluster.wait_for_feature_level();
+    ask(&cluster.nodes[0], &["create", TABLE, "--key", "id", "--mode", "leader", "--n", "1"]);
+    let put_many = |node: &crate::cluster::Node| {
+        for key in 0..300 {
+            node.wait_until("takes a write", || super::try_put(node, key, "any"));
+        }
+    };
+    put_many(&cluster.nodes[0]);
+    let joiner = cluster.add_node();
+    cluster.nodes[joiner].set("anti_entropy.records_per_s", "1");
+    cluster.nodes[joiner].start();
+    cluster.nodes[joiner].wait_until_waiting();
+    ask(&cluster.nodes[0], &["cluster", "join", &cluster.nodes[joiner].bridge]);
+    ask(&cluster.nodes[0], &["cluster", "commit"]);
+    // The joiner follows the logs while it copies.
+    put_many(&cluster.nodes[0]);
+
+    cluster.kill(&[2]);
+    let declare = ["cluster", "declare-lost", "n2", "--confirm"];
+    cluster.nodes[0]
+        .wait_until("declares n2 lost", || crate::cluster::admin(&cluster.nodes[0], &declare).status.success());
+    cluster.nodes[joiner].unset("anti_entropy.records_per_s");
+    cluster.nodes[joiner].restart();
+    cluster.nodes[0].wait_until("ends the move", || ask(&cluster.nodes[0], &["tasks"]) == serde_json::json!([]));
+}

@@ -75,12 +75,28 @@ fn start_and_hang_up(node: &mut Node, line: &str) {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn sighup_stops_a_node_unless_it_was_started_with_nohup() {
-    let mut cluster = Cluster::start(1);
-    cluster.nodes[0].kill();
+fn sighup_stops_a_node_only_if_it_has_a_terminal() {
+    let mut cluster = Cluster::prepare(1, &[]);
+    let node = &mut cluster.nodes[0];
     // The tests themselves may run under `nohup`, and the node would inherit that.
-    start_and_hang_up(&mut cluster.nodes[0], "exec env --default-signal=HUP \"$0\"");
-    assert_eq!(cluster.nodes[0].wait_until_ended(), Some(0));
+    let start = format!("env --default-signal=HUP \"$0\" 2>{}", node.log.display());
+    start_and_hang_up(node, &format!("exec setsid {start}"));
+    node.wait_until("goes on", || node.log_text().contains("got SIGHUP"));
+    node.wait_until_healthy();
+    node.kill();
+
+    let mut in_terminal = node.shell(&format!("exec script -qc \"exec {start}\" /dev/null"));
+    node.adopt(in_terminal.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("a shell"));
+    node.wait_until_ready();
+    // This ends `script`, and with it the terminal.
+    node.kill();
+    node.wait_until("stops", || node.log_text().contains("stopped"));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_that_was_started_with_nohup_ignores_sighup() {
+    let mut cluster = Cluster::prepare(1, &[]);
     start_and_hang_up(&mut cluster.nodes[0], "trap '' HUP; exec \"$0\"");
     // The kernel discards an ignored signal at once, so it cannot stop the node later.
     let id = cluster.nodes[0].process_id().expect("the node runs");

@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 /// Replaces a file atomically by one that only its owner can read. Returns its path.
-fn write_private(folder: &Path, name: &str, text: &str) -> String {
+pub fn write_private(folder: &Path, name: &str, text: &str) -> String {
     let (mut file, path) = (tempfile::NamedTempFile::new_in(folder).expect("a file"), folder.join(name));
     file.write_all(text.as_bytes()).expect("it is written");
     file.persist(&path).expect("it is renamed");

@@ -38,7 +38,7 @@ pub fn started() -> Cluster {
 }
 
 /// Sends a request with a signature of version 4.
-fn signed(node: &Node, key: &str, (method, path): (&str, &str), operation: &str, body: &str) -> Answer {
+pub fn signed(address: &str, key: &str, (method, path): (&str, &str), operation: &str, body: &str) -> Answer {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() * 1000;
     let date = slipring::calendar::utc(now_ms).replace(['-', ':'], "").replace(".000", "");
     let (scope, names) = (format!("{}/here/dynamodb/aws4_request", &date[..8]), "host;x-amz-date;x-amz-target");
@@ -55,12 +55,12 @@ fn signed(node: &Node, key: &str, (method, path): (&str, &str), operation: &str,
          authorization:AWS4-HMAC-SHA256 Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}\n\n",
         body.len()
     );
-    let connection = Connection::open(&node.http).expect("a connection");
+    let connection = Connection::open(address).expect("a connection");
     connection.finish_with((head.replace('\n', "\r\n") + body).as_bytes()).expect("an answer")
 }
 
-fn call(node: &Node, key: &str, operation: &str, parameters: &Value) -> Answer {
-    signed(node, key, ("POST", "/"), operation, &parameters.to_string())
+pub fn call(node: &Node, key: &str, operation: &str, parameters: &Value) -> Answer {
+    signed(&node.http, key, ("POST", "/"), operation, &parameters.to_string())
 }
 
 fn is_denied(answer: &Answer) -> bool {
@@ -83,7 +83,7 @@ fn arn(table: &str) -> String {
 }
 
 /// Returns well-formed parameters on a table. An operation ignores those that it does not know.
-fn parameters(operation: Operation, table: &str) -> Value {
+pub fn parameters(operation: Operation, table: &str) -> Value {
     let (key, arn) = (json!({"id": {"S": "a"}}), arn(table));
     let definition = json!({
         "TableName": table, "BillingMode": "PAY_PER_REQUEST",
@@ -182,7 +182,7 @@ fn every_kv_method_needs_its_role_and_its_table() {
     for (method, rest) in [("PUT", "/a"), ("GET", "/a"), ("HEAD", "/a"), ("GET", ""), ("DELETE", "/a")] {
         for (role, table) in ROLES.into_iter().flat_map(|role| [(role, "mine"), (role, "other")]) {
             let (key, path) = (format!("{role}-mine"), format!("/kv/{table}{rest}"));
-            let answer = signed(&cluster.nodes[0], &key, (method, &path), "", "{}");
+            let answer = signed(&cluster.nodes[0].http, &key, (method, &path), "", "{}");
             let status = if table == "mine" && manual_allows(role, method) { 200 } else { 403 };
             assert_eq!(answer.status, status, "{method} {path} with {key}: {answer:?}");
         }

@@ -179,6 +179,7 @@ impl VirtualCluster {
             storage: Arc::new(self.disks[at].clone()),
             committer: Box::new(AtOnce { disk: self.disks[at].clone(), committed }),
             limits: NodeLimits {
+                logs_bytes: usize::MAX,
                 change_log_bytes: 0,
                 siblings_warn: 25,
                 siblings_max: 100,

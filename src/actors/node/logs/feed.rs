@@ -65,14 +65,22 @@ impl Node {
         Some(((id, last), FeedShard { stream, source, target, entries, failures: feed.failures(), hops: 0 }))
     }
 
-    /// Makes room in a full log at the expense of the streams that have been turned off.
-    pub(super) fn abandon_closed_streams(&mut self, id: LogId) {
-        let open = self.logs.tables.get(&id.table).and_then(|table| table.stream).map(|(open, _)| open);
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
-        let writes = log.feed.abandon(&log.state, |stream| Some(stream) != open);
+    /// Makes room in a table's logs at the expense of the streams that have been turned off.
+    pub(super) fn abandon_closed_streams(&mut self, table: TableId) {
+        let open = self.logs.tables.get(&table).and_then(|table| table.stream).map(|(open, _)| open);
+        let mut writes = 0;
+        for id in self.logs.backlog.logs_of(table) {
+            if let Some(log) = self.logs.all.get_mut(&id) {
+                writes += log.feed.abandon(&log.state, |stream| Some(stream) != open);
+            }
+        }
         if writes > 0 {
             self.metrics.streams.abandoned.inc_by(writes);
-            warn!(table = id.table.0, partition = %id.partition, writes, "a stream that was turned off will lack its last changes: its shard is down, and they blocked the table");
+            warn!(
+                table = table.0,
+                writes,
+                "a stream that was turned off will lack its last changes: its shard is down, and they blocked the table"
+            );
         }
     }
 

@@ -29,7 +29,7 @@ use crate::messages::leaders::{
 };
 use crate::messages::replica::Slot;
 use crate::messages::together::{Answers, Together};
-use crate::messages::{LinkError, TraceId};
+use crate::messages::{LinkError, Overloaded, TraceId};
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 /// The longest that the acknowledgement of a write waits for its stream. A healthy stream thus
@@ -204,7 +204,8 @@ impl Node {
         {
             return Err(LeadError::Refused(full));
         }
-        let (max_bytes, table) = (self.log_max_bytes(), *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?);
+        let max_bytes = self.log_max_bytes();
+        let table = *self.logs.tables.get(&id.table).ok_or(LeadError::Retry)?;
         let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.logs.all.get_mut(&id) else {
             return Err(LeadError::Retry);
         };
@@ -215,10 +216,19 @@ impl Node {
             leader.hurry(state.last().index + 1);
             self.logs.unsaved.insert(id);
         }
-        if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
-            self.abandon_closed_streams(id);
+        let room = if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
+            Err(state.bytes())
+        } else if entry.write.is_none() || self.logs.streams.contains_key(&id.table) {
+            // The writes of a stream free the logs that feed it.
+            Ok(())
+        } else {
+            self.logs.backlog.check(id.table, table.stream.is_some(), entry.bytes(), self.limits.logs_bytes)
+        };
+        if let Err(held) = room {
+            self.abandon_closed_streams(id.table);
             self.logs.touch(id);
-            return Err(LeadError::Retry);
+            let limit = "the table's backlog for its replicas and its stream, in bytes".to_owned();
+            return Err(LeadError::Backlog(Overloaded { limit, max: held as u64 }));
         }
         let awaits_records = table.awaits_records && entry.write.is_some();
         if let Some(((key, _), committed)) = entry.write.as_ref().zip(committed) {
@@ -234,8 +244,18 @@ impl Node {
         } else {
             Until::Committed(position)
         };
+        self.count_backlog(id);
         self.logs.save(id);
         Ok(until)
+    }
+
+    pub(super) fn count_backlog(&mut self, id: LogId) {
+        let led = self.logs.all.get(&id).filter(|log| matches!(log.role, Role::Leader(_)));
+        let bytes = led.map_or(0, |log| log.state.bytes());
+        let before = self.logs.backlog.set(id, bytes);
+        if bytes != before {
+            self.metrics.memory.log_bytes.inc_by(bytes as i64 - before as i64);
+        }
     }
 
     /// Returns a version that supersedes all that the leader has read.

@@ -38,6 +38,7 @@ use super::Node;
 use super::node_parts::StorageKey;
 use crate::actors::bridge::links::LinksChanged;
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::leaders::backlog::Backlog;
 use crate::dynamo::leaders::log::{Accepted, LogId};
 use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
@@ -66,6 +67,7 @@ const QUIET_TICKS: u32 = 10;
 pub(super) struct Logs {
     all: BTreeMap<LogId, Log>,
     tables: BTreeMap<TableId, LeaderTable>,
+    backlog: Backlog,
     /// Says which messages the peers understand.
     feature_level: FeatureLevel,
     /// The open and the closed streams.
@@ -252,10 +254,16 @@ impl Logs {
 }
 
 /// Whether a move waits for this log to commit an entry under the partition's present fence.
-fn holds_up_move(topology: &Topology, id: LogId, log: &Log) -> bool {
+/// If all its old replicas are lost, it has no leader until the partition has switched.
+fn holds_up_move(topology: &Topology, table: Option<&LeaderTable>, id: LogId, log: &Log) -> bool {
+    let has_survivor = |table: &LeaderTable| {
+        let mut replicas = topology.rings(id.partition).reading.primaries(id.partition, table.quorums.before.n());
+        replicas.any(|node| !topology.is_lost(node))
+    };
     topology.phase(id.partition) == Phase::Copying
         && log.state.last().index > 0
         && log.state.applied().ballot.fence < topology.fence(id.partition)
+        && table.is_none_or(has_survivor)
 }
 
 impl Node {
@@ -276,7 +284,7 @@ impl Node {
             };
             if self.tables.is_dropped(id.table) || self.logs.tables.get(&id.table).is_some_and(has_moved) {
                 obsolete.push(*id);
-            } else if log.is_busy() || holds_up_move(&topology, *id, log) {
+            } else if log.is_busy() || holds_up_move(&topology, self.logs.tables.get(&id.table), *id, log) {
                 concerned.push(*id);
             }
         }
@@ -286,6 +294,7 @@ impl Node {
 
     fn delete_log(&mut self, id: LogId) {
         let Some(log) = self.logs.all.remove(&id) else { return };
+        self.count_backlog(id);
         let mut deletion = Batch::default();
         if log.is_damaged {
             disk::delete_damaged(self.storage.as_ref(), id, &log.state, &mut deletion);
@@ -305,12 +314,10 @@ impl Node {
     /// all writes of older epochs are in the records, so it stays below the fence until they are.
     pub(super) fn vouched_epoch(&self, partition: PartitionId) -> u64 {
         let epoch = self.ring.lasting_epoch();
-        match self.ring.up_to_date() {
-            Some(topology) if self.logs.of_partition(partition).any(|(id, log)| holds_up_move(topology, *id, log)) => {
-                epoch.min(topology.fence(partition).saturating_sub(1))
-            }
-            _ => epoch,
-        }
+        let Some(topology) = self.ring.up_to_date() else { return epoch };
+        let mut logs = self.logs.of_partition(partition);
+        let is_held_up = logs.any(|(id, log)| holds_up_move(topology, self.logs.tables.get(&id.table), *id, log));
+        if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
     }
 
     /// Withholds the votes of the keys whose entries were dropped in a skip.
@@ -329,7 +336,8 @@ impl Node {
     fn tick_log(&mut self, id: LogId) {
         let topology = self.ring.up_to_date();
         let Some(log) = self.logs.all.get_mut(&id) else { return };
-        let is_needed = log.is_busy() || topology.is_some_and(|topology| holds_up_move(topology, id, log));
+        let is_needed = log.is_busy()
+            || topology.is_some_and(|topology| holds_up_move(topology, self.logs.tables.get(&id.table), id, log));
         (log.quiet_ticks, log.has_prodded) = (log.quiet_ticks + 1, false);
         log.feed.tick();
         match &mut log.role {
@@ -381,6 +389,7 @@ impl Handler<Advance> for Node {
         let touched = std::mem::take(&mut self.logs.touched);
         touched.iter().for_each(|id| self.wake(*id));
         self.flush_logs();
+        touched.iter().for_each(|id| self.count_backlog(*id));
         self.send_steps(&touched);
         self.send_feeds(&touched);
         self.send_off();

@@ -11,8 +11,10 @@
 //! The whole body is read before any reply, so that a client that is still sending receives the
 //! error. If the body is too large or too slow, the connection is closed. The checks run in
 //! DynamoDB's order, with one exception: a required signature is verified before the body is
-//! decompressed and parsed. So an unauthenticated request costs no more than a hash.
+//! decompressed and parsed. So an unauthenticated request costs no more than a hash. A request gets
+//! its memory between the JSON and the `Request`.
 
+mod call;
 mod reply;
 
 use std::borrow::Cow;
@@ -24,22 +26,23 @@ use actix_web::dev::Payload;
 use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, web};
-use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::call::Call;
 use super::error::ApiError;
 use super::json_out::JsonWriter;
 use super::operation::Operation;
-use super::requests::{Request, parsed};
+use super::requests::Request;
 use super::signature::{self, AccessKey};
 use crate::http::Health;
-use crate::http::body::{self, BODY_DEADLINE, BodyError};
-use crate::http::caller::identify;
+use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
+use crate::http::entrance::Entrance;
 use crate::http::front_page::front_page;
 use crate::http::origins::Origins;
 use crate::http::pages::{ForeignPage, Pages};
 use crate::http::surface::{self, Surface};
+use crate::memory::Shortage;
 use reply::HttpReply;
 
 /// The header that names the operation.
@@ -53,6 +56,11 @@ pub trait Api {
     /// Returns the current time, for checking the age of signatures.
     fn time(&self) -> SystemTime {
         SystemTime::now()
+    }
+
+    /// Only a table that exists becomes a label of metrics.
+    fn has_table(&self, _name: &str) -> bool {
+        false
     }
 }
 
@@ -107,7 +115,7 @@ impl From<JsonWriter> for Reply {
 /// The settings of the resource, and the [`Api`] behind it.
 pub struct Endpoint<A> {
     api: A,
-    keys: Vec<AccessKey>,
+    entrance: Entrance,
     pages: Pages,
     health: Health,
     /// The scheme of the URLs on the front page.
@@ -124,7 +132,7 @@ impl<A: Api + 'static> Endpoint<A> {
     pub fn new(api: A) -> Self {
         Self {
             api,
-            keys: Vec::new(),
+            entrance: Entrance::default(),
             pages: Pages::default(),
             health: Health::default(),
             scheme: "http",
@@ -138,7 +146,12 @@ impl<A: Api + 'static> Endpoint<A> {
     /// Requires requests to be signed with one of these keys. An empty list disables the check.
     #[must_use]
     pub fn keys(self, keys: Vec<AccessKey>) -> Self {
-        Self { keys, ..self }
+        self.entrance.set_keys(keys);
+        self
+    }
+
+    pub(in crate::http) fn entrance(self, entrance: Entrance) -> Self {
+        Self { entrance, ..self }
     }
 
     /// Allows requests from web pages of these origins.
@@ -185,11 +198,11 @@ impl<A: Api + 'static> Endpoint<A> {
         surface::register(self, web::service("/"), config);
     }
 
-    async fn answer(&self, request: &HttpRequest, body: &Bytes) -> HttpReply {
+    async fn answer(&self, request: &HttpRequest, body: Body) -> HttpReply {
         match *request.method() {
             Method::OPTIONS if request.headers().contains_key(header::ORIGIN) => HttpReply::preflight(),
             Method::GET | Method::HEAD => self.status_reply(request),
-            Method::POST if body.is_empty() || is_json(request) => match self.run(request, body).await {
+            Method::POST if body.bytes.is_empty() || is_json(request) => match self.run(request, body).await {
                 Ok(Reply(json)) => HttpReply::json(200, json),
                 Err(error) => HttpReply::error(&error),
             },
@@ -207,43 +220,40 @@ impl<A: Api + 'static> Endpoint<A> {
             (true, held_up) => {
                 HttpReply::page(held_up.is_none(), front_page(&format!("{}://{host}", self.scheme), held_up.as_deref()))
             }
-            (false, None) => HttpReply::healthy(&host),
-            (false, Some(why)) => HttpReply::unhealthy(&why),
+            (false, _) => match self.health.unready() {
+                None => HttpReply::healthy(&host),
+                Some(why) => HttpReply::unhealthy(&why.message),
+            },
         }
     }
 
-    async fn run(&self, request: &HttpRequest, body: &Bytes) -> Result<Reply, ApiError> {
+    async fn run(&self, request: &HttpRequest, body: Body) -> Result<Reply, ApiError> {
         let operation = Operation::from_target(value(request, &TARGET));
-        let (key, region) = match self.keys.is_empty() {
-            true => {
-                self.pages.check(request)?;
-                (None, value(request, &header::AUTHORIZATION).and_then(signature::claimed_region).map(Cow::Borrowed))
-            }
-            false => {
-                operation.clone()?;
-                let now = self.clock.map_or_else(|| self.api.time(), |clock| clock());
-                let (key, region) = identify(request, body, &self.keys, now)?;
-                (Some(key), Some(Cow::Owned(region)))
-            }
+        if let Some(limit) = body.throttled {
+            self.entrance.count("", operation?.name(), 400, true);
+            return Err(Shortage::Busy(limit).into());
+        }
+        let keys = self.entrance.keys();
+        let (key, region) = if keys.is_empty() {
+            self.pages.check(request)?;
+            (None, value(request, &header::AUTHORIZATION).and_then(signature::claimed_region).map(Cow::Borrowed))
+        } else {
+            operation.clone()?;
+            let now = self.clock.map_or_else(|| self.api.time(), |clock| clock());
+            let (key, region) = self.entrance.identify(request, &body.bytes, &keys, now)?;
+            (Some(key), Some(Cow::Owned(region)))
         };
-        let caller = Caller { host: host(request), region, key };
-        let parameters = {
-            let body = body::unpacked(request, body)?;
-            let json = match body.is_empty() {
-                true => None,
-                false => Some(parsed(&body)?),
-            };
-            let operation = operation?;
-            Request::from_json(operation, json.ok_or(ApiError::Serialization { message: None })?)?
-        };
-        self.api.run(parameters, &caller).await
+        let mut call = Call::new(request, &self.entrance, key, operation, &body)?;
+        let reply = call.run(&self.api, body, &Caller { host: host(request), region, key }).await;
+        call.report(&self.api, reply.as_ref().err());
+        reply
     }
 }
 
 impl<A: Api + 'static> Surface for Endpoint<A> {
     async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
-        let (answer, unread) = match body::read(request, &mut payload, self.body_deadline).await {
-            Ok(body) => (self.answer(request, &body).await, None),
+        let (answer, unread) = match body::read(request, &mut payload, self.body_deadline, &self.entrance).await {
+            Ok(body) => (self.answer(request, body).await, None),
             Err(error) => (HttpReply::error(&error.into()), Some(payload)),
         };
         answer.into_response(request, unread, &self.pages.origins, &mut self.request_ids.borrow_mut())
@@ -258,6 +268,15 @@ fn is_json(request: &HttpRequest) -> bool {
 impl From<ForeignPage> for ApiError {
     fn from(page: ForeignPage) -> Self {
         Self::AccessDenied { message: page.message().into() }
+    }
+}
+
+impl From<Shortage> for ApiError {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::Busy(limit) => Self::Throttling { message: limit.to_string().into() },
+            Shortage::TooLarge { .. } => Self::validation(shortage.to_string()),
+        }
     }
 }
 

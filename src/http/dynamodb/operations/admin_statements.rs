@@ -4,7 +4,7 @@
 use super::Store;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::ExecuteStatement;
-use crate::item::Item;
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::partiql::Statement;
 use crate::messages::statement::{RunStatement, StatementFailure, StatementFailureKind, StatementPage};
 
@@ -21,7 +21,7 @@ impl Store {
             return_values_on_condition_check_failure: None,
         };
         let rows = self.rows_of(&statement, &request).await?;
-        let items = rows.items.iter().map(Item::to_bytes).collect();
+        let items = rows.items.into_iter().map(StoredItem::into_bytes).collect();
         Ok(StatementPage { items, read: rows.read, next_token: rows.next_token })
     }
 }

@@ -15,9 +15,10 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
 use crate::http::dynamodb::shapes::table_of;
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::item::expression::Projection;
-use crate::item::{Action, Item, Key};
+use crate::item::{Action, Key};
 
 /// The maximum number of keys in a `BatchGetItem`.
 const GETS_MAX: usize = 100;
@@ -27,6 +28,10 @@ const WRITES_MAX: usize = 25;
 
 /// The maximum total size of the items in a `BatchGetItem` reply.
 const REPLY_MAX_BYTES: usize = 16 * 1024 * 1024;
+
+/// The reply to a batch takes no more items once its JSON has this size. Only items that consist
+/// mostly of lists, maps and escapes get there.
+pub(super) const JSON_MAX_BYTES: usize = REPLY_MAX_BYTES / 2 * 3;
 
 /// The reads of a batch in one table.
 struct TableReads {
@@ -40,10 +45,24 @@ struct TableReads {
 /// The results of the reads in one table.
 #[derive(Default)]
 struct TableResults {
-    items: Vec<Item>,
+    /// Each with its position in the request.
+    items: Vec<(usize, StoredItem)>,
     /// The positions of the unprocessed keys in the request.
     unprocessed: Vec<usize>,
     cost: Cost,
+}
+
+impl TableResults {
+    /// Items that no longer fit into the reply become unprocessed.
+    fn write(&mut self, out: &mut JsonWriter, projection: Option<&Projection>) {
+        for (at, item) in self.items.drain(..) {
+            if out.len() > JSON_MAX_BYTES {
+                self.unprocessed.push(at);
+            } else {
+                item.write(out, projection);
+            }
+        }
+    }
 }
 
 /// The writes of a batch in one table.
@@ -82,8 +101,8 @@ impl Store {
         }
         Ok(Reply::object(|out| {
             out.name("Responses").object(|out| {
-                for (reading, found) in readings.iter().zip(&found) {
-                    out.name(&reading.name).array(|out| found.items.iter().for_each(|item| out.item(item)));
+                for (reading, found) in readings.iter().zip(&mut found) {
+                    out.name(&reading.name).array(|out| found.write(out, reading.projection.as_ref()));
                 }
             });
             out.name("UnprocessedKeys").object(|out| {
@@ -110,18 +129,14 @@ impl Store {
                 }
                 Err(error) => return Err(error),
             };
-            let size = item.as_ref().map_or(0, Item::size);
+            let size = item.as_ref().map_or(0, StoredItem::size);
             if size > *room {
                 found.unprocessed.push(at);
                 continue;
             }
             *room -= size;
             found.cost += capacity::of_read(size, consistent).into();
-            let projected = item.map(|item| match &reading.projection {
-                Some(projection) => projection.apply(&item),
-                None => item,
-            });
-            found.items.extend(projected);
+            found.items.extend(item.map(|item| (at, item)));
         }
         Ok(found)
     }

@@ -3,7 +3,7 @@
 use actix::MailboxError;
 
 use crate::http::dynamodb::error::{ApiError, CancellationReason};
-use crate::item::Item;
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::messages::LinkError;
 use crate::messages::client::{GetError, PutError};
 use crate::messages::index::QueryIndexError;
@@ -85,9 +85,9 @@ pub(super) fn of_modify(error: ModifyError, shows: bool) -> ApiError {
     match error {
         ModifyError::NoSuchTable { .. } => unsettled(),
         ModifyError::ConditionFailed { present } => {
-            let item = present.filter(|_| shows).map(|bytes| Item::from_bytes(&bytes));
+            let item = present.filter(|_| shows).map(StoredItem::new);
             match item.transpose() {
-                Ok(item) => ApiError::condition_failed(item),
+                Ok(item) => ApiError::ConditionalCheckFailed { item },
                 Err(error) => damaged(error),
             }
         }

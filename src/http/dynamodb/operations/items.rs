@@ -15,6 +15,7 @@ use crate::http::dynamodb::requests::{
     ConditionalOperator, DeleteItem, ExpectedAttributeValue, ExpressionNames, ExpressionValues, GetItem, PutItem,
     ReturnConsumedCapacity, ReturnValues, ReturnValuesOnConditionCheckFailure, UpdateItem,
 };
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
 use crate::item::{Action, CodecError, Item, Key, Modification, Step};
 use crate::messages::client::{Get, GetFromPrimaries};
@@ -132,8 +133,8 @@ impl Store {
         let key = table.key(&asked.key)?;
         table.bind(&mut update)?;
         let shows = shows_item(asked.return_values_on_condition_check_failure);
-        let returned =
-            Returned::of(self.modify(&table, &key, condition, Action::Update(update.clone()), shows).await?)?;
+        let modified = self.modify(&table, &key, condition, Action::Update(update.clone()), shows).await?;
+        let returned = Returned::of(modified)?;
         let cost = returned.cost(&table, asked.return_consumed_capacity);
         let attributes = changed(asked.return_values, &update, returned);
         Ok(Reply::object(|out| {
@@ -150,9 +151,9 @@ impl Store {
         table: &Table,
         key: &Key,
         consistent: Option<bool>,
-    ) -> Result<Option<Item>, ApiError> {
+    ) -> Result<Option<StoredItem>, ApiError> {
         let stored = self.read_stored(table, key, consistent).await?;
-        stored.map(|bytes| Item::from_bytes(&bytes)).transpose().map_err(failures::damaged)
+        stored.map(StoredItem::new).transpose().map_err(failures::damaged)
     }
 
     /// Reads the stored bytes of an item.

@@ -13,9 +13,10 @@ use super::table::Table;
 use super::{Store, failures};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{self, ExecuteStatement, ExpressionValues, Query, Scan, StartKey};
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::Item;
 use crate::item::expression::{Comparator, Condition, DocumentPath, Test};
-use crate::item::partiql::{Select, partition_values, sort_test};
+use crate::item::partiql::{CHARS_MAX, Select, partition_values, sort_test};
 
 /// DynamoDB's limit on the partition keys of one statement.
 const PARTITIONS_MAX: usize = 50;
@@ -23,7 +24,7 @@ const PARTITIONS_MAX: usize = 50;
 /// The reply to one statement.
 #[derive(Default)]
 pub(super) struct Rows {
-    pub(super) items: Vec<Item>,
+    pub(super) items: Vec<StoredItem>,
     /// How many items a `SELECT` has read.
     pub(super) read: u32,
     pub(super) next_token: Option<String>,
@@ -71,7 +72,9 @@ impl Store {
             };
             for stored in &found.items {
                 let item = Item::from_bytes(stored).map_err(failures::damaged)?;
-                rows.items.extend(condition.is_none_or(|it| it.holds(&item)).then(|| select.row(item)));
+                if condition.is_none_or(|it| it.holds(&item)) {
+                    rows.items.push(row(select, &item)?);
+                }
             }
             rows.cost += found.cost;
             rows.read += found.scanned;
@@ -82,6 +85,15 @@ impl Store {
         }
         Ok(rows)
     }
+}
+
+/// Columns can overlap, as `a` and `a.b` do, and would then repeat a large value many times.
+pub(super) fn row(select: &Select, item: &Item) -> Result<StoredItem, ApiError> {
+    let row = StoredItem::new(select.row(item)).map_err(failures::damaged)?;
+    if row.size() > 2 * item.size() + CHARS_MAX {
+        return Err(ApiError::validation("The columns of the statement overlap, and repeat too much of an item"));
+    }
+    Ok(row)
 }
 
 fn encoded(value: &impl Serialize) -> Vec<u8> {

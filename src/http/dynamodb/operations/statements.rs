@@ -7,9 +7,10 @@ use futures_util::future::join_all;
 
 use super::Store;
 use super::access::authorize_statements;
+use super::batches::JSON_MAX_BYTES;
 use super::capacity::{self, Cost, Kind};
 use super::items::{Returned, shows_item};
-use super::selects::Rows;
+use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
@@ -19,9 +20,10 @@ use crate::http::dynamodb::operation::Operation;
 use crate::http::dynamodb::requests::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement, ReturnConsumedCapacity,
 };
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::expression::{Condition, DocumentPath, Test};
 use crate::item::partiql::{Statement, StatementError, Verb, split_key};
-use crate::item::{Action, Item, Key, Modification};
+use crate::item::{Action, Key, Modification};
 
 /// A statement on a single item.
 struct Single<'a> {
@@ -42,7 +44,7 @@ impl Store {
         authorize_statements(caller.key, Operation::ExecuteStatement, [&statement])?;
         let rows = self.rows_of(&statement, &request).await?;
         Ok(Reply::object(|out| {
-            out.name("Items").array(|out| rows.items.iter().for_each(|item| out.item(item)));
+            out.name("Items").array(|out| rows.items.iter().for_each(|item| item.write(out, None)));
             if let Some(token) = &rows.next_token {
                 out.name("NextToken").text(token);
             }
@@ -68,7 +70,7 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         let parsed: Vec<Result<Statement, ApiError>> = batch.statements.iter().map(parse).collect();
         authorize_statements(caller.key, Operation::BatchExecuteStatement, parsed.iter().flatten())?;
-        are_reads(parsed.iter().flatten())?;
+        let only_reads = are_reads(parsed.iter().flatten())?;
         let singles =
             join_all(parsed.iter().map(async |it| self.single(it.as_ref().map_err(Clone::clone)?).await)).await;
         let mut places = BTreeSet::new();
@@ -84,10 +86,11 @@ impl Store {
         let tables: Vec<Option<&str>> = parsed.iter().map(|it| Some(it.as_ref().ok()?.table.as_str())).collect();
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {
-                tables
-                    .iter()
-                    .zip(&results)
-                    .for_each(|(table, result)| out.object(|out| write_response(out, *table, result)));
+                let no_room = Err(ApiError::Throttling { message: "The reply has no room for this item".into() });
+                for (table, result) in tables.iter().zip(&results) {
+                    let result = if only_reads && out.len() > JSON_MAX_BYTES { &no_room } else { result };
+                    out.object(|out| write_response(out, *table, result));
+                }
             });
             let costs = tables
                 .iter()
@@ -139,10 +142,12 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         let keys = singles.iter().map(|single| (single.statement.table.clone(), single.key.to_bytes()));
         let items = self.read_together(keys.collect()).await?;
+        let rows = singles.iter().zip(&items).map(|(single, item)| single.row(item.as_ref()));
+        let rows = rows.collect::<Result<Vec<_>, _>>()?;
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {
-                for (single, item) in singles.iter().zip(&items) {
-                    out.object(|out| single.row(item.clone()).iter().for_each(|row| out.name("Item").item(row)));
+                for row in &rows {
+                    out.object(|out| row.iter().for_each(|row| row.write(out.name("Item"), None)));
                 }
             });
             let costs =
@@ -171,8 +176,8 @@ impl Store {
 
     async fn read_single(&self, single: &Single<'_>, consistent: Option<bool>) -> Result<Rows, ApiError> {
         let item = self.read(&single.table, &single.key, consistent).await?;
-        let cost = capacity::of_read(item.as_ref().map_or(0, Item::size), consistent).into();
-        Ok(Rows { items: Vec::from_iter(single.row(item)), cost, ..Rows::default() })
+        let cost = capacity::of_read(item.as_ref().map_or(0, StoredItem::size), consistent).into();
+        Ok(Rows { items: Vec::from_iter(single.row(item.as_ref())?), cost, ..Rows::default() })
     }
 
     async fn write_single(&self, single: &Single<'_>, shows: bool) -> Result<Rows, ApiError> {
@@ -195,15 +200,20 @@ impl Store {
             Verb::Delete(Some(_)) => old,
             _ => None,
         };
-        Ok(Rows { items: Vec::from_iter(returned.filter(|item| !item.is_empty())), cost, ..Rows::default() })
+        Ok(Rows {
+            items: Vec::from_iter(returned.filter(|item| !item.is_empty()).map(StoredItem::from)),
+            cost,
+            ..Rows::default()
+        })
     }
 }
 
 impl Single<'_> {
     /// Returns what a `SELECT` shows of its item.
-    fn row(&self, item: Option<Item>) -> Option<Item> {
-        let Verb::Select(select) = &self.statement.verb else { return None };
-        item.filter(|item| self.rest.iter().all(|part| part.holds(item))).map(|item| select.row(item))
+    fn row(&self, item: Option<&StoredItem>) -> Result<Option<StoredItem>, ApiError> {
+        let Verb::Select(select) = &self.statement.verb else { return Ok(None) };
+        let matching = item.map(StoredItem::decode).filter(|item| self.rest.iter().all(|part| part.holds(item)));
+        matching.map(|item| row(select, &item)).transpose()
     }
 
     /// An `INSERT` needs the item to be missing, and an `UPDATE` or `EXISTS` needs it to be there.
@@ -265,12 +275,12 @@ fn with_duplicates(mut error: ApiError, statements: &[Statement]) -> ApiError {
 fn write_response(out: &mut JsonWriter, table: Option<&str>, result: &Result<Rows, ApiError>) {
     table.into_iter().for_each(|table| out.name("TableName").text(table));
     match result {
-        Ok(rows) => rows.items.iter().for_each(|item| out.name("Item").item(item)),
+        Ok(rows) => rows.items.iter().for_each(|item| item.write(out.name("Item"), None)),
         Err(error) => out.name("Error").object(|out| {
             out.name("Code").text(batch_code(error));
             out.name("Message").text(&error.message().unwrap_or_default());
             if let ApiError::ConditionalCheckFailed { item: Some(item) } = error {
-                out.name("Item").item(item);
+                item.write(out.name("Item"), None);
             }
         }),
     }

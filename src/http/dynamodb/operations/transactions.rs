@@ -17,6 +17,8 @@ use crate::http::dynamodb::requests::{
     ConditionCheck, ReturnValuesOnConditionCheckFailure, TransactDelete, TransactGetItems, TransactPut, TransactUpdate,
     TransactWriteItem, TransactWriteItems,
 };
+use crate::http::dynamodb::stored_item::StoredItem;
+use crate::http::large_reads::LargeRead;
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
 use crate::item::{Action, IndexKeyError, Item, Key, MAX_ITEM_BYTES, Modification, Token};
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
@@ -136,12 +138,12 @@ impl Store {
                 for (reading, item) in readings.iter().zip(&items) {
                     out.object(|out| match (item, &reading.projection) {
                         (Some(item), Some(projection)) => {
-                            let shown = projection.apply(item);
+                            let shown = projection.apply(&item.decode());
                             if !shown.is_empty() {
                                 out.name("Item").item(&shown);
                             }
                         }
-                        (Some(item), None) => out.name("Item").item(item),
+                        (Some(item), None) => item.write(out.name("Item"), None),
                         (None, _) => {}
                     });
                 }
@@ -152,24 +154,25 @@ impl Store {
     }
 
     /// Reads items by their tables and keys, as of one instant.
-    pub(super) async fn read_together(&self, keys: Vec<(String, Bytes)>) -> Result<Vec<Option<Item>>, ApiError> {
+    pub(super) async fn read_together(&self, keys: Vec<(String, Bytes)>) -> Result<Vec<Option<StoredItem>>, ApiError> {
         if keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
             return Err(ApiError::validation(ONE_EACH));
         }
+        let _turn = self.large_reads.admit(LargeRead::BatchGet).await.map_err(failures::of_get)?;
         let get = TransactGet { trace: self.traces.next(), keys, timeout_ms: None };
         let found = self.transact_get.send(get).await?.map_err(failures::of_transact_get)?;
-        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
-        let items: Vec<Option<Item>> =
-            found.into_iter().map(decode).collect::<Result<_, _>>().map_err(failures::damaged)?;
-        if items.iter().flatten().map(Item::size).sum::<usize>() > TRANSACTION_MAX_BYTES {
+        let check = |bytes: Option<Bytes>| bytes.map(StoredItem::new).transpose();
+        let items: Vec<Option<StoredItem>> =
+            found.into_iter().map(check).collect::<Result<_, _>>().map_err(failures::damaged)?;
+        if items.iter().flatten().map(StoredItem::size).sum::<usize>() > TRANSACTION_MAX_BYTES {
             return Err(ApiError::validation("The aggregate size of the items in the transaction cannot exceed 4 MB"));
         }
         Ok(items)
     }
 }
 
-pub(super) fn cost_of_read(item: Option<&Item>) -> Cost {
-    Cost::from(CAPACITY_FACTOR * capacity::of_read(item.map_or(0, Item::size), Some(true)))
+pub(super) fn cost_of_read(item: Option<&StoredItem>) -> Cost {
+    Cost::from(CAPACITY_FACTOR * capacity::of_read(item.map_or(0, StoredItem::size), Some(true)))
 }
 
 fn asked(action: TransactWriteItem) -> Result<ParsedAction, ApiError> {
@@ -327,7 +330,9 @@ fn of_write(error: TransactError, asked: &[ParsedAction]) -> ApiError {
     let message = error.to_string();
     match error {
         TransactError::Cancelled { reasons } => {
-            let reasons = reasons.into_iter().zip(asked).map(|(reason, asked)| of_reason(reason, asked)).collect();
+            let mut room = TRANSACTION_MAX_BYTES;
+            let reasons =
+                reasons.into_iter().zip(asked).map(|(reason, asked)| of_reason(reason, asked, &mut room)).collect();
             ApiError::TransactionCanceled { reasons }
         }
         TransactError::NoSuchTable { .. } => failures::unsettled(),
@@ -340,12 +345,14 @@ fn of_write(error: TransactError, asked: &[ParsedAction]) -> ApiError {
     }
 }
 
-fn of_reason(reason: Option<CancelReason>, asked: &ParsedAction) -> CancellationReason {
+/// `room` is how many bytes of items the reasons may still show.
+fn of_reason(reason: Option<CancelReason>, asked: &ParsedAction, room: &mut usize) -> CancellationReason {
     match reason {
         None => CancellationReason::NONE,
         Some(CancelReason::ConditionFailed { present }) => {
-            let shown = present.filter(|_| asked.shows);
-            CancellationReason::condition_failed(shown.and_then(|bytes| Item::from_bytes(&bytes).ok()))
+            let shown = present.filter(|_| asked.shows && *room > 0).and_then(|bytes| StoredItem::new(bytes).ok());
+            *room = room.saturating_sub(shown.as_ref().map_or(0, StoredItem::size));
+            CancellationReason { item: shown, ..CancellationReason::condition_failed(None) }
         }
         Some(CancelReason::Conflict) => CancellationReason::conflict(),
         Some(CancelReason::Refused { reason }) => CancellationReason::validation(reason),

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use super::decode::{Decode, Wording, misfit};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
-use crate::item::{AttributeValue, Item, ItemError, MAX_DEPTH, Number, NumberError};
+use crate::item::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, Number, NumberError};
 
 /// Names that stand for placeholders in expressions (`#a`).
 pub type ExpressionNames = BTreeMap<String, String>;
@@ -30,6 +30,7 @@ pub struct ExpressionValues(pub BTreeMap<String, AttributeValue>);
 
 impl Decode for ExpressionValues {
     fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
+        check_width(&json)?;
         let Json::Object(fields) = json else {
             return Err(misfit());
         };
@@ -46,6 +47,7 @@ impl Decode for ExpressionValues {
 
 impl Decode for AttributeValue {
     fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
+        check_width(&json)?;
         attribute_value(json, 1, words)
     }
 }
@@ -53,10 +55,29 @@ impl Decode for AttributeValue {
 /// An item, part of one, or a key.
 impl Decode for Item {
     fn decode(json: Json<'_>, words: Wording) -> Result<Self, ApiError> {
+        check_width(&json)?;
         match json {
             Json::Object(fields) => entries(fields, 1, words),
             _ => Err(misfit()),
         }
+    }
+}
+
+/// Refuses a value whose lists and maps alone are far larger than an item, before it is built.
+fn check_width(json: &Json<'_>) -> Result<(), ApiError> {
+    match structure_size(json) {
+        bytes if bytes > 2 * MAX_ITEM_BYTES => Err(ItemError::TooLarge { bytes }.into()),
+        _ => Ok(()),
+    }
+}
+
+/// DynamoDB counts three bytes for a list or a map, and one for each element.
+fn structure_size(json: &Json<'_>) -> usize {
+    let own = |name: &str| if matches!(name, "L" | "M") { 3 } else { 0 };
+    match json {
+        Json::Array(elements) => elements.iter().map(|element| 1 + structure_size(element)).sum(),
+        Json::Object(fields) => fields.iter().map(|(name, value)| own(name) + structure_size(value)).sum(),
+        _ => 0,
     }
 }
 

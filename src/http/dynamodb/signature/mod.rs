@@ -132,6 +132,14 @@ fn is_signed_with(
     sign(key, scope, &text).verify_slice(&signature).is_ok()
 }
 
+impl SignedRequest<'_> {
+    /// Returns the id of the key that the request names, without verifying the signature.
+    pub(crate) fn claimed_key(&self) -> Option<String> {
+        let presented = Presented::of(self).ok()?;
+        Some(Scope::parse(&presented.credential).ok()?.key_id.to_owned())
+    }
+}
+
 /// Returns the region that an `Authorization` header names, without verifying the signature.
 #[must_use]
 pub fn claimed_region(authorization: &[u8]) -> Option<&str> {

@@ -25,7 +25,7 @@ use super::swarm::Plan;
 use super::trace::Trace;
 use super::trees::mismatched_trees;
 use crate::actors::backup::blocking::Blocking;
-use crate::actors::blueprint::{Blueprint, nobody_connected};
+use crate::actors::blueprint::{Blueprint, memory_of, nobody_connected};
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::config::Config;
@@ -281,6 +281,7 @@ impl Cluster {
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
+            memory: memory_of(&config, workers),
             config,
             workers,
             local,
@@ -486,6 +487,7 @@ fn config(plan: &Plan) -> Config {
     config.replication.w = plan.w.into();
     config.replication.sloppy = plan.sloppy || plan.defect == Some(Defect::FallbacksCountInStrictMode);
     config.cluster.name = NAME.to_owned();
+    config.node.memory_bytes = plan.memory_bytes;
     config.storage.cache_bytes = plan.cache_bytes;
     config.limits.hints_max_bytes = plan.hints_max_bytes;
     config.hinted_handoff.max_age_s = plan.hints_max_age_s;

@@ -1,0 +1,428 @@
+//! Derives a node's warnings from what its actors report.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::dynamo::failure_detection::lives::Double;
+use crate::dynamo::load::Balance;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::replicas::copies::Quorums;
+use crate::dynamo::ring::preference_list::replicas_of;
+use crate::dynamo::ring::topology::Phase;
+use crate::dynamo::versions::wall_clocks::ClockError;
+use crate::item::TableSchema;
+use crate::messages::admin::HintsRow;
+use crate::messages::cluster::View;
+use crate::messages::health::{Warning, WarningCode};
+use crate::messages::hints::HintsPending;
+use crate::messages::metadata::MetadataStatus;
+use crate::messages::repair::RepairStatus;
+use crate::metrics::Metrics;
+use crate::storage::Usage;
+
+/// The state of a node at one moment.
+pub(super) struct Observations {
+    pub(super) view: Arc<View>,
+    pub(super) usage: Usage,
+    pub(super) hints: Vec<HintsPending>,
+    pub(super) lost_hints: Vec<HintsRow>,
+    pub(super) repair: RepairStatus,
+    pub(super) metadata: MetadataStatus,
+    pub(super) imbalance: Vec<(NodeId, Balance)>,
+    pub(super) doubles: Vec<Double>,
+    pub(super) clocks: Vec<ClockError>,
+    pub(super) last_minute: Refusals,
+}
+
+/// How much a node has turned away.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Refusals {
+    pub(super) requests: u64,
+    pub(super) connections: u64,
+}
+
+impl Observations {
+    pub(super) fn warnings(&self, metrics: &Metrics) -> Vec<Warning> {
+        let view = &*self.view;
+        let restoring = view.tables.iter().filter(|table| table.settings.later.is_restoring);
+        let mut all = Vec::new();
+        all.extend(coded(WarningCode::NodesUnreachable, warning_of_members(view)));
+        all.extend(isolation(view));
+        all.extend(coded(WarningCode::NoQuorum, warnings_of_quorum(view)));
+        all.extend(coded(WarningCode::NoQuorum, warnings_of_majority(view)));
+        all.extend(coded(WarningCode::Restoring, restoring.map(warning_of_restore)));
+        all.extend(coded(WarningCode::Converting, warning_of_conversions(view)));
+        all.extend(warnings_of_ring(view));
+        if self.usage.refuses_puts {
+            all.push(
+                WarningCode::DiskFull.says("the disk is full: writes are refused until there is space, reads go on"),
+            );
+        }
+        all.extend(coded(WarningCode::HintsPending, warning_of_hints(&self.hints)));
+        all.extend(coded(WarningCode::DuplicateNode, self.doubles.iter().map(warning_of_double)));
+        all.extend(coded(WarningCode::ClockWrong, warnings_of_clocks(&self.clocks)));
+        all.extend(coded(WarningCode::NoMetadataLeader, warning_of_metadata(&self.metadata)));
+        all.extend(warnings_of_repair(&self.repair, &self.lost_hints));
+        all.extend(coded(WarningCode::Imbalance, warning_of_balance(&self.imbalance)));
+        all.extend(coded(WarningCode::Backups, metrics.backups.warnings()));
+        all.extend(coded(WarningCode::StreamStuck, metrics.streams.warning()));
+        all.extend(metrics.reads.warning());
+        all.extend(metrics.process.coded_warnings());
+        all.extend(metrics.security.warnings(&view.local));
+        all.extend(warnings_of_refusals(&view.local, self.last_minute));
+        all
+    }
+}
+
+fn coded(code: WarningCode, messages: impl IntoIterator<Item = String>) -> impl Iterator<Item = Warning> {
+    messages.into_iter().map(move |message| code.says(message))
+}
+
+/// Warns if most partitions cannot be served through this node. A node that fails only a few must
+/// stay in its load balancer, because all other nodes may fail the same ones.
+pub(crate) fn isolation(view: &View) -> Option<Warning> {
+    let reachable = view.reachable.len();
+    let members = view.members.iter().filter(|known| !view.topology.is_lost(&known.member.id)).count();
+    if reachable > members / 2 {
+        return None;
+    }
+    let [reads, writes] = unserved(view, view.quorum.into(), view.sloppy && !view.has_leader_tables());
+    let message = format!("this node reaches only {reachable} of {members} members, so /health answers 503");
+    (reads.max(writes) > view.ring().partitions() as usize / 2).then(|| WarningCode::Isolated.says(message))
+}
+
+fn warning_of_members(view: &View) -> Option<String> {
+    let members = view.members.iter().map(|known| &known.member.id);
+    let down: Vec<String> = members.filter(|node| !view.reachable.contains(node)).map(ToString::to_string).collect();
+    (!down.is_empty()).then(|| format!("{} cannot be reached from here: see `nodes`", down.join(", ")))
+}
+
+fn warnings_of_ring(view: &View) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    let effective = view.quorum.in_cluster_of(view.ring().owners());
+    if effective != view.quorum {
+        let members = effective.n();
+        let message =
+            format!("N = {}, but the cluster has {members} member(s): each item has {members} copies", view.quorum.n());
+        warnings.push(WarningCode::TooFewMembers.says(message));
+    }
+    if let Some(moving) = view.topology.transition() {
+        let left = moving.count(Phase::Copying) + moving.count(Phase::Switched);
+        let partitions_are = if left == 1 { "partition is" } else { "partitions are" };
+        warnings.push(WarningCode::PartitionsMoving.says(format!("{left} {partitions_are} moving: see `tasks`")));
+    }
+    if !view.topology.substitutes().is_empty() {
+        let message = "some partitions have substitute leaders, because links are down: see `links`";
+        warnings.push(WarningCode::SubstituteLeaders.says(message));
+    }
+    warnings
+}
+
+fn warning_of_hints(hints: &[HintsPending]) -> Option<String> {
+    let keys: u64 = hints.iter().map(|pending| pending.keys).sum();
+    let hints_wait = if keys == 1 { "hint waits" } else { "hints wait" };
+    (keys > 0).then(|| format!("{keys} {hints_wait} for nodes that were away: see `hints`"))
+}
+
+fn warnings_of_refusals(node: &NodeId, Refusals { requests, connections }: Refusals) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if requests > 0 {
+        let message = format!("{node} has throttled {requests} request(s) in the last minute: add memory or nodes");
+        warnings.push(WarningCode::Throttling.says(message));
+    }
+    if connections > 0 {
+        let message =
+            format!("{node} has refused {connections} connection(s) in the last minute: raise limits.connections");
+        warnings.push(WarningCode::ConnectionLimit.says(message));
+    }
+    warnings
+}
+
+fn warning_of_conversions(view: &View) -> Option<String> {
+    let converts = |table: &&TableSchema| table.leadership().is_some_and(|leadership| leadership.conversion.is_some());
+    let tables: Vec<&TableSchema> = view.tables.iter().filter(converts).collect();
+    let names = (!tables.is_empty()).then(|| TableSchema::list_briefly(&tables))?;
+    Some(format!("the conversion of {names} to leader mode has not ended: `tasks` shows what it waits for"))
+}
+
+fn warning_of_restore(table: &TableSchema) -> String {
+    let state = match table.unfinished_restore() {
+        None => "its restore was interrupted, so repeat that command".to_owned(),
+        Some(restore) => match &restore.last_error {
+            None => format!("{} is restoring it, see `tasks`", restore.node),
+            Some(error) => format!("{} is trying again to restore it, after this error: {error}", restore.node),
+        },
+    };
+    format!("the table `{}` is neither served nor backed up: {state}", table.name)
+}
+
+/// Warns if too few nodes are up for R or W. Checks the default quorum and each leaderless table
+/// that has its own.
+fn warnings_of_quorum(view: &View) -> Vec<String> {
+    let has_own = |table: &&TableSchema| table.n.is_some() || table.r.is_some() || table.w.is_some();
+    let own = view.tables.iter().filter(|table| !table.has_leader()).filter(has_own);
+    let own =
+        own.map(|table| (format!(" of the table `{}`", table.name), view.quorums(&table.storage_name(), None, None)));
+    let subjects = std::iter::once((String::new(), view.quorum.into())).chain(own);
+    let warning = |(whose, quorums): (String, Quorums)| {
+        let [reads, writes] = unserved(view, quorums, view.sloppy);
+        let of = |count: usize| format!("{count} of {} partitions", view.ring().partition_ids().count());
+        match (reads, writes) {
+            (0, 0) => None,
+            (0, writes) => {
+                Some(format!("writes{whose} are refused for {}: fewer than W nodes are up for them", of(writes)))
+            }
+            (reads, 0) => {
+                Some(format!("reads{whose} are refused for {}: fewer than R nodes are up for them", of(reads)))
+            }
+            (reads, writes) => {
+                Some(format!("reads{whose} are refused for {}, writes for {writes}: too few nodes are up", of(reads)))
+            }
+        }
+    };
+    subjects.filter_map(warning).collect()
+}
+
+/// Names the leader tables that lack a majority. Tables with the same N share one warning.
+fn warnings_of_majority(view: &View) -> Vec<String> {
+    let mut by_n: BTreeMap<usize, Vec<&TableSchema>> = BTreeMap::new();
+    for table in view.listed_tables().filter(|table| table.has_leader()) {
+        by_n.entry(view.quorum_for(Some(table)).n()).or_default().push(table);
+    }
+    let warning = |tables: Vec<&TableSchema>| {
+        let [lacking, _] = unserved(view, view.quorums(&tables[0].storage_name(), None, None), false);
+        let (names, all) = (TableSchema::list_briefly(&tables), view.ring().partitions());
+        (lacking > 0).then(|| {
+            format!("{lacking} of {all} partitions of {names} lack a majority of their replicas: they serve only reads with r = 1")
+        })
+    };
+    by_n.into_values().filter_map(warning).collect()
+}
+
+/// Counts the partitions with fewer than R reachable replicas, and those with fewer than W.
+fn unserved(view: &View, quorums: Quorums, sloppy: bool) -> [usize; 2] {
+    let mut unserved = [0, 0];
+    for partition in view.ring().partition_ids() {
+        let is_reachable = |node: &NodeId| view.reachable.contains(node);
+        let (list, quorum) = replicas_of(&view.topology, partition, quorums, sloppy, is_reachable);
+        unserved[0] += usize::from(list.reading().len() < quorum.r());
+        unserved[1] += usize::from(list.replicas().len() < quorum.w());
+    }
+    unserved
+}
+
+fn warning_of_double(Double { node, stays, refused, ago_ms }: &Double) -> String {
+    format!(
+        "{node} runs twice: the process at {stays} was accepted, and the one at {refused} was refused {} s ago. Both use copies of one data directory: \
+         stop the copy, or give it an empty node.data_dir and another node.name",
+        ago_ms / 1000
+    )
+}
+
+fn warnings_of_clocks(errors: &[ClockError]) -> Vec<String> {
+    let wrong = errors.iter().filter(|error| error.is_wrong);
+    let warning = |ClockError { node, ahead_ms, .. }: &ClockError| {
+        let seconds = ahead_ms.unsigned_abs() as f64 / 1_000.0;
+        let side = if *ahead_ms > 0 { "ahead of" } else { "behind" };
+        match errors.len() {
+            2 => format!(
+                "the clocks of the two nodes differ: that of {node} is {seconds:.1} s {side} the other one; correct the wrong one"
+            ),
+            _ => format!(
+                "the clock of {node} is {seconds:.1} s {side} the other nodes' clocks: correct it; until then, the node uses their time"
+            ),
+        }
+    };
+    wrong.map(warning).collect()
+}
+
+fn warning_of_metadata(metadata: &MetadataStatus) -> Option<String> {
+    let nobody = "the metadata log has no leader: tables cannot be changed, see `metadata`";
+    metadata.leader.is_none().then(|| nobody.to_owned())
+}
+
+fn warning_of_balance(imbalance: &[(NodeId, Balance)]) -> Option<String> {
+    let bears = |(node, balance): &(NodeId, Balance)| format!("{node} has {:.0} %", balance.of_mean * 100.0);
+    let all: Vec<String> = imbalance.iter().map(bears).collect();
+    let all = (!all.is_empty()).then(|| all.join(", "))?;
+    Some(format!("{all} of its fair share of the load: see `top nodes` and `cluster rebalance`"))
+}
+
+fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    // Hinted handoff passes dirty ranges on to anti-entropy, and both report them for a moment. So
+    // take the maximum, not the sum.
+    let mut dirty: BTreeMap<&NodeId, u64> = BTreeMap::new();
+    let known = repair.peers.iter().map(|peer| (&peer.peer, peer.dirty));
+    let kept = lost_hints.iter().map(|row| (&row.pending.target, u64::from(row.dirty_ranges)));
+    for (node, ranges) in known.chain(kept).filter(|(_, ranges)| *ranges > 0) {
+        let most = dirty.entry(node).or_default();
+        *most = ranges.max(*most);
+    }
+    if !dirty.is_empty() {
+        let ranges: u64 = dirty.values().sum();
+        let nodes: Vec<&str> = dirty.keys().map(|node| node.as_str()).collect();
+        let nodes = nodes.join(", ");
+        let message = format!("{ranges} range(s) may lack writes on {nodes}: see `repair status` and `hints`");
+        warnings.push(WarningCode::ReplicasDiffer.says(message));
+    }
+    if !repair.enabled {
+        let message = "repair is off on this node (anti_entropy.enabled = false): only reads repair replicas";
+        warnings.push(WarningCode::RepairOff.says(message));
+    } else if repair.paused {
+        warnings.push(WarningCode::RepairPaused.says("repair is paused on this node until `repair resume`"));
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::{warning_of_balance, warning_of_conversions, warnings_of_majority, warnings_of_quorum};
+    use crate::dynamo::load::Balance;
+    use crate::dynamo::node_id::NodeId;
+    use crate::dynamo::replicas::copies::Quorum;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::item::{Conversion, Leadership, TableId, TableName, TableSchema};
+    use crate::messages::admin::{HintState, HintsRow};
+    use crate::messages::cluster::View;
+    use crate::messages::hints::HintsPending;
+    use crate::messages::repair::{PeerRepair, RepairStatus};
+
+    fn node(name: &str) -> NodeId {
+        NodeId::new(name).unwrap()
+    }
+
+    fn repair(dirty: &[(&str, u64)]) -> RepairStatus {
+        let peer = |(peer, dirty): &(&str, u64)| PeerRepair {
+            peer: node(peer),
+            reachable: true,
+            ranges: 256,
+            verified: 256 - dirty,
+            dirty: *dirty,
+            oldest_unverified_s: 1,
+            repairing: None,
+        };
+        RepairStatus {
+            enabled: true,
+            paused: false,
+            interval_s: 600,
+            peers: dirty.iter().map(peer).collect(),
+            run: None,
+            keys_repaired: 0,
+            bytes_repaired: 0,
+            records_audited: 0,
+            speed_percent: 100.0,
+            refill: None,
+        }
+    }
+
+    fn lost(target: &str, dirty_ranges: u32) -> HintsRow {
+        HintsRow {
+            pending: HintsPending { target: node(target), keys: 4, bytes: 400 },
+            oldest_s: 1,
+            state: HintState::TargetDown,
+            per_s: 0,
+            eta_s: None,
+            dirty_ranges,
+        }
+    }
+
+    fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<String> {
+        super::warnings_of_repair(repair, lost_hints).into_iter().map(|warning| warning.message).collect()
+    }
+
+    #[test]
+    fn idle_repair_causes_no_warning() {
+        assert_eq!(warnings_of_repair(&repair(&[("b", 0), ("c", 0)]), &[lost("b", 0)]), [""; 0]);
+    }
+
+    #[test]
+    fn dirty_ranges_from_repair_or_hints_cause_a_warning() {
+        let said = "3 range(s) may lack writes on b: see `repair status` and `hints`";
+        assert_eq!(warnings_of_repair(&repair(&[("b", 3), ("c", 0)]), &[]), [said]);
+        assert_eq!(warnings_of_repair(&repair(&[("b", 0)]), &[lost("b", 3), lost("c", 0)]), [said]);
+        // Both report the same ranges, and one of them reports more.
+        assert_eq!(warnings_of_repair(&repair(&[("b", 2)]), &[lost("b", 3)]), [said]);
+        assert_eq!(
+            warnings_of_repair(&repair(&[("b", 3), ("d", 1)]), &[lost("c", 2)]),
+            ["6 range(s) may lack writes on b, c, d: see `repair status` and `hints`"]
+        );
+    }
+
+    #[test]
+    fn paused_or_disabled_repair_causes_a_warning() {
+        let paused = RepairStatus { paused: true, ..repair(&[]) };
+        assert_eq!(warnings_of_repair(&paused, &[]), ["repair is paused on this node until `repair resume`"]);
+        let off = RepairStatus { enabled: false, ..paused };
+        assert_eq!(
+            warnings_of_repair(&off, &[]),
+            ["repair is off on this node (anti_entropy.enabled = false): only reads repair replicas"]
+        );
+    }
+
+    #[test]
+    fn nodes_that_stay_out_of_balance_are_named() {
+        assert_eq!(warning_of_balance(&[]), None);
+        let of = |of_mean| Balance { share: 0.3, of_mean };
+        let said = warning_of_balance(&[(node("a"), of(1.234)), (node("c"), of(0.71))]);
+        assert_eq!(
+            said.as_deref(),
+            Some("a has 123 %, c has 71 % of its fair share of the load: see `top nodes` and `cluster rebalance`")
+        );
+    }
+
+    /// Returns `a`'s view of a cluster of three in which only these nodes are reachable.
+    fn view(reachable: &[&str]) -> View {
+        let members = ["a", "b", "c"].map(|name| Member { id: node(name), zone: None, weight: 1 });
+        let careful = TableSchema { r: Some(3), ..TableSchema::kv() };
+        View {
+            local: node("a"),
+            topology: Arc::new(Topology::settled(claim(None, &members, 64, 3).unwrap())),
+            members: Arc::new(Vec::new()),
+            quorum: Quorum::new(3, 2, 2).unwrap(),
+            sloppy: true,
+            reachable: reachable.iter().map(|name| node(name)).collect(),
+            tables: Arc::new(vec![careful]),
+        }
+    }
+
+    #[test]
+    fn too_few_nodes_for_a_quorum_cause_a_warning() {
+        assert_eq!(warnings_of_quorum(&view(&["a", "b", "c"])), [""; 0]);
+        assert_eq!(
+            warnings_of_quorum(&view(&["a", "b"])),
+            ["reads of the table `kv` are refused for 64 of 64 partitions: fewer than R nodes are up for them"]
+        );
+        assert_eq!(
+            warnings_of_quorum(&view(&["a"]))[0],
+            "reads are refused for 64 of 64 partitions, writes for 64: too few nodes are up"
+        );
+    }
+
+    #[test]
+    fn leader_tables_without_a_majority_are_named_although_the_quorum_is_sloppy() {
+        let table = |(id, name, n)| {
+            TableSchema { id: TableId(id), name: TableName::new(name).unwrap(), n, ..TableSchema::kv() }.with_leader()
+        };
+        let tables = Arc::new([(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec());
+        let warnings = |reachable| warnings_of_majority(&View { tables: Arc::clone(&tables), ..view(reachable) });
+        assert_eq!(warnings(&["a", "b", "c"]), [""; 0]);
+        assert!(matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("22 of 64 partitions of logs lack")));
+        assert!(warnings(&["a"])[1].starts_with("64 of 64 partitions of carts, orders lack a majority"));
+    }
+
+    #[test]
+    fn a_conversion_causes_a_warning_until_it_ends() {
+        let warning = |conversion| {
+            let mut table = TableSchema::kv();
+            table.settings.later.leadership = Some(Leadership { conversion });
+            warning_of_conversions(&View { tables: Arc::new(vec![table]), ..view(&["a"]) })
+        };
+        assert!(warning(Some(Conversion::default())).unwrap().starts_with("the conversion of kv"));
+        assert_eq!(warning(None), None);
+    }
+}

@@ -1,0 +1,150 @@
+//! Loads the cluster's secret and the access keys, and loads them again when they change.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use slipring::config::{self, AccessKeyPair, AccessKeysError, Config, SecretError};
+use slipring::metrics::Metrics;
+use slipring::wire::handshake::Secret;
+use thiserror::Error;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// How often the files are read. A change counts at its second reading, because a file that is
+/// half written may be valid.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Error, PartialEq)]
+pub enum KeyFileError {
+    #[error("cluster.secret_file {0}")]
+    Secret(SecretError),
+    #[error("the file `.next` beside cluster.secret_file {0}")]
+    NextSecret(SecretError),
+    #[error("http.access_keys_file {0}")]
+    AccessKeys(#[from] AccessKeysError),
+}
+
+/// The current secret and keys.
+pub struct KeyFiles {
+    pub secret: Option<Secret>,
+    pub access_keys: watch::Receiver<Vec<AccessKeyPair>>,
+}
+
+impl KeyFiles {
+    /// Also returns the loop that follows the files. It needs a thread of its own, because a read
+    /// from a network mount can hang.
+    pub fn load(config: &Config, metrics: &Metrics) -> Result<(Self, impl FnOnce() + Send + use<>), KeyFileError> {
+        warn_of_readers(config);
+        let mut secrets = Followed::new(read_secrets(config)?);
+        let mut keys = Followed::new(config.access_keys()?);
+        let secret = secrets.in_use.first().map(|first| Secret::new(first.clone()));
+        let (sender, access_keys) = watch::channel(Vec::new());
+        let users = Users { secret: secret.clone(), access_keys: sender, metrics: metrics.clone() };
+        users.set_secrets(&secrets.in_use);
+        users.set_keys(&keys.in_use);
+        let config = config.clone();
+        let follow = move || loop {
+            std::thread::sleep(LOOK_INTERVAL);
+            if secrets.has_changed(read_secrets(&config)) {
+                users.set_secrets(&secrets.in_use);
+                info!(accepted = secrets.in_use.len(), "the cluster's secret has been reloaded");
+            }
+            if keys.has_changed(config.access_keys().map_err(Into::into)) {
+                users.set_keys(&keys.in_use);
+                info!(keys = keys.in_use.len(), "the access keys have been reloaded");
+            }
+            let problems: Vec<String> = secrets.problem.iter().chain(&keys.problem).map(ToString::to_string).collect();
+            users.metrics.security.set_key_file_problems(&problems);
+        };
+        Ok((Self { secret, access_keys }, follow))
+    }
+}
+
+/// Where changes go.
+struct Users {
+    secret: Option<Secret>,
+    access_keys: watch::Sender<Vec<AccessKeyPair>>,
+    metrics: Metrics,
+}
+
+impl Users {
+    fn set_secrets(&self, secrets: &[Vec<u8>]) {
+        if let (Some(secret), Some(current)) = (&self.secret, secrets.first()) {
+            secret.replace(current.clone(), secrets.get(1).cloned());
+        }
+        self.metrics.security.set_cluster_secrets(secrets.len());
+    }
+
+    fn set_keys(&self, keys: &[AccessKeyPair]) {
+        self.access_keys.send_replace(keys.to_vec());
+        self.metrics.security.set_access_keys(keys.iter().map(|key| key.rights.role().name()));
+    }
+}
+
+/// The content of a file. One that cannot be used leaves the earlier content in use.
+struct Followed<T> {
+    in_use: T,
+    last_read: Result<T, KeyFileError>,
+    problem: Option<KeyFileError>,
+}
+
+impl<T: Clone + PartialEq> Followed<T> {
+    fn new(content: T) -> Self {
+        Self { in_use: content.clone(), last_read: Ok(content), problem: None }
+    }
+
+    fn has_changed(&mut self, read: Result<T, KeyFileError>) -> bool {
+        if read != self.last_read {
+            self.last_read = read;
+            return false;
+        }
+        let known = std::mem::replace(&mut self.problem, read.clone().err());
+        match read {
+            Ok(content) => std::mem::replace(&mut self.in_use, content) != self.in_use,
+            Err(problem) => {
+                if known != self.problem {
+                    warn!("the earlier keys stay in use: {problem}");
+                }
+                false
+            }
+        }
+    }
+}
+
+/// Returns the secret, and during a rotation also the next one.
+fn read_secrets(config: &Config) -> Result<Vec<Vec<u8>>, KeyFileError> {
+    let Some(path) = &config.cluster.secret_file else { return Ok(Vec::new()) };
+    let read = |path: &Path| config::Secret::read(path).map(|secret| secret.as_bytes().to_vec());
+    let mut secrets = vec![read(path).map_err(KeyFileError::Secret)?];
+    let next = path.with_added_extension("next");
+    if next.exists() {
+        secrets.push(read(&next).map_err(KeyFileError::NextSecret)?);
+    }
+    Ok(secrets)
+}
+
+/// Such a file is accepted on a read-only mount, which only a container keeps from other users.
+fn warn_of_readers(config: &Config) {
+    let files =
+        [&config.cluster.secret_file, &config.http.access_keys_file, &config.tls.key_file, &config.backup.s3_key_file];
+    for path in files.into_iter().flatten() {
+        if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o004 != 0) {
+            warn!(path = %path.display(), "every user can read this secret file: unless it is in a container, run chmod o-r on it");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_half_written_nor_a_broken_file_is_used() {
+        let mut file = Followed::new("old");
+        let broken = Err(KeyFileError::Secret(SecretError::NotAFile));
+        let changes = [Ok("ne"), Ok("new"), Ok("new"), broken.clone(), broken].map(|read| file.has_changed(read));
+        assert_eq!(changes, [false, false, true, false, false]);
+        assert!(file.in_use == "new" && file.problem.is_some());
+    }
+}

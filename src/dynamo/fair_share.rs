@@ -1,0 +1,18 @@
+//! Shares a capacity among tenants whose number is unknown.
+//!
+//! A tenant may hold a multiple of what is still free. So a busy one gets most of an idle node, and
+//! several busy ones get equal parts and leave room for the next. Network switches share their
+//! buffers in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
+
+/// A tenant alone gets three quarters.
+const MULTIPLE: usize = 3;
+
+/// Returns the most that one tenant can hold.
+pub(crate) fn largest_share(capacity: usize) -> usize {
+    capacity / (MULTIPLE + 1) * MULTIPLE
+}
+
+/// Whether a tenant that has `held` may take `more` of what is `free`.
+pub(crate) fn is_within_share(held: usize, more: usize, free: usize) -> bool {
+    free.checked_sub(more).is_some_and(|left| held == 0 || held + more <= left.saturating_mul(MULTIPLE))
+}

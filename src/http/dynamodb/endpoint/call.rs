@@ -1,0 +1,137 @@
+//! Takes an authenticated request from its body to its reply, within the node's memory.
+
+use actix_web::HttpRequest;
+use tracing::info;
+
+use super::{Api, Caller, Reply};
+use crate::config::{Role, Scope};
+use crate::http::body::{self, Body};
+use crate::http::dynamodb::demand::{demand, first_table};
+use crate::http::dynamodb::json::Json;
+use crate::http::dynamodb::requests::parsed;
+use crate::http::dynamodb::signature::AccessKey;
+use crate::http::dynamodb::{ApiError, Operation, Request};
+use crate::http::entrance::{Entrance, client_address};
+use crate::http::held_reply;
+use crate::item::footprint::{Footprint, SLOT_BYTES};
+use crate::memory::{Grant, Memory, Shortage, Tenant};
+use crate::system::AUDIT;
+
+/// The longest name of a table.
+const TABLE_BYTES_MAX: usize = 255;
+
+pub(super) struct Call<'a> {
+    http: &'a HttpRequest,
+    entrance: &'a Entrance,
+    key: Option<&'a AccessKey>,
+    operation: Operation,
+    /// The first table that the request names. Empty until its body is parsed.
+    table: String,
+    /// Whether the request can be refused even after it has run.
+    is_read: bool,
+}
+
+impl<'a> Call<'a> {
+    /// Like DynamoDB, this reports a body that is not JSON before an unknown operation.
+    pub(super) fn new(
+        http: &'a HttpRequest,
+        entrance: &'a Entrance,
+        key: Option<&'a AccessKey>,
+        operation: Result<Operation, ApiError>,
+        body: &Body,
+    ) -> Result<Self, ApiError> {
+        if operation.is_err() && !body.bytes.is_empty() {
+            parse(&body::unpacked(http, &body.bytes)?, &entrance.memory)?;
+        }
+        Ok(Self { http, entrance, key, operation: operation?, table: String::new(), is_read: false })
+    }
+
+    pub(super) async fn run(&mut self, api: &impl Api, body: Body, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        let (request, grant) = self.admit(body).await?;
+        if self.operation.role() == Role::Admin {
+            // The action goes on if the client disconnects, so it is logged before it runs.
+            self.audit("an administrative action was requested", None);
+        }
+        let running = self.entrance.begin(grant.values);
+        let reply = api.run(request, caller).await;
+        running.end();
+        let reply = reply?;
+        held_reply::reserve(self.http, grant.reply, reply.as_bytes().len(), self.is_read).map_err(Shortage::Busy)?;
+        Ok(reply)
+    }
+
+    /// A request that has to wait keeps only its body meanwhile, and is parsed again afterwards.
+    async fn admit(&mut self, body: Body) -> Result<(Request, Grant), ApiError> {
+        let memory = &self.entrance.memory;
+        let (tenant, demand) = {
+            let text = body::unpacked(self.http, &body.bytes)?;
+            let json = parse(&text, memory)?;
+            self.look_over(&json)?;
+            let tenant = Tenant::of(self.key.map_or("", AccessKey::id), &self.table);
+            let demand = demand(self.operation, &json);
+            if let Some(grant) = memory.try_admit(tenant, demand) {
+                return Ok((Request::from_json(self.operation, json)?, grant));
+            }
+            (tenant, demand)
+        };
+        let grant = Box::pin(memory.admit(tenant, demand)).await?;
+        let text = body::unpacked(self.http, &body.bytes)?;
+        Ok((Request::read(self.operation, &text)?, grant))
+    }
+
+    /// Checks the key's role, and its right to a plainly named table, before any value is built.
+    fn look_over(&mut self, json: &Json<'_>) -> Result<(), ApiError> {
+        let operation = self.operation;
+        self.table = first_table(json).filter(|name| name.len() <= TABLE_BYTES_MAX).unwrap_or_default().to_owned();
+        self.is_read = if operation.runs_statements() { only_selects(json) } else { operation.role() == Role::Read };
+        let Some(key) = self.key else { return Ok(()) };
+        let tables = match json.get("TableName") {
+            Some(Json::Text(name)) if !name.starts_with("arn:") => vec![name.as_ref()],
+            _ => Vec::new(),
+        };
+        operation.check_rights(key, operation.role(), &Scope::Tables(tables))
+    }
+
+    pub(super) fn report(&self, api: &impl Api, error: Option<&ApiError>) {
+        let table = if api.has_table(&self.table) { self.table.as_str() } else { "" };
+        let is_throttled = matches!(error, Some(ApiError::Throttling { .. }));
+        self.entrance.count(table, self.operation.name(), error.map_or(200, ApiError::status), is_throttled);
+        if self.key.is_some() && matches!(error, Some(ApiError::AccessDenied { .. })) {
+            self.entrance.security.denied_requests.inc();
+        }
+        if error.is_some() && self.operation.role() == Role::Admin {
+            self.audit("an administrative action has failed", error);
+        }
+    }
+
+    fn audit(&self, message: &str, error: Option<&ApiError>) {
+        info!(
+            target: AUDIT,
+            action = self.operation.name(),
+            table = self.table,
+            key = self.key.map(AccessKey::id),
+            address = client_address(self.http),
+            error = error.map(ApiError::name),
+            "{message}"
+        );
+    }
+}
+
+/// Refuses a body whose tree alone would be too large. Only a long one can be.
+fn parse<'a>(text: &'a [u8], memory: &Memory) -> Result<Json<'a>, ApiError> {
+    if memory.check_size(text.len() * SLOT_BYTES).is_err() {
+        memory.check_size(Footprint::of_json(text, 2 * SLOT_BYTES).decoded())?;
+    }
+    parsed(text)
+}
+
+/// Whether a request has statements, and all of them begin with `SELECT`.
+fn only_selects(json: &Json<'_>) -> bool {
+    match (json.get("Statement"), json.get("Statements"), json.get("TransactStatements")) {
+        (Some(Json::Text(text)), None, None) => {
+            text.trim_start().get(..6).is_some_and(|verb| verb.eq_ignore_ascii_case("SELECT"))
+        }
+        (None, Some(Json::Array(all)), None) | (None, None, Some(Json::Array(all))) => all.iter().all(only_selects),
+        _ => false,
+    }
+}

@@ -1,0 +1,187 @@
+//! What every request of both APIs passes: it is authenticated, gets its memory, and is counted.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant, SystemTime};
+
+use actix_web::HttpRequest;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::watch;
+use tracing::warn;
+
+use super::Admission;
+use super::dynamodb::ApiError;
+use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
+use crate::config::AccessKeyPair;
+use crate::memory::{Memory, Permit, Tenant};
+use crate::metrics::{Metrics, SecurityMetrics, TableMetrics};
+use crate::system::AUDIT;
+
+/// A worker logs one refused signature in this time, and counts all.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A text from a client is cut off after this many bytes in the log.
+const LOGGED_BYTES_MAX: usize = 128;
+
+/// A worker forgets its counters beyond this many, and looks them up again.
+const COUNTERS_MAX: usize = 10_000;
+
+/// The entrance of one API on one worker. The default requires no signatures.
+#[derive(Default)]
+pub(super) struct Entrance {
+    keys: RefCell<Rc<[AccessKey]>>,
+    key_changes: RefCell<Option<watch::Receiver<Vec<AccessKeyPair>>>>,
+    pub(super) memory: Memory,
+    pub(super) security: SecurityMetrics,
+    tables: TableMetrics,
+    /// By the table and the operation, and by the outcome.
+    counters: RefCell<BTreeMap<(Tenant, &'static str), Counter>>,
+    last_logged: Cell<Option<Instant>>,
+}
+
+impl Entrance {
+    pub(super) fn new(admission: &Admission, metrics: &Metrics) -> Self {
+        let mut key_changes = admission.key_changes.clone();
+        if let Some(changes) = &mut key_changes {
+            changes.mark_changed();
+        }
+        Self {
+            keys: RefCell::new(admission.keys.clone().into()),
+            key_changes: RefCell::new(key_changes),
+            memory: admission.memory.clone(),
+            security: metrics.security.clone(),
+            tables: metrics.tables.clone(),
+            counters: RefCell::default(),
+            last_logged: Cell::new(None),
+        }
+    }
+
+    pub(super) fn set_keys(&self, keys: Vec<AccessKey>) {
+        self.keys.replace(keys.into());
+    }
+
+    /// Returns the current access keys. Without any, no signature is required.
+    pub(super) fn keys(&self) -> Rc<[AccessKey]> {
+        if let Some(changes) = self.key_changes.borrow_mut().as_mut()
+            && changes.has_changed().unwrap_or(true)
+        {
+            let key = |pair: &AccessKeyPair| AccessKey::new(&pair.id, &pair.secret).with_rights(pair.rights.clone());
+            self.set_keys(changes.borrow_and_update().iter().map(key).collect());
+        }
+        Rc::clone(&self.keys.borrow())
+    }
+
+    /// Whether the request will be refused whatever its body is, because it names no known key.
+    pub(super) fn is_from_stranger(&self, request: &HttpRequest) -> bool {
+        let keys = self.keys();
+        let claimed = claimed_key(request);
+        !keys.is_empty() && keys.iter().all(|key| key.id() != claimed)
+    }
+
+    /// Verifies the signature of a request. It covers the method, path, query, signed headers and
+    /// body. Returns the key that has signed, and the region that it has signed for.
+    pub(super) fn identify<'a>(
+        &self,
+        request: &HttpRequest,
+        body: &[u8],
+        keys: &'a [AccessKey],
+        now: SystemTime,
+    ) -> Result<(&'a AccessKey, String), ApiError> {
+        let verified = verify(&signed(request, body), keys, now);
+        let Identity { access_key_id, region } = verified.inspect_err(|error| self.report_refusal(request, error))?;
+        let key = keys.iter().find(|key| key.id() == access_key_id).ok_or(ApiError::UnrecognizedClient)?;
+        Ok((key, region))
+    }
+
+    fn report_refusal(&self, request: &HttpRequest, error: &ApiError) {
+        let reason = match error {
+            ApiError::MissingAuthenticationToken => "unsigned",
+            ApiError::UnrecognizedClient => "unknown_key",
+            _ => "invalid_signature",
+        };
+        self.security.authentication_failed(reason);
+        if self.last_logged.get().is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            self.last_logged.set(Some(Instant::now()));
+            // An unknown id may be a secret that was pasted into the wrong field.
+            let key = (!self.is_from_stranger(request)).then(|| claimed_key(request));
+            warn!(target: AUDIT, reason, key, address = client_address(request), "a request was not authenticated");
+        }
+    }
+
+    /// Holds the permit for a request's values until the request has [ended](Running::end).
+    pub(super) fn begin(&self, values: Option<Permit>) -> Running {
+        Running { values, timeout: self.memory.request_timeout }
+    }
+
+    /// `table` is empty unless it exists.
+    pub(super) fn count(&self, table: &str, operation: &'static str, status: u16, is_throttled: bool) {
+        let outcome = match status {
+            _ if is_throttled => "throttled",
+            ..400 => "ok",
+            400..500 => "refused",
+            500.. => "failed",
+        };
+        if is_throttled {
+            self.tables.throttled.inc();
+        }
+        let mut counters = self.counters.borrow_mut();
+        if counters.len() >= COUNTERS_MAX {
+            counters.clear();
+        }
+        let counter = counters.entry((Tenant::of(table, operation), outcome));
+        counter.or_insert_with(|| self.tables.counter(table, operation, outcome)).inc();
+    }
+}
+
+/// A handler is dropped when its client disconnects, but the actors go on with its values.
+pub(super) struct Running {
+    values: Option<Permit>,
+    timeout: Duration,
+}
+
+impl Running {
+    pub(super) fn end(mut self) {
+        self.values = None;
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(permit) = self.values.take()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let timeout = self.timeout;
+            runtime.spawn(async move {
+                tokio::time::sleep(timeout).await;
+                drop(permit);
+            });
+        }
+    }
+}
+
+fn signed<'a>(request: &'a HttpRequest, body: &'a [u8]) -> SignedRequest<'a> {
+    SignedRequest {
+        method: request.method().as_str(),
+        path: request.uri().path(),
+        query: request.uri().query().unwrap_or_default(),
+        headers: request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes())).collect(),
+        body,
+    }
+}
+
+/// Returns the id of the key that a request names, without verifying it. Empty if there is none.
+pub(super) fn claimed_key(request: &HttpRequest) -> String {
+    signed(request, b"").claimed_key().unwrap_or_default()
+}
+
+/// Returns the address of the connection, and the client that a proxy says it speaks for.
+pub(super) fn client_address(request: &HttpRequest) -> String {
+    let address = request.peer_addr().map(|address| address.to_string()).unwrap_or_default();
+    // A proxy appends its line to those that the client has sent.
+    let forwarded = request.headers().get_all("x-forwarded-for").last().and_then(|value| value.to_str().ok());
+    match forwarded {
+        Some(client) => format!("{address} for {}", &client[client.len().saturating_sub(LOGGED_BYTES_MAX)..]),
+        None => address,
+    }
+}

@@ -1,0 +1,114 @@
+//! `/health` says whether requests through this node will succeed. `/health/live` says only that
+//! its process works.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use actix_web::{HttpResponse, web};
+use serde_json::json;
+use tokio::sync::watch;
+
+use crate::actors::warnings::isolation;
+use crate::messages::cluster::View;
+use crate::messages::health::{Warning, WarningCode};
+use crate::metrics::ReadMetrics;
+
+/// Whether the node is serving and, if not, what it is waiting for.
+#[derive(Clone, Default)]
+pub struct Health {
+    waiting_for: Arc<Mutex<Option<String>>>,
+    stopping: Arc<AtomicBool>,
+    asked: Arc<Mutex<Option<Instant>>>,
+    /// Tells whether the disk is stalled.
+    reads: ReadMetrics,
+    connecting: Arc<AtomicBool>,
+    views: Arc<OnceLock<watch::Receiver<Arc<View>>>>,
+}
+
+impl Health {
+    /// Returns the state of a node that is not serving yet.
+    pub fn starting() -> Self {
+        let health = Self::default();
+        health.wait_for("starting");
+        health
+    }
+
+    /// Marks the node as not ready, because it is waiting for `what`.
+    pub fn wait_for(&self, what: &str) {
+        *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = Some(what.to_owned());
+    }
+
+    /// Marks the node as ready.
+    pub fn ready(&self) {
+        *self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Marks the node as stopping. It keeps serving briefly, but load balancers should avoid it.
+    pub fn stopping(&self) {
+        self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether `/health` was requested within this time, which suggests a load balancer.
+    pub fn was_asked_within(&self, time: Duration) -> bool {
+        self.asked.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|asked| asked.elapsed() < time)
+    }
+
+    pub(super) fn with_reads(self, reads: ReadMetrics) -> Self {
+        Self { reads, ..self }
+    }
+
+    /// From now on, the node is ready only while it reaches enough members.
+    pub fn follow(&self, views: watch::Receiver<Arc<View>>) {
+        self.views.get_or_init(|| views);
+    }
+
+    /// Says whether the node still waits for its peers to reach it after its start.
+    pub fn set_connecting(&self, is_connecting: bool) {
+        self.connecting.store(is_connecting, Ordering::Relaxed);
+    }
+
+    /// Returns why the node is not serving, or `None` if it is. A node without its peers still
+    /// serves the console, which explains that.
+    pub(crate) fn held_up(&self) -> Option<String> {
+        self.own_trouble().map(|warning| warning.message)
+    }
+
+    fn own_trouble(&self) -> Option<Warning> {
+        if self.stopping.load(Ordering::Relaxed) {
+            return Some(WarningCode::Stopping.says("it is stopping"));
+        }
+        if self.reads.is_disk_stalled() {
+            return Some(WarningCode::DiskStalled.says("its disk is stalled"));
+        }
+        let waiting_for = self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting_for.as_ref().map(|what| WarningCode::Starting.says(what))
+    }
+
+    /// Returns why a load balancer should avoid this node.
+    pub(super) fn unready(&self) -> Option<Warning> {
+        if let Some(trouble) = self.own_trouble() {
+            return Some(trouble);
+        }
+        if self.connecting.load(Ordering::Relaxed) {
+            return Some(WarningCode::Connecting.says("it is connecting with the other members"));
+        }
+        let view = Arc::clone(&self.views.get()?.borrow());
+        isolation(&view)
+    }
+}
+
+pub(super) async fn show_readiness(health: web::Data<Health>) -> HttpResponse {
+    *health.asked.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    let Some(Warning { code, message }) = health.unready() else {
+        return HttpResponse::Ok().json(json!({ "status": "ready" }));
+    };
+    HttpResponse::ServiceUnavailable().json(match code {
+        WarningCode::Starting => json!({ "status": code, "waiting_for": message }),
+        _ => json!({ "status": code }),
+    })
+}
+
+pub(super) async fn show_liveness() -> HttpResponse {
+    HttpResponse::Ok().json(json!({ "status": "alive" }))
+}

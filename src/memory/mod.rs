@@ -1,0 +1,185 @@
+//! A node's budget of memory. Work takes a permit before it allocates, where it enters the node.
+//!
+//! ```text
+//!   the console ──▶ console ─┐
+//!   HTTP, native clients ────┴─▶ bodies ──▶ values ──▶ replies ──▶ forwarded ──▶ replica reads
+//!                                on the node that a client asks    on the nodes that it asks
+//! ```
+//!
+//! Work only waits for a pool to the right of those that it holds, so pools cannot deadlock, not
+//! even across nodes. Replication, probes and the admin take no permit, because they free memory.
+//!
+//! The size of a reply is unknown until it is read, so a request reserves the worst case. A stored
+//! item can take a hundred times its size once it is decoded. So no task keeps one decoded while it
+//! waits, and each thread decodes one at a time.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `shares` | how the budget is divided |
+//! | `ledger` | who may take bytes from a pool, and in which order |
+//! | `pool` | permits, and waiting for them |
+
+mod ledger;
+mod pool;
+mod shares;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use thiserror::Error;
+
+pub(crate) use self::ledger::Tenant;
+pub(crate) use self::pool::{Permit, Pool, STALL_MAX};
+pub use self::shares::Shares;
+use crate::item::MAX_ITEM_BYTES;
+use crate::messages::Overloaded;
+use crate::messages::health::{MemoryReport, MemoryUse};
+
+/// The setting that a throttled client is told about.
+pub(crate) const MEMORY_SETTING: &str = "node.memory_bytes";
+
+/// What a request reserves for each stored item: a write has an old and a new image, and a read has
+/// a frame and its content.
+pub(crate) const ITEM_RESERVE: usize = 2 * MAX_ITEM_BYTES;
+
+/// What a query or a scan reserves: a slice from each of two replicas, and the page.
+pub(crate) const PAGE_RESERVE: usize = 12 << 20;
+
+/// Bodies and values up to this size need no permit of their own.
+pub(crate) const SMALL_BYTES: usize = 16 << 10;
+
+/// The memory that a client's request needs, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Demand {
+    /// For its decoded values, and their copies on the way to the replicas.
+    pub(crate) values: usize,
+    /// For the stored items that it may read.
+    pub(crate) reply: usize,
+}
+
+/// The permits of a running request.
+#[derive(Debug, Default)]
+pub(crate) struct Grant {
+    pub(crate) values: Option<Permit>,
+    pub(crate) reply: Option<Permit>,
+}
+
+/// Why a request gets no memory. It has had no effect.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    /// A retry may succeed.
+    #[error(transparent)]
+    Busy(#[from] Overloaded),
+    #[error(
+        "The request has too many values for this node: decoding them takes {} MiB, and {MEMORY_SETTING} allows {} MiB \
+         for one request",
+        needed.div_ceil(1 << 20),
+        max >> 20
+    )]
+    TooLarge { needed: usize, max: usize },
+}
+
+/// The pools of one node. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Memory(Arc<Pools>);
+
+/// The content of a [`Memory`].
+#[derive(Debug)]
+pub struct Pools {
+    pub(crate) shares: Shares,
+    pub(crate) request_timeout: Duration,
+    pub(crate) console: Pool,
+    /// Requests as they arrive, before they are authenticated.
+    pub(crate) bodies: Pool,
+    pub(crate) values: Pool,
+    pub(crate) replies: Pool,
+    /// Writes that other nodes have passed on to this leader.
+    pub(crate) forwarded: Pool,
+    /// Records that other nodes have asked this replica for.
+    pub(crate) replica_reads: Pool,
+}
+
+impl std::ops::Deref for Memory {
+    type Target = Pools;
+
+    fn deref(&self) -> &Pools {
+        &self.0
+    }
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        Self::new(Shares::default(), Duration::from_secs(2))
+    }
+}
+
+impl Memory {
+    pub fn new(shares: Shares, request_timeout: Duration) -> Self {
+        let refusal = Overloaded { limit: MEMORY_SETTING.to_owned(), max: shares.total };
+        let pool = |capacity, wait_max| Pool::new(capacity, wait_max, refusal.clone());
+        Self(Arc::new(Pools {
+            // A browser does not retry.
+            console: pool(shares.console, request_timeout * 10),
+            bodies: pool(shares.bodies, request_timeout),
+            values: pool(shares.values, request_timeout / 2),
+            replies: pool(shares.replies, request_timeout / 2),
+            // The deadline of a peer's request is already running.
+            forwarded: pool(shares.forwarded, request_timeout / 4),
+            replica_reads: pool(shares.replica_reads, request_timeout / 2),
+            shares,
+            request_timeout,
+        }))
+    }
+
+    /// Refuses values that would not fit even on an idle node.
+    pub(crate) fn check_size(&self, needed: usize) -> Result<(), Shortage> {
+        let max = self.shares.request_max;
+        if needed > max { Err(Shortage::TooLarge { needed, max }) } else { Ok(()) }
+    }
+
+    /// Admits a client's request, unless it would have to wait.
+    pub(crate) fn try_admit(&self, tenant: Tenant, demand: Demand) -> Option<Grant> {
+        let mut grant = Grant::default();
+        if demand.values > SMALL_BYTES {
+            self.check_size(demand.values).ok()?;
+            grant.values = Some(self.values.try_take(tenant, demand.values)?);
+        }
+        grant.reply = Some(self.replies.try_take(tenant, demand.reply)?);
+        Some(grant)
+    }
+
+    /// Waits until a client's request may run.
+    pub(crate) async fn admit(&self, tenant: Tenant, demand: Demand) -> Result<Grant, Shortage> {
+        let mut grant = Grant::default();
+        if demand.values > SMALL_BYTES {
+            self.check_size(demand.values)?;
+            grant.values = Some(self.values.take(tenant, demand.values).await?);
+        }
+        grant.reply = Some(self.replies.take(tenant, demand.reply).await?);
+        Ok(grant)
+    }
+
+    /// `log_bytes` is the size of the logs that this node leads.
+    pub(crate) fn report(&self, log_bytes: u64) -> MemoryReport {
+        let shares = &self.shares;
+        let fixed = |name: &str, limit_bytes, used_bytes| MemoryUse {
+            name: name.to_owned(),
+            limit_bytes,
+            used_bytes,
+            throttled: 0,
+        };
+        let uses = vec![
+            fixed("record_cache", shares.record_cache, None),
+            fixed("engine_cache", shares.engine_cache, None),
+            fixed("write_buffers", shares.write_buffers, None),
+            fixed("logs", shares.logs as u64, Some(log_bytes)),
+            self.console.report("console"),
+            self.bodies.report("bodies"),
+            self.values.report("values"),
+            self.replies.report("replies"),
+            self.forwarded.report("forwarded_writes"),
+            self.replica_reads.report("replica_reads"),
+        ];
+        MemoryReport { budget_bytes: shares.total, resident_bytes: None, uses }
+    }
+}

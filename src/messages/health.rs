@@ -1,0 +1,154 @@
+//! The health of a node, as values. `status`, the console, the alerts and `/health` act on the
+//! codes, so a message can be reworded freely.
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+
+use super::admin::{AdminError, BACKUP_WARNING, DISK_WARNING, TLS_WARNING};
+
+/// Requests the node's warnings and its use of memory.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<HealthReport, AdminError>")]
+pub struct DescribeHealth;
+
+/// The answer to [`DescribeHealth`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HealthReport {
+    pub warnings: Vec<Warning>,
+    pub memory: MemoryReport,
+}
+
+/// Something that an operator should look at.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Warning {
+    pub code: WarningCode,
+    pub message: String,
+}
+
+impl Warning {
+    /// Takes a warning of a version up to 0.3.0, which has no codes.
+    pub(crate) fn from_text(message: String) -> Self {
+        let known = [
+            (BACKUP_WARNING, WarningCode::Backups),
+            (DISK_WARNING, WarningCode::DiskErrors),
+            (TLS_WARNING, WarningCode::Certificate),
+        ];
+        let found = known.into_iter().find(|(prefix, _)| message.starts_with(prefix));
+        found.map_or(WarningCode::Other, |(_, code)| code).says(message)
+    }
+}
+
+macro_rules! codes {
+    ($($(#[$attribute:meta])* $code:ident = $name:literal,)+) => {
+        /// The kinds of warnings, which `docs/alerts.md` explains. Their names never change.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[non_exhaustive]
+        pub enum WarningCode {
+            $($(#[$attribute])* #[serde(rename = $name)] $code,)+
+        }
+
+        impl WarningCode {
+            pub const ALL: &[Self] = &[$(Self::$code),+];
+
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$code => $name,)+
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    Starting = "starting",
+    Connecting = "connecting",
+    Stopping = "stopping",
+    Isolated = "isolated",
+    NodesUnreachable = "nodes_unreachable",
+    NoQuorum = "no_quorum",
+    TooFewMembers = "too_few_members",
+    TooFewVoters = "too_few_voters",
+    NoMetadataLeader = "no_metadata_leader",
+    DuplicateNode = "duplicate_node",
+    SubstituteLeaders = "substitute_leaders",
+    ClockWrong = "clock_wrong",
+    DiskFull = "disk_full",
+    DiskStalled = "disk_stalled",
+    DiskErrors = "disk_errors",
+    DiskBusy = "disk_busy",
+    Refilling = "refilling",
+    HintsPending = "hints_pending",
+    ReplicasDiffer = "replicas_differ",
+    RepairOff = "repair_off",
+    RepairPaused = "repair_paused",
+    PartitionsMoving = "partitions_moving",
+    Converting = "converting",
+    Restoring = "restoring",
+    Imbalance = "imbalance",
+    Backups = "backups",
+    StreamStuck = "stream_stuck",
+    Throttling = "throttling",
+    ConnectionLimit = "connection_limit",
+    OpenFiles = "open_files",
+    LogFailing = "log_failing",
+    Certificate = "certificate",
+    KeyFile = "key_file",
+    #[serde(other)]
+    Other = "other",
+}
+
+impl WarningCode {
+    pub fn says(self, message: impl Into<String>) -> Warning {
+        Warning { code: self, message: message.into() }
+    }
+
+    /// Whether `status` shows such a warning through every member. Its message names its node.
+    pub(crate) const fn concerns_cluster(self) -> bool {
+        matches!(self, Self::Backups | Self::Certificate | Self::KeyFile | Self::Throttling | Self::ConnectionLimit)
+    }
+
+    /// What the first line of `status` says of such a warning, beyond its own figures.
+    pub(crate) const fn summary(self) -> Option<&'static str> {
+        match self {
+            Self::DiskStalled | Self::DiskErrors => Some("the disk needs attention"),
+            Self::Backups => Some("backups need attention"),
+            Self::Certificate => Some("certificates need attention"),
+            Self::KeyFile => Some("keys need attention"),
+            _ => None,
+        }
+    }
+}
+
+/// A node's budget of memory, and what it goes to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemoryReport {
+    pub budget_bytes: u64,
+    /// `None` if the system does not tell.
+    pub resident_bytes: Option<u64>,
+    pub uses: Vec<MemoryUse>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemoryUse {
+    pub name: String,
+    pub limit_bytes: u64,
+    /// `None` for caches and write buffers, which fill their share.
+    pub used_bytes: Option<u64>,
+    /// The requests that were refused for lack of this memory since the start.
+    pub throttled: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_of_a_later_version_is_understood_as_other() {
+        let sent = rmp_serde::to_vec(&("on_fire", "the rack burns")).unwrap();
+        assert_eq!(rmp_serde::from_slice::<Warning>(&sent).unwrap(), WarningCode::Other.says("the rack burns"));
+    }
+}

@@ -1,0 +1,66 @@
+//! Nodes stay within their memory under any load, and throttle what does not fit.
+
+mod cases;
+mod every_operation;
+mod single_faults;
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Node, wait_until};
+use crate::dynamodb::{Answer, Connection};
+
+const MEMORY_MIB: u64 = 512;
+const SMALL_NODE: [(&str, &str); 2] = [("node.memory_bytes", "536870912"), ("node.workers", "2")];
+
+/// Returns the most memory that the process has occupied since the last call, with its program.
+fn peak_mib(node: &Node) -> u64 {
+    let process = format!("/proc/{}", node.process_id().expect("the node was started"));
+    let status = std::fs::read_to_string(format!("{process}/status")).expect("a status");
+    let peak =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    // A kernel that cannot reset the peak only makes the test stricter.
+    let _ = std::fs::write(format!("{process}/clear_refs"), "5");
+    peak.unwrap_or_else(|| panic!("{} has ended", node.name)) >> 10
+}
+
+fn call(node: &Node, operation: &str, parameters: &Value) -> Answer {
+    Connection::open(&node.http).and_then(|mut connection| connection.ask(operation, parameters)).expect("an answer")
+}
+
+fn insist(node: &Node, operation: &str, parameters: &Value) -> Value {
+    let mut reply = Value::Null;
+    wait_until(&format!("{operation} succeeds"), || {
+        let answer = call(node, operation, parameters);
+        reply = answer.json();
+        assert_ne!(answer.error(), "ValidationException", "{reply}");
+        answer.is_done()
+    });
+    reply
+}
+
+/// Runs the clients at once, and counts their outcomes.
+fn together(clients: usize, client: impl Fn(usize) -> Vec<String> + Sync) -> BTreeMap<String, usize> {
+    let mut outcomes = BTreeMap::new();
+    std::thread::scope(|scope| {
+        let client = &client;
+        let running: Vec<_> = (0..clients).map(|number| scope.spawn(move || client(number))).collect();
+        for outcome in running.into_iter().flat_map(|client| client.join().expect("a client")) {
+            *outcomes.entry(outcome).or_default() += 1;
+        }
+    });
+    outcomes
+}
+
+/// A string that the storage engine cannot compress.
+fn text(bytes: usize) -> Value {
+    let parts = std::iter::repeat_with(|| uuid::Uuid::new_v4().simple().to_string());
+    json!({"S": parts.take(bytes / 32).collect::<String>()})
+}
+
+/// A list of nested maps, which take more than a hundred times their size once they are decoded.
+fn maps(bytes: usize) -> Value {
+    let nested = (0..8).fold(json!({"NULL": true}), |value, _| json!({"M": {"a": value}}));
+    json!({"L": vec![nested; bytes / 42]})
+}
