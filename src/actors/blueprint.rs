@@ -7,7 +7,6 @@ use std::time::Duration;
 use actix::Recipient;
 
 use super::cluster_time::ClusterTime;
-use super::node::WallClock;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::bridge_listener::ConnectedPeers;
 use crate::actors::coordinator::write_gate::WriteGate;
@@ -23,7 +22,7 @@ use crate::dynamo::replicas::copies::{Quorum, QuorumError};
 use crate::dynamo::ring::RingError;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::memory::{Memory, Shares};
-use crate::messages::cluster::{FoundedCluster, LeftCluster, View};
+use crate::messages::cluster::{FoundedCluster, LeftCluster, View, WallClock};
 use crate::messages::lives::RunsTwice;
 use crate::messages::storage::StorageFailed;
 use crate::metrics::Metrics;

@@ -20,10 +20,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::node::WallClock;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
+use crate::messages::cluster::WallClock;
 use crate::metrics::Metrics;
 
 /// The value of `middle` while no other clock is known.

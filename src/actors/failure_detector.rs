@@ -16,7 +16,6 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::actors::bridge::links::LinksChanged;
 use crate::dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, ROW_INTERVAL};
 use crate::dynamo::failure_detection::own_time::{OwnTime, TICK};
 use crate::dynamo::failure_detection::standing::Standings;
@@ -24,7 +23,7 @@ use crate::dynamo::failure_detection::swim::{DetectionSpeed, Effects, Life, Peer
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{PeerDown, PeerUp, ViewChanged};
+use crate::messages::cluster::{LinksChanged, PeerDown, PeerUp, ViewChanged};
 use crate::messages::detection::{
     DescribeLinks, FollowSilence, Gossip, GossipAnswered, LinkMeasured, Rumours, SilenceChanged, StandingChanged,
 };

@@ -14,8 +14,19 @@ use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring, RingError};
 use crate::item::{Stream, TableBinding, TableId, TableName, TableSchema, TransactionTables};
-pub use crate::metadata::MemberAddress;
 use crate::metadata::{Enrolled, Metadata};
+
+pub use crate::metadata::MemberAddress;
+
+/// The wall clock, in ms since the Unix epoch. It is injected so that a simulation can skew it.
+pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
+
+/// The current links of this thread. `R` holds the recipients that the follower needs of a peer.
+pub struct LinksChanged<R>(pub BTreeMap<NodeId, R>);
+
+impl<R> Message for LinksChanged<R> {
+    type Result = ();
+}
 
 /// The identity of a cluster, which is fixed when the cluster is founded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

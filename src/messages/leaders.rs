@@ -164,6 +164,23 @@ pub(crate) struct ProposeWrite {
     pub(crate) timeout: Duration,
 }
 
+/// Like [`ReadAsLeader`] and a [`ProposeWrite`] that depends on it, with no message in between.
+pub(crate) struct TakeTurn {
+    pub(crate) read: ReadAsLeader,
+    pub(crate) decide: Decide,
+}
+
+/// Makes a proposal from what the leader has read. It runs on the shard, and must not block.
+pub(crate) type Decide = Box<dyn FnOnce(Result<LeaderRead, LeadError>) -> Option<Proposal> + Send>;
+
+/// A write, and where its outcome goes.
+pub(crate) struct Proposal {
+    pub(crate) write: ProposeWrite,
+    pub(crate) reply: WriteReply,
+}
+
+pub(crate) type WriteReply = Box<dyn FnOnce(Result<(), LeadError>) + Send>;
+
 /// Why a leader did not serve a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LeadError {

@@ -63,9 +63,26 @@ impl<R> Answers<R> {
         Self::new(|_, _| {})
     }
 
+    /// Returns the sink for the request at index `at` alone.
+    pub(crate) fn to(&self, at: usize) -> ReplyTo<R> {
+        ReplyTo { answers: self.clone(), at }
+    }
+
     /// Replies to the request at index `at`.
     pub fn give(&self, at: usize, answer: R) {
         (self.0)(at, answer);
+    }
+}
+
+/// Where the reply to one request goes.
+pub(crate) struct ReplyTo<R> {
+    answers: Answers<R>,
+    at: usize,
+}
+
+impl<R> ReplyTo<R> {
+    pub(crate) fn give(self, answer: R) {
+        self.answers.give(self.at, answer);
     }
 }
 

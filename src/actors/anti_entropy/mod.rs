@@ -25,14 +25,12 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::node::WallClock;
 use super::unfilled::Unfilled;
 use crate::actors::anti_entropy::exchange_range::compare_due;
 use crate::actors::anti_entropy::repair_marks::{
     MarksWritten, RepairMarks, Written, filled_partitions, unfilled_records, was_paused,
 };
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::exchange::Schedule;
@@ -42,7 +40,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::item::Conflict;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, FetchRecords, RestoreLog};
 use crate::messages::repair::{

@@ -54,7 +54,7 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
     let context = Context::<Node>::new();
     let committed: Recipient<Committed> = context.address().recipient();
     let limits = &blueprint.config.limits;
-    let node = Node::open(NodeParts {
+    let parts = NodeParts {
         local: blueprint.local.member.member.id.clone(),
         shard,
         shards: blueprint.workers,
@@ -77,14 +77,15 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         indexes: Arc::clone(&blueprint.indexes),
         metrics: blueprint.metrics.clone(),
         storage_failed: blueprint.storage_failed.clone(),
-    })?;
+    };
+    let node = Node::open_with(parts, Some(Arc::clone(&blueprint.unfilled)))?;
     let readers = blueprint.readers.clone().map(|readers| ShardReaders {
         readers,
         threads: blueprint.config.storage.reader_threads,
         request_timeout: blueprint.request_timeout(),
         shard: context.address().recipient(),
     });
-    Ok(context.run(node.with_unfilled(Arc::clone(&blueprint.unfilled)).with_readers(readers)))
+    Ok(context.run(node.with_readers(readers)))
 }
 
 /// A sequencer of one shard's keys.

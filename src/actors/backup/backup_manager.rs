@@ -33,7 +33,6 @@ use super::take_backup::Origin;
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, health, lost_archives, mount_guard, own_log};
-use crate::actors::bridge::links::LinksChanged;
 use crate::messages::admin::AdminError;
 use crate::messages::archive::{
     ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
@@ -43,7 +42,7 @@ use crate::messages::backup::{
     PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
     ShownBackup, StartBackupTask,
 };
-use crate::messages::cluster::ViewChanged;
+use crate::messages::cluster::{LinksChanged, ViewChanged};
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
 

@@ -24,6 +24,7 @@ use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
 use crate::dynamo::node_id::NodeId;
 use crate::memory::Shares;
+pub use crate::messages::cluster::LinksChanged;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
 use crate::messages::detection::LinkMeasured;
 use crate::metrics::Metrics;
@@ -63,13 +64,6 @@ pub struct LinksParts {
     /// Receives the readings of the peers' clocks.
     pub time: Arc<ClusterTime>,
     pub metrics: Metrics,
-}
-
-/// The current links of this thread. `R` holds the recipients that the follower needs of a peer.
-pub struct LinksChanged<R>(pub BTreeMap<NodeId, R>);
-
-impl<R> Message for LinksChanged<R> {
-    type Result = ();
 }
 
 /// Subscribes to the links. The follower receives them at once, and after every change.

@@ -30,9 +30,7 @@ use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
-use crate::actors::node::WallClock;
 use crate::actors::unfilled::Unfilled;
 use crate::actors::views::Views;
 use crate::calendar::millis;
@@ -54,7 +52,7 @@ use crate::messages::client::{
     Delete, DescribeTables, EventualQuery, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put,
     PutError, PutReply, Query, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
-use crate::messages::cluster::{ReadView, View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::leaders::{CountKey, PollReplicas};
 use crate::messages::load::RankKeys;

@@ -19,14 +19,13 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::pace::Pace;
-use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::dynamo::ring::PartitionId;
 use crate::item::expiry::{expired_by, removal};
 use crate::item::{Item, Step, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanCursor};
-use crate::messages::cluster::View;
+use crate::messages::cluster::{View, WallClock};
 use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;

@@ -21,16 +21,14 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::indexes::index_lag::IndexLag;
-use crate::actors::node::WallClock;
 use crate::dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::latency::Served;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::admin::{AdminError, DescribeHints, HintState, HintsRow};
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::hints::{
     CountHints, DirtyRange, ForgetDirty, HintSurvey, HintedPartitions, HintsPending, SurveyHints,
 };

@@ -25,14 +25,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use super::index_register::IndexRegister;
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexId, TableId, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::index::{
     BuildIndexes, CheckEntries, CheckIndex, CheckIndexError, CheckOwnIndex, CheckedPart, DescribeIndexes, IndexRow,
     IndexState, NodeCheck, ReadIndexStates, SweepIndexes,

@@ -16,7 +16,6 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::calendar::millis;
 use crate::dynamo::load::decay::Decay;
@@ -29,7 +28,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::load::{
     ClusterLoad, DescribeImbalance, DescribeLoad, Enlist, LoadTotals, MemberLoad, NodeLoad, PartitionLoad, RankKeys,
     ReadLoad, TakeCounts,

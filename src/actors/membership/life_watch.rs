@@ -15,11 +15,11 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use tracing::warn;
 
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
+use crate::messages::cluster::LinksChanged;
 use crate::messages::lives::{KnownLives, ReadLives};
 use crate::messages::together::{Answers, Together};
 use crate::metrics::Metrics;

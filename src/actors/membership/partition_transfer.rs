@@ -17,7 +17,6 @@ use futures_util::future::{join, join_all};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
@@ -25,7 +24,7 @@ use crate::dynamo::ring::topology::{Phase, Topology, Transition};
 use crate::dynamo::ring::transfer::{MovingQuorum, Transfers};
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::hints::CountHints;
 use crate::messages::ring::{
     ChangeRing, DescribeTasks, MoveTended, RangeCompared, SeeToTries, TaskRow, TaskState, TendMove,

@@ -28,7 +28,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
 use crate::actors::metadata_log::in_force::InForce;
@@ -42,7 +41,7 @@ use crate::consensus::{
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
-use crate::messages::cluster::{FoundedCluster, View, ViewChanged};
+use crate::messages::cluster::{FoundedCluster, LinksChanged, View, ViewChanged};
 use crate::messages::detection::SilenceChanged;
 use crate::messages::metadata::{
     AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,

@@ -77,7 +77,7 @@ pub(super) struct DiskReads {
     /// `None` if the engine is in memory. The shard then reads on its own thread.
     inbox: Option<Arc<Inbox>>,
     /// The memory of the requests that wait for the disk.
-    pub(super) backlog_bytes: usize,
+    backlog_bytes: usize,
     /// What has overtaken each background read, by its number.
     watched: BTreeMap<u64, Overtaken>,
 }
@@ -88,6 +88,14 @@ impl DiskReads {
         for Overtaken(keys) in self.watched.values_mut() {
             keys.insert(at.clone());
         }
+    }
+
+    pub(super) fn add_backlog(&mut self, bytes: usize) {
+        self.backlog_bytes += bytes;
+    }
+
+    pub(super) fn remove_backlog(&mut self, bytes: usize) {
+        self.backlog_bytes -= bytes;
     }
 
     pub(super) fn is_overloaded(&self) -> bool {
@@ -133,7 +141,7 @@ impl Node {
             Priority::Background => self.metrics.reads.in_background.inc(),
         };
         let Some(inbox) = &self.disk_reads.inbox else {
-            let found = read(self.storage.as_ref());
+            let found = read(self.records.storage());
             return then(self, found);
         };
         self.metrics.reads.waiting.inc();
@@ -187,15 +195,15 @@ impl Node {
         self.disk_reads.watched.insert(number, Overtaken::default());
         self.read_disk(Priority::Background, read, move |node, found| {
             let overtaken = node.disk_reads.watched.remove(&number).unwrap_or_default();
-            node.send_off();
+            node.records.submit();
             then(node, found, &overtaken);
-            node.send_off();
+            node.records.submit();
         });
     }
 
     /// Whether a background read may have missed the latest write of this key.
     pub(super) fn is_outdated(&self, at: &StorageKey, Overtaken(keys): &Overtaken) -> bool {
-        self.pending.contains(at) || keys.contains(at)
+        self.records.pending().contains(at) || keys.contains(at)
     }
 }
 
@@ -223,6 +231,6 @@ impl Handler<Resume> for Node {
         let finished = std::mem::take(&mut *inbox.finished.lock().unwrap_or_else(PoisonError::into_inner));
         self.metrics.reads.waiting.dec_by(i64::try_from(finished.len()).unwrap_or(i64::MAX));
         finished.into_iter().for_each(|continuation| continuation(self));
-        self.send_off();
+        self.finish();
     }
 }

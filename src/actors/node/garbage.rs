@@ -1,14 +1,13 @@
 //! A `Node` shard's part in garbage collection. It drops the payload of expired values, reports its
 //! copy of a key, and deletes tombstones.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Handler, ResponseFuture};
 
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
-use super::node_parts::{Acknowledgement, StorageKey};
+use super::node_parts::StorageKey;
 use super::{Node, unreadable};
 use crate::dynamo::anti_entropy::merkle::Digest;
 use crate::dynamo::record_key::RecordKey;
@@ -20,7 +19,7 @@ use crate::messages::garbage::{
     CollectError, CollectTombstones, DeadRecord, ProbeTombstones, ReapExpired, ReapSlice, Tombstone,
 };
 use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
-use crate::messages::together::{Answers, Together};
+use crate::messages::together::Together;
 use crate::storage::{ScanPage, ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 
@@ -80,13 +79,13 @@ impl Node {
         // A clock that is ahead makes a value look expired too early. So an expired value is only
         // hidden at first, and its payload stays for a minimum age.
         let mut reaped = record.siblings.clone();
-        if reaped.reap((self.wall)().saturating_sub(self.limits.expired_min_age_ms)) {
+        if reaped.reap(self.records.now_ms().saturating_sub(self.limits.expired_min_age_ms)) {
             if self.expire_through_log(&key) {
                 return None;
             }
             self.metrics.garbage.ttl_reaped.inc();
             let reaped = StoredRecord { born: record.born, siblings: reaped };
-            self.store(at.clone(), &Slot::Own, &record.siblings, Rc::new(reaped));
+            self.records.store(at.clone(), &record.siblings, reaped);
             return None;
         }
         let since_ms = dead_since_ms(&record.siblings)?;
@@ -98,7 +97,8 @@ impl Node {
     /// Picks the entries of a page whose records have to be read, and counts the others.
     fn pick_due(&self, page: ScanPage, reap: &ReapExpired) -> (Vec<Due>, ReapSlice) {
         let (mut due, mut slice) = (Vec::new(), ReapSlice { resume_after: page.resume_after, ..ReapSlice::default() });
-        let (now_ms, min_age, View { topology, local, .. }) = ((self.wall)(), reap.tombstones_min_age, &*reap.view);
+        let (now_ms, min_age, View { topology, local, .. }) =
+            (self.records.now_ms(), reap.tombstones_min_age, &*reap.view);
         for (listed, _) in page.entries {
             let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
             if entry.fate == Fate::Expires && entry.at_ms > now_ms.saturating_sub(self.limits.expired_min_age_ms) {
@@ -106,7 +106,7 @@ impl Node {
                 slice.resume_after = Some(Fate::Expires.end());
                 break;
             }
-            let is_own = |key: &RecordKey| self.owns(key.partition()) && !self.is_left_over(key);
+            let is_own = |key: &RecordKey| self.records.owns(key.partition()) && !self.ring.is_left_over(key);
             let Some(key) = RecordKey::try_from(entry.record.clone()).ok().filter(is_own) else { continue };
             let age = Duration::from_millis(now_ms.saturating_sub(entry.at_ms));
             let kept = match entry.fate {
@@ -148,8 +148,7 @@ impl Node {
         // anti-entropy, which learns of it from the requests that need the record.
         let Some(record) = loaded.ok().filter(|_| !self.is_outdated(&at, overtaken)) else { return };
         if record.as_ref().and_then(|record| GarbageEntry::of(&at.key, &record.siblings)).as_ref() != Some(&entry) {
-            self.gathered.delete(Space::Meta, entry.to_key());
-            self.pending.add(StorageKey { space: Space::Meta, key: entry.to_key() }, None);
+            self.records.delete(Space::Meta, entry.to_key());
             return;
         }
         match record.and_then(|record| self.reap(&at, key, &record)) {
@@ -159,18 +158,18 @@ impl Node {
     }
 
     fn copy_state(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> CopyState {
-        if self.hints.keeps(key) {
+        if self.hints.ledger().keeps(key) {
             return CopyState::Hinted;
         }
         let at = StorageKey::of(key, &Slot::Own);
         if self.is_outdated(&at, overtaken) || self.lookups.contains(&at) || self.logs.mentions(key) {
             return CopyState::Other;
         }
-        self.note_damaged(key.partition(), usize::from(matches!(copy, StoredCopy::Corrupt)));
+        self.records.note_damaged(key.partition(), usize::from(matches!(copy, StoredCopy::Corrupt)));
         match copy {
             StoredCopy::Absent => CopyState::Absent,
             // It must have no visible version by this node's clock either.
-            StoredCopy::Same(siblings) if siblings.visible((self.wall)()).next().is_none() => CopyState::Same,
+            StoredCopy::Same(siblings) if siblings.visible(self.records.now_ms()).next().is_none() => CopyState::Same,
             StoredCopy::Same(_) | StoredCopy::Other | StoredCopy::Corrupt => CopyState::Other,
         }
     }
@@ -179,24 +178,11 @@ impl Node {
     /// did.
     fn collect(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> bool {
         let StoredCopy::Same(siblings) = copy else { return false };
-        if self.keeps_all || self.copy_state(key, copy, overtaken) != CopyState::Same {
+        if self.paused_for_snapshot || self.copy_state(key, copy, overtaken) != CopyState::Same {
             return false;
         }
-        let at = StorageKey::of(key, &Slot::Own);
-        self.replace(&at, siblings, &Siblings::default());
-        self.gathered.delete(at.space, at.key.clone());
-        self.pending.add(at, None);
+        self.records.remove(StorageKey::of(key, &Slot::Own), Some(siblings));
         true
-    }
-
-    /// Calls `then` once all writes that are pending now are on disk, or one has been refused.
-    pub(super) fn when_durable(&mut self, then: impl Fn(Result<(), CollectError>) + Send + Sync + 'static) {
-        let refused = self.trees.refused_since_now();
-        let settled = Answers::new(move |_, outcome: Result<(), _>| {
-            let is_right = outcome.is_ok() && !refused();
-            then(if is_right { Ok(()) } else { Err(CollectError::Refused) });
-        });
-        self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers: settled, at: 0 });
     }
 }
 
@@ -225,7 +211,9 @@ impl Handler<Together<ProbeTombstones>> for Node {
             let (read, answers) = (|storage: &dyn Storage| read_copies(storage, probe.tombstones), answers.clone());
             self.read_in_background(read, move |node, copies, overtaken| {
                 let states: Vec<_> = copies.iter().map(|(key, copy)| node.copy_state(key, copy, overtaken)).collect();
-                node.when_durable(move |outcome| answers.give(at, outcome.map(|()| states.clone())));
+                node.records.when_durable(move |is_durable| {
+                    answers.give(at, is_durable.then(|| states.clone()).ok_or(CollectError::Refused))
+                });
             });
         }
     }
@@ -239,7 +227,9 @@ impl Handler<Together<CollectTombstones>> for Node {
             let (read, answers) = (|storage: &dyn Storage| read_copies(storage, collect.tombstones), answers.clone());
             self.read_in_background(read, move |node, copies, overtaken| {
                 let gone = copies.iter().filter(|(key, copy)| node.collect(key, copy, overtaken)).count() as u64;
-                node.when_durable(move |outcome| answers.give(at, outcome.map(|()| gone)));
+                node.records.when_durable(move |is_durable| {
+                    answers.give(at, is_durable.then_some(gone).ok_or(CollectError::Refused))
+                });
             });
         }
     }

@@ -6,13 +6,12 @@ use bytes::Bytes;
 
 use super::disk_reads::{Overtaken, Reply};
 use super::indexes::{Cursor, OwnPartitions, ShardIndex};
-use super::node_parts::{Acknowledgement, StorageKey};
+use super::node_parts::StorageKey;
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
 use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
-use crate::messages::together::Answers;
 use crate::storage::{ScanRange, Space, Storage};
 
 /// The check of one slice.
@@ -79,7 +78,8 @@ impl Node {
     fn conclude_check(&mut self, check: Check, overtaken: &Overtaken, reply: Reply<CheckedSlice>) {
         let Check { asked, index, mut slice, mut suspects, .. } = check;
         suspects.retain(|(_, record, _)| {
-            self.indexes.still(&index).is_some() && !self.is_outdated(&StorageKey::of(record, &Slot::Own), overtaken)
+            self.records.indexes().still(&index).is_some()
+                && !self.is_outdated(&StorageKey::of(record, &Slot::Own), overtaken)
         });
         suspects.iter().for_each(|(wrong, record, _)| slice.findings.note(*wrong, record.key()));
         if !asked.mends || suspects.is_empty() {
@@ -89,16 +89,13 @@ impl Node {
         mended.findings.mended = suspects.len() as u64;
         for (wrong, _, entry) in suspects {
             match wrong {
-                WrongKind::Missing => self.gathered.put(Space::Indexes, entry.clone(), Bytes::new()),
-                WrongKind::LeftOver | WrongKind::Stale => self.gathered.delete(Space::Indexes, entry.clone()),
+                WrongKind::Missing => self.records.put(Space::Indexes, entry, Bytes::new()),
+                WrongKind::LeftOver | WrongKind::Stale => self.records.delete(Space::Indexes, entry),
             }
-            self.pending.add(StorageKey { space: Space::Indexes, key: entry }, None);
         }
         // An entry counts as repaired only once it is on the disk.
-        let answers = Answers::new(move |_, written: Result<(), _>| {
-            reply.send(Ok(if written.is_ok() { mended.clone() } else { slice.clone() }));
-        });
-        self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers, at: 0 });
+        self.records
+            .when_durable(move |is_durable| reply.send(Ok(if is_durable { mended.clone() } else { slice.clone() })));
     }
 }
 
@@ -108,8 +105,9 @@ impl Handler<CheckEntries> for Node {
     fn handle(&mut self, asked: CheckEntries, _: &mut Self::Context) -> Self::Result {
         let (owner, slice) = (IndexOwner { table: asked.table.0, index: asked.index.0 }, CheckedSlice::default());
         Reply::of(|reply| {
-            let Some(index) = self.indexes.index(owner).cloned() else { return reply.send(Ok(slice)) };
-            let check = Check { asked, index, own: self.own_partitions(), slice, suspects: Vec::new() };
+            let Some(index) = self.records.indexes().index(owner).cloned() else { return reply.send(Ok(slice)) };
+            let check =
+                Check { asked, index, own: self.records.indexes().own_partitions(), slice, suspects: Vec::new() };
             self.read_in_background(
                 |storage| check.read(storage),
                 |node, check, overtaken| match check {

@@ -42,9 +42,13 @@ impl Node {
 
     fn readable_index(&self, read: &ReadIndex) -> Result<ShardIndex, ReadIndexError> {
         self.check_epochs(read)?;
-        read.partitions.iter().try_for_each(|partition| self.check_filled(partition))?;
+        read.partitions.iter().try_for_each(|partition| self.records.votes().check_partition(partition))?;
         let table = TableSchema::stored_id(&read.table).unwrap_or_default();
-        self.indexes.built(IndexOwner { table: table.0, index: read.index.0 }).cloned().ok_or(ReadIndexError::Building)
+        self.records
+            .indexes()
+            .built(IndexOwner { table: table.0, index: read.index.0 })
+            .cloned()
+            .ok_or(ReadIndexError::Building)
     }
 
     fn read_index(&mut self, read: ReadIndex, answers: Answers<Result<IndexSlice, ReadIndexError>>, at: usize) {
@@ -59,11 +63,11 @@ impl Node {
             // The entries of a moved partition or a dropped index may have been deleted meanwhile.
             let checked = found.map_err(ReadIndexError::from).and_then(|(sliced, index, read)| {
                 node.check_epochs(&read)?;
-                node.indexes.still(&index).ok_or(ReadIndexError::Building)?;
+                node.records.indexes().still(&index).ok_or(ReadIndexError::Building)?;
                 match sliced {
                     Sliced::Whole(slice) => Ok(slice),
                     Sliced::Damaged(partition) => {
-                        node.note_damaged(partition, 1);
+                        node.records.note_damaged(partition, 1);
                         Err(ReadReplicaError::Corrupt.into())
                     }
                 }

@@ -14,21 +14,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::disk_reads::{Overtaken, Reply};
-use super::node_parts::StorageKey;
-use super::{Node, unreadable};
+use super::node_parts::{Pending, StorageKey};
+use super::unreadable;
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{IndexKeys, TableId, TableSchema};
-use crate::messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
+use crate::messages::index::{BuiltSlice, SweptEntries};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
@@ -40,6 +38,9 @@ const MARK_KEY_PREFIX: &[u8] = b"index/";
 pub(super) struct NodeIndexes {
     shard: usize,
     shards: usize,
+    /// The number of partitions in the ring, or 0 until the metadata arrives.
+    partitions: u32,
+    tables: LiveTables,
     by_table: BTreeMap<TableId, Vec<ShardIndex>>,
     /// Tables that this shard took writes for before it received their metadata.
     unheard_of: BTreeSet<TableId>,
@@ -91,7 +92,7 @@ impl Cursor {
 }
 
 /// Stored keys and values, and the cursor to continue from (`None` at the end).
-type Walked = (Vec<(Bytes, Bytes)>, Option<Cursor>);
+pub(super) type Walked = (Vec<(Bytes, Bytes)>, Option<Cursor>);
 
 /// The partitions of one shard.
 #[derive(Clone, Copy)]
@@ -183,6 +184,8 @@ impl NodeIndexes {
         Ok(Self {
             shard,
             shards,
+            partitions: 0,
+            tables: LiveTables::default(),
             by_table,
             unheard_of: BTreeSet::new(),
             stale_marks: BTreeMap::new(),
@@ -212,7 +215,8 @@ impl NodeIndexes {
     }
 
     /// Reports this shard's progress to the register. It means nothing until the ring is known.
-    fn note(&self, index: &ShardIndex, partitions: u32) {
+    fn note(&self, index: &ShardIndex) {
+        let partitions = self.partitions;
         let owned = |upto: u32| (upto + self.shards as u32 - 1 - self.shard as u32) / self.shards as u32;
         let done = index.next.as_ref().map_or(partitions, |next| next.partition.min(partitions));
         let total = owned(partitions);
@@ -254,40 +258,55 @@ fn mark_prefix(shard: usize) -> Vec<u8> {
     [MARK_KEY_PREFIX, shard.to_string().as_bytes(), b"/"].concat()
 }
 
-impl Node {
+/// The next step of a shard's builds.
+pub(super) enum BuildStep {
+    Done,
+    Wait,
+    /// The records at `from` are due. After the last of them, the build goes on at `end`.
+    Read {
+        index: Box<ShardIndex>,
+        from: Cursor,
+        end: Option<Cursor>,
+    },
+}
+
+impl NodeIndexes {
     fn index_mark_key(&self, owner: IndexOwner) -> Bytes {
         [&mark_prefix(self.shard)[..], &owner.to_bytes()].concat().into()
     }
 
-    fn partitions(&self) -> u32 {
-        self.ring.partitions()
-    }
-
     /// Adds the index changes for a replaced record to the current batch.
-    pub(super) fn replace_entries(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
+    pub(super) fn replace_entries(
+        &mut self,
+        at: &StorageKey,
+        before: &Siblings,
+        after: &Siblings,
+        pending: &mut Pending,
+    ) {
         let Ok(record) = RecordKey::try_from(at.key.clone()) else { return };
         let Some(table) = TableSchema::stored_id(record.table()) else { return };
         if self.tables.is_unheard_of(table) {
-            self.indexes.unheard_of.insert(table);
+            self.unheard_of.insert(table);
         }
-        let Some(indexes) = self.indexes.by_table.get(&table) else { return };
+        let Some(indexes) = self.by_table.get(&table) else { return };
         // An earlier, uncommitted write of this key may fail while this one commits. So write all
         // index entries, not only the changed ones.
-        let is_certain = !self.pending.contains(at);
+        let is_certain = !pending.contains(at);
         for index in indexes {
             let (before, after) = (index.entries(&record, before), index.entries(&record, after));
-            before.difference(&after).for_each(|entry| self.gathered.delete(Space::Indexes, entry.clone()));
+            before.difference(&after).for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
             // A build skips records with pending writes, so write all entries during a build too.
             let has_those_before = is_certain && index.next.is_none();
             let new = after.into_iter().filter(|entry| !has_those_before || !before.contains(entry));
-            new.for_each(|entry| self.gathered.put(Space::Indexes, entry, Bytes::new()));
+            new.for_each(|entry| pending.batch().put(Space::Indexes, entry, Bytes::new()));
         }
     }
 
-    /// Adds and drops indexes to match new metadata. `known` holds the previous tables.
-    pub(super) fn follow_indexes(&mut self, metadata: &Metadata, known: &LiveTables) {
-        let partitions = self.partitions();
-        let mut before = std::mem::take(&mut self.indexes.by_table);
+    /// Adds and drops indexes to match new metadata.
+    pub(super) fn follow(&mut self, metadata: &Metadata, pending: &mut Pending) {
+        let known = std::mem::replace(&mut self.tables, metadata.live_tables());
+        self.partitions = metadata.topology().ring().partitions();
+        let mut before = std::mem::take(&mut self.by_table);
         let mut marks = Vec::new();
         for schema in metadata.tables() {
             let mut present = Vec::new();
@@ -299,133 +318,126 @@ impl Node {
                     continue;
                 }
                 // A table that has just been created has no records.
-                let is_new = self.indexes.is_told && known.is_unheard_of(schema.id);
-                let is_empty = is_new && !self.indexes.unheard_of.contains(&schema.id);
+                let is_new = self.is_told && known.is_unheard_of(schema.id);
+                let is_empty = is_new && !self.unheard_of.contains(&schema.id);
                 let next = (!is_empty).then(Cursor::default);
                 let table = schema.storage_name().into_owned();
-                self.indexes.builds += 1;
-                let index = ShardIndex { owner, keys, table, next, uncertain_up_to: 0, build: self.indexes.builds };
+                self.builds += 1;
+                let index = ShardIndex { owner, keys, table, next, uncertain_up_to: 0, build: self.builds };
                 marks.push((owner, index.to_mark(self.shards)));
                 present.push(index);
             }
             if !present.is_empty() {
-                self.indexes.by_table.insert(schema.id, present);
+                self.by_table.insert(schema.id, present);
             }
         }
         for gone in before.into_values().flatten() {
-            self.indexes.register.forget(gone.owner);
-            self.delete_mark(gone.owner);
+            self.register.forget(gone.owner);
+            self.delete_mark(gone.owner, pending);
         }
-        self.indexes.unheard_of.retain(|table| metadata.live_tables().is_unheard_of(*table));
-        self.indexes.is_told = true;
+        self.unheard_of.retain(|table| metadata.live_tables().is_unheard_of(*table));
+        self.is_told = true;
         for (owner, mark) in marks {
             let key = self.index_mark_key(owner);
-            self.gathered.put(Space::Meta, key.clone(), mark);
-            let ticket = self.pending.add(StorageKey { space: Space::Meta, key }, None);
-            self.indexes
-                .all_mut()
-                .filter(|index| index.owner == owner)
-                .for_each(|index| index.uncertain_up_to = ticket);
+            let ticket = pending.put(Space::Meta, key, mark);
+            self.all_mut().filter(|index| index.owner == owner).for_each(|index| index.uncertain_up_to = ticket);
         }
-        self.indexes.by_table.values().flatten().for_each(|index| self.indexes.note(index, partitions));
+        self.by_table.values().flatten().for_each(|index| self.note(index));
     }
 
-    fn delete_mark(&mut self, owner: IndexOwner) {
+    fn delete_mark(&mut self, owner: IndexOwner, pending: &mut Pending) {
         let key = self.index_mark_key(owner);
-        self.gathered.delete(Space::Meta, key.clone());
-        let ticket = self.pending.add(StorageKey { space: Space::Meta, key }, None);
-        self.indexes.stale_marks.insert(owner, ticket);
+        let ticket = pending.delete(Space::Meta, key);
+        self.stale_marks.insert(owner, ticket);
     }
 
     /// Adds the deletion of the stale marks to a batch. Every batch repeats it until one commits,
     /// because a full disk may refuse some. Otherwise a recreated index would count as built after
     /// a restart.
     pub(super) fn delete_stale_marks(&self, batch: &mut Batch) {
-        self.indexes.stale_marks.keys().for_each(|owner| batch.delete(Space::Meta, self.index_mark_key(*owner)));
+        self.stale_marks.keys().for_each(|owner| batch.delete(Space::Meta, self.index_mark_key(*owner)));
     }
 
     /// Records that the batch with ticket `last` is on disk.
-    pub(super) fn indexes_committed(&mut self, last: u64) {
-        self.indexes.stale_marks.retain(|_, ticket| *ticket > last);
+    pub(super) fn committed(&mut self, last: u64) {
+        self.stale_marks.retain(|_, ticket| *ticket > last);
     }
 
     /// Restarts the builds that relied on the refused batches, which begin at ticket `first`.
-    pub(super) fn indexes_refused(&mut self, first: u64) {
-        let (partitions, mut begun_anew) = (self.partitions(), Vec::new());
-        self.indexes.builds += 1;
-        let build = self.indexes.builds;
-        for index in self.indexes.all_mut().filter(|index| index.uncertain_up_to >= first) {
+    pub(super) fn refused(&mut self, first: u64, pending: &mut Pending) {
+        let mut begun_anew = Vec::new();
+        self.builds += 1;
+        let build = self.builds;
+        for index in self.all_mut().filter(|index| index.uncertain_up_to >= first) {
             index.build = build;
             index.next = Some(Cursor::default());
             index.uncertain_up_to = 0;
             begun_anew.push(index.owner);
         }
         for owner in begun_anew {
-            self.delete_mark(owner);
-            self.indexes.index(owner).into_iter().for_each(|index| self.indexes.note(index, partitions));
+            self.delete_mark(owner, pending);
+            self.index(owner).into_iter().for_each(|index| self.note(index));
         }
     }
 
     pub(super) fn own_partitions(&self) -> OwnPartitions {
-        OwnPartitions { shard: self.shard, shards: self.shards, partitions: self.partitions() }
+        OwnPartitions { shard: self.shard, shards: self.shards, partitions: self.partitions }
     }
 
-    /// Adds the next records to the first unfinished index.
-    fn build(&mut self, limit: usize, reply: Reply<BuiltSlice>) {
-        let own = self.own_partitions();
-        let unfinished = self.indexes.by_table.values().flatten().find(|index| index.next.is_some());
-        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| own.partitions > 0) else {
-            return reply.send(Ok(BuiltSlice { records: 0, is_done: true }));
+    /// Returns what the build of the first unfinished index does next.
+    pub(super) fn next_step(&self, pending: &Pending) -> BuildStep {
+        let unfinished = self.by_table.values().flatten().find(|index| index.next.is_some());
+        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| self.partitions > 0)
+        else {
+            return BuildStep::Done;
         };
         // Writes that were pending when the index was added have no entries, so wait for the first
         // mark: they are on disk once it is. Wait at the end too, because the build skipped records
         // with pending writes, and those writes may still be refused.
-        let (is_first, is_last) = (*next == Cursor::default(), next.partition >= own.partitions);
+        let is_first = *next == Cursor::default();
+        let is_last = next.partition >= self.partitions;
         let mark = StorageKey { space: Space::Meta, key: self.index_mark_key(*owner) };
-        if (is_first || is_last) && self.pending.contains(&mark) {
-            return reply.send(Ok(BuiltSlice::default()));
+        if (is_first || is_last) && pending.contains(&mark) {
+            return BuildStep::Wait;
         }
-        let (index, from) = (index.clone(), next.clone());
-        let end = (!is_last).then_some(Cursor { partition: own.partitions, after: None });
-        let read = move |storage: &dyn Storage| (own.walk(storage, &index.table, from, limit), index);
-        self.read_in_background(read, move |node, (walked, index), overtaken| {
-            reply.send(walked.map(|(records, next)| node.add_to_index(&index, (records, next.or(end)), overtaken)));
-        });
+        let end = (!is_last).then_some(Cursor { partition: self.partitions, after: None });
+        BuildStep::Read { index: Box::new(index.clone()), from: next.clone(), end }
     }
 
     /// Indexes the records that were read at the position of `index`, unless it has another by now.
-    fn add_to_index(&mut self, index: &ShardIndex, (records, next): Walked, overtaken: &Overtaken) -> BuiltSlice {
-        if self.indexes.still(index).is_none_or(|present| present.next != index.next) {
+    pub(super) fn add_to_index(
+        &mut self,
+        index: &ShardIndex,
+        (records, next): Walked,
+        pending: &mut Pending,
+    ) -> BuiltSlice {
+        if self.still(index).is_none_or(|present| present.next != index.next) {
             return BuiltSlice::default();
         }
-        let (owner, partitions) = (index.owner, self.partitions());
+        let owner = index.owner;
         for (key, value) in &records {
-            // A newer write adds its own entries.
-            if self.is_outdated(&StorageKey { space: Space::Records, key: key.clone() }, overtaken) {
-                continue;
-            }
             let record = RecordKey::try_from(key.clone()).ok().zip(StoredRecord::from_bytes(value));
             let entries = record.map(|(key, record)| index.entries(&key, &record.siblings)).unwrap_or_default();
-            entries.into_iter().for_each(|entry| self.gathered.put(Space::Indexes, entry, Bytes::new()));
+            entries.into_iter().for_each(|entry| pending.batch().put(Space::Indexes, entry, Bytes::new()));
         }
         let key = self.index_mark_key(owner);
-        let ticket = self.pending.add(StorageKey { space: Space::Meta, key: key.clone() }, None);
+        let ticket = pending.add(StorageKey { space: Space::Meta, key: key.clone() }, None);
         let shards = self.shards;
-        for index in self.indexes.all_mut().filter(|index| index.owner == owner) {
+        for index in self.all_mut().filter(|index| index.owner == owner) {
             index.next = next.clone();
             index.uncertain_up_to = ticket;
-            self.gathered.put(Space::Meta, key.clone(), index.to_mark(shards));
+            pending.batch().put(Space::Meta, key.clone(), index.to_mark(shards));
         }
-        self.indexes.index(owner).into_iter().for_each(|index| self.indexes.note(index, partitions));
+        self.index(owner).into_iter().for_each(|index| self.note(index));
         BuiltSlice { records: records.len() as u64, is_done: false }
     }
 
     /// Deletes this shard's entries in a page, if the index of the first one has been dropped.
-    fn sweep_entries(&mut self, mut page: ScanPage) -> SweptEntries {
+    pub(super) fn sweep_entries(&self, mut page: ScanPage, pending: &mut Pending) -> SweptEntries {
         let owner = page.entries.first().and_then(|(first, _)| IndexOwner::of_entry(first));
-        let Some(owner) = owner.filter(|_| self.indexes.is_told) else { return SweptEntries::default() };
+        let Some(owner) = owner.filter(|_| self.is_told) else { return SweptEntries::default() };
         let prefix = owner.to_bytes();
-        if self.indexes.index(owner).is_some() || self.tables.is_unheard_of(TableId(owner.table)) {
+        if self.index(owner).is_some() || self.tables.is_unheard_of(TableId(owner.table)) {
             // No entry continues with 0xFF, so this key skips the whole index.
             let behind = [&prefix[..], &[u8::MAX]].concat();
             return SweptEntries { deleted: 0, resume_after: Some(behind.into()) };
@@ -434,34 +446,11 @@ impl Node {
         let mut swept = SweptEntries { deleted: 0, resume_after: page.entries.last().map(|(key, _)| key.clone()) };
         for (key, _) in page.entries {
             let place = EntryPlace::of_entry(&key);
-            if place.is_none_or(|place| self.owns(place.partition())) {
-                self.gathered.delete(Space::Indexes, key.clone());
-                self.pending.add(StorageKey { space: Space::Indexes, key }, None);
+            if place.is_none_or(|place| self.own_partitions().contains(place.partition())) {
+                pending.delete(Space::Indexes, key);
                 swept.deleted += 1;
             }
         }
         swept
-    }
-}
-
-impl Handler<BuildIndexes> for Node {
-    type Result = ResponseFuture<Result<BuiltSlice, ReadReplicaError>>;
-
-    fn handle(&mut self, BuildIndexes { limit }: BuildIndexes, _: &mut Self::Context) -> Self::Result {
-        Reply::of(|reply| self.build(limit, reply))
-    }
-}
-
-impl Handler<SweepIndexes> for Node {
-    type Result = ResponseFuture<Result<SweptEntries, ReadReplicaError>>;
-
-    fn handle(&mut self, SweepIndexes { after, limit }: SweepIndexes, _: &mut Self::Context) -> Self::Result {
-        let read = move |storage: &dyn Storage| {
-            let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
-            storage.scan(Space::Indexes, range, limit).map_err(unreadable)
-        };
-        Reply::of(|reply| {
-            self.read_in_background(read, move |node, page, _| reply.send(page.map(|page| node.sweep_entries(page))));
-        })
     }
 }

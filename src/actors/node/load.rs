@@ -1,24 +1,29 @@
 //! Counts a shard's reads and writes by partition, whether they come from clients, from repair or
 //! from delivered hints.
 
-use actix::Handler;
-
-use super::Node;
 use super::node_parts::Found;
 use crate::dynamo::load::LoadCount;
 use crate::dynamo::ring::{MAX_PARTITIONS, PartitionId};
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::load::TakeCounts;
 use crate::messages::replica::{ReadReplicaError, ScanSlice};
 
-impl Node {
+/// Reads and writes since they were last taken, indexed by partition number.
+#[derive(Default)]
+pub(super) struct LoadCounts(Vec<LoadCount>);
+
+impl LoadCounts {
+    pub(super) fn take(&mut self) -> impl Iterator<Item = (PartitionId, LoadCount)> {
+        let counts = (0..).map(PartitionId).zip(self.0.drain(..));
+        counts.filter(|(_, count)| *count != LoadCount::default())
+    }
+
     /// Ignores a partition number that no ring can have, because it would inflate the vector.
     fn count(&mut self, partition: PartitionId, count: LoadCount) {
         let at = partition.0 as usize;
-        if (self.asked.len()..MAX_PARTITIONS as usize).contains(&at) {
-            self.asked.resize(at + 1, LoadCount::default());
+        if (self.0.len()..MAX_PARTITIONS as usize).contains(&at) {
+            self.0.resize(at + 1, LoadCount::default());
         }
-        if let Some(sum) = self.asked.get_mut(at) {
+        if let Some(sum) = self.0.get_mut(at) {
             *sum += count;
         }
     }
@@ -41,14 +46,5 @@ impl Node {
         let records = slice.as_ref().map(|slice| slice.records.as_slice()).unwrap_or_default();
         let bytes: usize = records.iter().map(|(_, siblings)| siblings.payload_bytes()).sum();
         self.count(partition, LoadCount { reads: 1, writes: 0, bytes: bytes as u64 });
-    }
-}
-
-impl Handler<TakeCounts> for Node {
-    type Result = actix::MessageResult<TakeCounts>;
-
-    fn handle(&mut self, _: TakeCounts, _: &mut Self::Context) -> Self::Result {
-        let counts = (0..).map(PartitionId).zip(self.asked.drain(..));
-        actix::MessageResult(counts.filter(|(_, count)| *count != LoadCount::default()).collect())
     }
 }

@@ -93,11 +93,12 @@ impl Node {
         demand: Demand,
         then: impl FnOnce(&mut Self, Found) + 'static,
     ) {
-        match self.pending.latest(&at).filter(|_| !self.lookups.contains(&at)) {
+        match self.records.pending().latest(&at).filter(|_| !self.lookups.contains(&at)) {
             Some(pending) => then(self, Ok(pending)),
             None => self.with_committed(at.clone(), demand, move |node, committed| {
                 // A refused request must not pass those that wait for its key.
-                let pending = node.pending.latest(&at).filter(|_| !matches!(committed, Err(ReadReplicaError::Link(_))));
+                let pending =
+                    node.records.pending().latest(&at).filter(|_| !matches!(committed, Err(ReadReplicaError::Link(_))));
                 then(node, pending.map_or(committed, Ok));
             }),
         }
@@ -122,7 +123,7 @@ impl Node {
         let lookup = self.lookups.0.entry(at.clone()).or_default();
         lookup.waiters.push(Box::new(then));
         lookup.bytes += demand.bytes;
-        self.disk_reads.backlog_bytes += demand.bytes;
+        self.disk_reads.add_backlog(demand.bytes);
         if is_first {
             let may_expire = demand.may_be_refused && demand.priority == Priority::Request;
             let expires_at = self.disk_reads.patience().filter(|_| may_expire).map(|time| Instant::now() + time);
@@ -141,23 +142,21 @@ impl Node {
     }
 
     fn in_memory(&mut self, at: &StorageKey) -> Option<Found> {
-        if let Some(record) = self.cache.get(at) {
+        if let Some(record) = self.records.cached(at) {
             self.metrics.reads.cache_hits.inc();
             return Some(Ok(record));
         }
         // The ledger knows the keys of all hints.
         let (target, key) = (at.space == Space::Hints).then(|| hint_parts(&at.key))??;
-        self.hints.waiting(&target).is_none_or(|waiting| !waiting.contains(&key)).then_some(Ok(None))
+        self.hints.ledger().waiting(&target).is_none_or(|waiting| !waiting.contains(&key)).then_some(Ok(None))
     }
 
     fn looked_up(&mut self, at: StorageKey, loaded: Loaded) {
         let Some(Lookup { waiters, bytes, newer }) = self.lookups.0.remove(&at) else { return };
-        self.disk_reads.backlog_bytes -= bytes;
+        self.disk_reads.remove_backlog(bytes);
         let found = newer.unwrap_or_else(|| self.noting_damage(&at, loaded).map(|record| record.map(Rc::new)));
-        if let Ok(record) = &found
-            && !self.pending.contains(&at)
-        {
-            self.cache.insert(at, record.clone());
+        if let Ok(record) = &found {
+            self.records.cache(at, record.clone());
         }
         waiters.into_iter().for_each(|waiter| waiter(self, found.clone()));
     }
@@ -166,8 +165,7 @@ impl Node {
     pub(super) fn noting_damage(&mut self, at: &StorageKey, loaded: Loaded) -> Loaded {
         self.note_failure(&loaded);
         if matches!(loaded, Err(ReadReplicaError::Corrupt)) {
-            self.metrics.corrupt_records.inc();
-            self.trees.distrust(at);
+            self.records.note_damaged_copy(at);
         }
         loaded
     }

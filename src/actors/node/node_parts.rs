@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut as _, Bytes, BytesMut};
 use smallvec::SmallVec;
 
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
-use crate::messages::together::Answers;
-use crate::storage::Space;
+use crate::messages::together::ReplyTo;
+use crate::storage::{Batch, Space};
 
 /// A key's record, or `None` if the key has none.
 pub(crate) type Record = Option<Rc<StoredRecord>>;
@@ -35,16 +35,7 @@ impl StorageKey {
 }
 
 /// Where to reply once a write is on disk or has been refused.
-pub(crate) struct Acknowledgement {
-    pub(crate) answers: Answers<Result<(), WriteReplicaError>>,
-    pub(crate) at: usize,
-}
-
-impl Acknowledgement {
-    pub(crate) fn give(self, outcome: Result<(), WriteReplicaError>) {
-        self.answers.give(self.at, outcome);
-    }
-}
+pub(crate) type Acknowledgement = ReplyTo<Result<(), WriteReplicaError>>;
 
 /// The acknowledgements that wait for a write. Most writes have one.
 type Waiting = SmallVec<[Acknowledgement; 1]>;
@@ -65,6 +56,8 @@ type LatestWrite = (u64, Record);
 /// Writes that are not on disk yet, in ticket order.
 #[derive(Default)]
 pub(crate) struct Pending {
+    /// The writes that have not been submitted yet.
+    batch: Batch,
     last_ticket: u64,
     latest: BTreeMap<StorageKey, LatestWrite>,
     in_order: VecDeque<(u64, StorageKey, Record, Waiting)>,
@@ -76,6 +69,27 @@ impl Pending {
         self.latest.insert(at.clone(), (self.last_ticket, record.clone()));
         self.in_order.push_back((self.last_ticket, at, record, Waiting::new()));
         self.last_ticket
+    }
+
+    /// Adds a value other than a record to the open batch, and returns its ticket.
+    pub(crate) fn put(&mut self, space: Space, key: Bytes, value: Bytes) -> u64 {
+        self.batch.put(space, key.clone(), value);
+        self.add(StorageKey { space, key }, None)
+    }
+
+    pub(crate) fn delete(&mut self, space: Space, key: Bytes) -> u64 {
+        self.batch.delete(space, key.clone());
+        self.add(StorageKey { space, key }, None)
+    }
+
+    /// Returns a ticket for writes whose keys nothing looks up.
+    pub(crate) fn next_ticket(&mut self) -> u64 {
+        self.add(StorageKey { space: Space::Meta, key: Bytes::new() }, None)
+    }
+
+    /// The open batch, for writes that share the ticket of another one.
+    pub(crate) fn batch(&mut self) -> &mut Batch {
+        &mut self.batch
     }
 
     /// Returns what the key will hold, or `None` if it has no pending write.

@@ -22,9 +22,6 @@ use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 /// How many values are read from disk at once when a node starts.
 const LOAD_SLICE: usize = 1024;
 
-/// The placeholder key in `Pending` for a batch that holds only trees.
-const TREES_ALONE: &[u8] = TREE_PREFIX;
-
 /// The trees, if anti-entropy is on.
 pub(crate) struct NodeTrees {
     log: Option<TreeLog>,
@@ -134,9 +131,8 @@ impl NodeTrees {
         if !self.log.as_ref()?.has_writes() {
             return None;
         }
-        let at = StorageKey { space: Space::Meta, key: Bytes::from_static(TREES_ALONE) };
         let mut batch = Batch::default();
-        self.join(&mut batch, pending.add(at, None));
+        self.join(&mut batch, pending.next_ticket());
         Some(batch)
     }
 

@@ -4,12 +4,9 @@ use actix::{Handler, ResponseFuture};
 
 use super::Node;
 use super::disk_reads::Reply;
-use super::node_parts::{Acknowledgement, StorageKey};
 use super::node_trees::AuditSlice;
 use crate::dynamo::anti_entropy::merkle::{Digest, leaf_of};
 use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::repair::{
     AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, RepairError, RootState,
 };
@@ -18,24 +15,6 @@ use crate::messages::together::{Answers, Together};
 use crate::storage::{Priority, ReadError, ScanPage, ScanRange, Space, Storage};
 
 impl Node {
-    /// Rolls the tree back after a refused write or deletion, because the old record is still
-    /// stored.
-    pub(super) fn take_back(&mut self, at: &StorageKey, refused: Option<&StoredRecord>) {
-        if at.space != Space::Records {
-            return;
-        }
-        let held = match self.storage.get(at.space, &at.key) {
-            Ok(bytes) => bytes.and_then(|bytes| StoredRecord::from_bytes(&bytes)),
-            Err(_) => {
-                self.trees.distrust(at);
-                None
-            }
-        };
-        let held = held.map(|record| record.siblings).unwrap_or_default();
-        let nothing = Siblings::default();
-        self.trees.replace(at, refused.map_or(&nothing, |record| &record.siblings), &held);
-    }
-
     /// Replies once all records that the answer covers are on disk, because a peer takes it as
     /// proof that this replica holds them.
     fn answer_when_durable<T: Clone + Send + Sync + 'static>(
@@ -44,12 +23,10 @@ impl Node {
         at: usize,
         answer: T,
     ) {
-        let (refused, answers) = (self.trees.refused_since_now(), answers.clone());
-        let settled = Answers::new(move |_, outcome: Result<(), _>| {
-            let is_right = outcome.is_ok() && !refused();
-            answers.give(at, if is_right { Ok(answer.clone()) } else { Err(RepairError::Unsettled) });
+        let answers = answers.clone();
+        self.records.when_durable(move |is_durable| {
+            answers.give(at, if is_durable { Ok(answer.clone()) } else { Err(RepairError::Unsettled) });
         });
-        self.pending.acknowledge(self.pending.last_ticket(), Acknowledgement { answers: settled, at: 0 });
     }
 
     /// Returns the speed that anti-entropy last published, or 100 if there is none.
@@ -60,16 +37,8 @@ impl Node {
             .unwrap_or(100)
     }
 
-    /// Tells anti-entropy of the damaged records that a read has met.
-    pub(super) fn note_damaged(&mut self, partition: PartitionId, records: usize) {
-        if records > 0 {
-            self.metrics.corrupt_records.inc_by(records as u64);
-            self.trees.distrust_partition(partition);
-        }
-    }
-
     fn list_buckets(&mut self, list: &ListBuckets, page: ScanPage) -> BucketSlice {
-        self.note_damaged(list.partition, page.corrupt.len());
+        self.records.note_damaged(list.partition, page.corrupt.len());
         let in_buckets = page.entries.into_iter().filter(|(key, _)| list.leaves.contains(leaf_of(key)));
         let record = |(key, value): (bytes::Bytes, bytes::Bytes)| {
             let digest = Digest::of_record(&key, &StoredRecord::from_bytes(&value)?.siblings);
@@ -78,20 +47,6 @@ impl Node {
         let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
         let records = in_buckets.filter_map(record).collect();
         BucketSlice { records, covers_up_to, speed_percent: self.repair_speed_percent() }
-    }
-
-    fn audited(&mut self, slice: Result<AuditSlice, ReadError>) -> Result<AuditProgress, RepairError> {
-        let progress = self.trees.end_slice(slice.map_err(unreadable))?;
-        if let Some(finding) = progress.finding {
-            self.metrics.corrupt_records.inc_by(finding.corrupt);
-            if finding.corrupt + finding.corrected > 0 {
-                // The cache may still hold a record that the disk has lost. A repair write would
-                // then look redundant and be skipped.
-                self.cache.clear();
-            }
-            self.send_off_trees();
-        }
-        Ok(progress)
     }
 }
 
@@ -112,12 +67,12 @@ impl Handler<Together<ReadRoot>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ReadRoot>, _: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
             // A comparison with an unfilled replica proves nothing, above all to a new owner.
-            if self.check_filled(read.partition).is_err() {
+            if self.records.votes().check_partition(read.partition).is_err() {
                 answers.give(at, Err(RepairError::Unfilled));
                 continue;
             }
-            let epoch = self.vouched_epoch(read.partition);
-            let state = self.trees.log().map(|log| RootState {
+            let epoch = self.logs.vouched_epoch(read.partition, self.ring.lasting_epoch());
+            let state = self.records.trees().map(|log| RootState {
                 root: log.root(read.partition),
                 trusted: log.trusts(read.partition),
                 epoch,
@@ -135,7 +90,7 @@ impl Handler<Together<ReadLeaves>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadLeaves>, _: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
-            match self.trees.log().map(|log| log.leaves(read.partition).to_vec()) {
+            match self.records.trees().map(|log| log.leaves(read.partition).to_vec()) {
                 Some(leaves) => self.answer_when_durable(&answers, at, leaves),
                 None => answers.give(at, Err(RepairError::Disabled)),
             }
@@ -161,7 +116,7 @@ impl Handler<Together<DistrustTree>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<DistrustTree>, _: &mut Self::Context) {
         for (at, distrust) in requests.into_iter().enumerate() {
-            self.trees.distrust_partition(distrust.partition);
+            self.records.distrust_tree(distrust.partition);
             answers.give(at, Ok(()));
         }
     }
@@ -171,10 +126,10 @@ impl Handler<AuditPartition> for Node {
     type Result = ResponseFuture<Result<AuditProgress, RepairError>>;
 
     fn handle(&mut self, AuditPartition { partition, limit }: AuditPartition, _: &mut Self::Context) -> Self::Result {
-        Reply::of(|reply| match self.trees.begin_slice(&self.pending, partition) {
+        Reply::of(|reply| match self.records.begin_audit(partition) {
             Ok(after) => self.read_in_background(
                 move |storage| AuditSlice::read(storage, partition, after.as_deref(), limit),
-                move |node, slice, _| reply.send(node.audited(slice)),
+                move |node, slice, _| reply.send(node.records.audited(slice.map_err(unreadable))),
             ),
             Err(refused) => reply.send(Err(refused)),
         })

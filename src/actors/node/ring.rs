@@ -4,20 +4,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use actix::Handler;
 use bytes::Bytes;
 
-use super::Node;
-use super::lookups::Demand;
 use super::node_parts::StorageKey;
+use super::record_store::RecordStore;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::metadata::MetadataChanged;
+use crate::item::TableSchema;
 use crate::messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
-use crate::messages::together::Answers;
-use crate::storage::{ReadError, ScanRange, Space, Storage};
+use crate::messages::together::ReplyTo;
+use crate::metadata::{LiveTables, Metadata};
+use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.
 const EPOCH_KEY_PREFIX: &[u8] = b"ring_epoch/";
@@ -27,6 +27,8 @@ pub(super) struct KnownRing {
     local: NodeId,
     /// `None` until the metadata arrives.
     topology: Option<Arc<Topology>>,
+    /// Records of a dropped table are neither accepted nor kept.
+    tables: LiveTables,
     /// The greatest number of replicas that any table has.
     widest: usize,
     /// The newest epoch that was used or promised before this process started. Older requests are
@@ -43,14 +45,13 @@ pub(super) struct KnownRing {
 }
 
 /// A binding read that waits for its promise, and for the key's pending write, to reach the disk.
-struct BindingRead {
+pub(super) struct BindingRead {
     /// 0 once the promise is as durable as it will get.
     epoch: u64,
     /// The ticket of the pending write, or 0 if there is none.
     ticket: u64,
-    key: StorageKey,
-    answers: Answers<Result<Siblings, ReadReplicaError>>,
-    at: usize,
+    pub(super) key: StorageKey,
+    pub(super) reply: ReplyTo<Result<Siblings, ReadReplicaError>>,
 }
 
 impl KnownRing {
@@ -62,6 +63,7 @@ impl KnownRing {
         Ok(Self {
             local,
             topology: None,
+            tables: LiveTables::default(),
             widest: 1,
             inherited,
             on_disk: inherited,
@@ -69,15 +71,6 @@ impl KnownRing {
             promised: BTreeMap::new(),
             bound: Vec::new(),
         })
-    }
-
-    pub(super) fn local(&self) -> &NodeId {
-        &self.local
-    }
-
-    /// Returns the ring's partition count, or 0 until the metadata arrives.
-    pub(super) fn partitions(&self) -> u32 {
-        self.topology.as_ref().map_or(0, |topology| topology.ring().partitions())
     }
 
     fn epoch(&self) -> u64 {
@@ -126,94 +119,100 @@ impl KnownRing {
     }
 
     /// Whether the partition has been handed over to others for good.
-    pub(super) fn has_left(&self, partition: PartitionId) -> bool {
+    fn has_left(&self, partition: PartitionId) -> bool {
         let Some(topology) = self.up_to_date() else { return false };
         topology.phase(partition) == Phase::Settled && !topology.holds(&self.local, partition, self.widest)
     }
-}
 
-impl Node {
+    /// Whether the record belongs to a table that was dropped.
+    pub(super) fn is_of_dropped_table(&self, key: &RecordKey) -> bool {
+        TableSchema::stored_id(key.table()).is_some_and(|id| self.tables.is_dropped(id))
+    }
+
+    /// Whether the record is a leftover: its table was dropped, or its partition was handed over.
+    pub(super) fn is_left_over(&self, key: &RecordKey) -> bool {
+        self.is_of_dropped_table(key) || self.has_left(key.partition())
+    }
+
+    /// Grows by one with each table that is dropped.
+    pub(super) fn dropped_tables(&self) -> u64 {
+        self.tables.dropped()
+    }
+
+    pub(super) fn follow(&mut self, metadata: &Metadata, records: &mut RecordStore) {
+        self.tables = metadata.live_tables();
+        self.widest = metadata.widest();
+        self.topology = Some(Arc::clone(metadata.topology()));
+        let epoch = self.epoch();
+        self.promised.retain(|_, promised| *promised > epoch);
+        self.remember_epoch(records);
+    }
+
     /// Makes a binding read's promise. Returns whether the read may be answered at once.
     ///
     /// It must wait for a pending write of its key. A former sequencer may still count that write,
     /// and the reader would decide without it.
-    pub(super) fn bind(&mut self, read: &ReadReplica) -> bool {
-        self.ring.promise(read.key.partition(), read.epoch);
-        read.epoch <= self.ring.on_disk && !self.pending.contains(&StorageKey::of(&read.key, &read.slot))
+    pub(super) fn bind(&mut self, read: &ReadReplica, records: &RecordStore) -> bool {
+        self.promise(read.key.partition(), read.epoch);
+        read.epoch <= self.on_disk && !records.pending().contains(&StorageKey::of(&read.key, &read.slot))
     }
 
-    /// Queues a binding read. [`send_off`](Self::send_off) must follow.
+    /// Queues a binding read until [`settle`](Self::settle) returns it.
     pub(super) fn answer_later(
         &mut self,
         read: &ReadReplica,
-        answers: &Answers<Result<Siblings, ReadReplicaError>>,
-        at: usize,
+        reply: ReplyTo<Result<Siblings, ReadReplicaError>>,
+        records: &mut RecordStore,
     ) {
         let key = StorageKey::of(&read.key, &read.slot);
-        let ticket = self.pending.ticket(&key).unwrap_or(0);
-        self.ring.bound.push(BindingRead { epoch: read.epoch, ticket, key, answers: answers.clone(), at });
-        self.remember_epoch();
+        let ticket = records.pending().ticket(&key).unwrap_or(0);
+        self.bound.push(BindingRead { epoch: read.epoch, ticket, key, reply });
+        self.remember_epoch(records);
     }
 
-    /// Answers the binding reads that waited for the writes up to ticket `last`.
-    pub(super) fn answer_binding_reads(&mut self, last: u64) {
-        let on_disk = self.ring.on_disk;
-        let is_due = |read: &mut BindingRead| read.epoch <= on_disk && read.ticket <= last;
-        for BindingRead { key, answers, at, .. } in self.ring.bound.extract_if(.., is_due).collect::<Vec<_>>() {
-            self.with_committed(key, Demand::accepted(0), move |_, found| {
-                answers.give(at, found.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default()));
-            });
-        }
-    }
-
-    /// Adds the newest used or promised epoch to the current batch, unless it is already stored.
-    pub(super) fn remember_epoch(&mut self) {
-        let epoch = self.ring.epoch_to_persist();
-        if epoch <= self.ring.on_disk || self.ring.on_its_way.is_some() {
+    /// Adds the newest used or promised epoch to the open batch, unless it is already stored.
+    fn remember_epoch(&mut self, records: &mut RecordStore) {
+        let epoch = self.epoch_to_persist();
+        if epoch <= self.on_disk || self.on_its_way.is_some() {
             return;
         }
-        let key = Bytes::from([EPOCH_KEY_PREFIX, self.shard.to_string().as_bytes()].concat());
-        self.gathered.put_into_reserve(Space::Meta, key.clone(), Bytes::copy_from_slice(&epoch.to_be_bytes()));
+        let key = [EPOCH_KEY_PREFIX, records.shard().to_string().as_bytes()].concat();
+        let mut write = Batch::default();
+        write.put_into_reserve(Space::Meta, key, epoch.to_be_bytes().to_vec());
         // A promise must survive a crash, whatever `storage.durability` says for records.
-        self.gathered.demand_sync();
-        let ticket = self.pending.add(StorageKey { space: Space::Meta, key }, None);
-        self.ring.on_its_way = Some((ticket, epoch));
+        write.demand_sync();
+        self.on_its_way = Some((records.append(write), epoch));
     }
 
-    /// Handles the commit or refusal of all writes up to ticket `last`.
-    pub(super) fn epoch_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
-        let Some((_, epoch)) = self.ring.on_its_way.take_if(|(ticket, _)| *ticket <= last) else { return };
-        match refused {
-            None => {
-                self.ring.on_disk = self.ring.on_disk.max(epoch);
-                // A newer epoch may be waiting by now.
-                self.remember_epoch();
-            }
-            // Reads continue on a full disk. The promise is then kept in memory only, and the next
-            // binding read tries to store it again.
-            Some(StorageRefusal::DiskFull { .. }) => self.ring.bound.iter_mut().for_each(|read| read.epoch = 0),
-            Some(refused) => {
-                for BindingRead { answers, at, .. } in self.ring.bound.drain(..) {
-                    answers.give(at, Err(ReadReplicaError::Unreadable { reason: refused.to_string() }));
+    /// Handles the commit or refusal of all writes up to ticket `last`. Returns the binding reads
+    /// that may be answered now.
+    pub(super) fn settle(
+        &mut self,
+        last: u64,
+        refused: Option<&StorageRefusal>,
+        records: &mut RecordStore,
+    ) -> Vec<BindingRead> {
+        if let Some((_, epoch)) = self.on_its_way.take_if(|(ticket, _)| *ticket <= last) {
+            match refused {
+                None => {
+                    self.on_disk = self.on_disk.max(epoch);
+                    // A newer epoch may be waiting by now.
+                    self.remember_epoch(records);
+                }
+                // Reads continue on a full disk. The promise is then kept in memory only, and the
+                // next binding read tries to store it again.
+                Some(StorageRefusal::DiskFull { .. }) => {
+                    for read in &mut self.bound {
+                        read.epoch = 0;
+                    }
+                }
+                Some(refused) => {
+                    for read in self.bound.drain(..) {
+                        read.reply.give(Err(ReadReplicaError::Unreadable { reason: refused.to_string() }));
+                    }
                 }
             }
         }
-    }
-}
-
-impl Handler<MetadataChanged> for Node {
-    type Result = ();
-
-    fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
-        let known = std::mem::replace(&mut self.tables, metadata.live_tables());
-        self.ring.widest = metadata.widest();
-        self.ring.topology = Some(Arc::clone(metadata.topology()));
-        let epoch = self.ring.epoch();
-        self.ring.promised.retain(|_, promised| *promised > epoch);
-        self.follow_indexes(&metadata, &known);
-        self.follow_archives(&metadata);
-        self.remember_epoch();
-        self.follow_logs(&metadata);
-        self.send_off();
+        self.bound.extract_if(.., |read| read.epoch <= self.on_disk && read.ticket <= last).collect()
     }
 }

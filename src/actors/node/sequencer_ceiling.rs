@@ -5,18 +5,15 @@
 //! the ceiling is written alone, into the reserved disk space. So a sequencer with a full disk
 //! keeps working, and the other replicas acknowledge its writes.
 
-use bytes::Bytes;
-
-use super::node_parts::StorageKey;
-use super::{CEILING_KEY_PREFIX, Node};
+use super::record_store::{CEILING_KEY_PREFIX, RecordStore};
 use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::sequencer_ceiling::SequencerCeiling;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::replica::{CoordinateWriteError, StorageRefusal};
-use crate::messages::together::Answers;
+use crate::messages::together::ReplyTo;
 use crate::storage::{Batch, Space};
 
-type MintAnswers = Answers<Result<Siblings, CoordinateWriteError>>;
+type MintReply = ReplyTo<Result<Siblings, CoordinateWriteError>>;
 
 /// The ceiling of a shard, and the writes that wait for it.
 #[derive(Default)]
@@ -37,68 +34,56 @@ struct Attempt {
 struct Waiting {
     time: HlcTime,
     minted: Siblings,
-    answers: MintAnswers,
-    at: usize,
+    reply: MintReply,
 }
 
-impl Node {
+impl SequencedWrites {
     /// Answers a sequenced write as soon as the stored ceiling covers it.
-    /// [`send_off`](Self::send_off) must follow.
-    pub(super) fn answer_below_ceiling(&mut self, minted: Siblings, answers: &MintAnswers, at: usize) {
+    pub(super) fn answer(&mut self, minted: Siblings, reply: MintReply, records: &mut RecordStore) {
         let time = minted.latest().unwrap_or_default();
-        if self.sequenced.ceiling.covers(time) {
-            answers.give(at, Ok(minted));
+        if self.ceiling.covers(time) {
+            reply.give(Ok(minted));
         } else {
-            self.sequenced.waiting.push(Waiting { time, minted, answers: answers.clone(), at });
+            self.waiting.push(Waiting { time, minted, reply });
         }
         if let Some(ceiling) = self.next_ceiling(time) {
-            let (key, value) = self.begin_attempt(ceiling, false);
-            self.gathered.put(Space::Meta, key, value);
-            self.gathered.demand_sync();
+            self.store(ceiling, false, records);
         }
     }
 
-    /// Handles the commit or refusal of all writes up to ticket `last`. The current batch must be
-    /// empty.
-    pub(super) fn sequencer_ceiling_settled(&mut self, last: u64, refused: Option<&StorageRefusal>) {
-        let Some(attempt) = self.sequenced.on_its_way.take_if(|attempt| attempt.ticket <= last) else { return };
-        let SequencedWrites { ceiling, waiting, .. } = &mut self.sequenced;
+    /// Handles the commit or refusal of all writes up to ticket `last`.
+    pub(super) fn settle(&mut self, last: u64, refused: Option<&StorageRefusal>, records: &mut RecordStore) {
+        let Some(attempt) = self.on_its_way.take_if(|attempt| attempt.ticket <= last) else { return };
+        let Self { ceiling, waiting, .. } = self;
         match refused {
             None => ceiling.stored(attempt.ceiling),
             Some(refused) if attempt.is_alone => {
                 // Not `DiskFull`, which promises that nothing was applied. The records were in
                 // another batch, which may have committed.
                 let failed = StorageRefusal::Failed { reason: refused.to_string() };
-                waiting.drain(..).for_each(|write| write.answers.give(write.at, Err(failed.clone().into())));
+                waiting.drain(..).for_each(|write| write.reply.give(Err(failed.clone().into())));
             }
             Some(_) => {}
         }
         for write in waiting.extract_if(.., |write| ceiling.covers(write.time)) {
-            write.answers.give(write.at, Ok(write.minted));
+            write.reply.give(Ok(write.minted));
         }
         let latest = waiting.last().map(|write| write.time);
         if let Some(ceiling) = latest.and_then(|time| self.next_ceiling(time)) {
-            self.send_off_ceiling(ceiling);
+            self.store(ceiling, true, records);
         }
     }
 
     fn next_ceiling(&self, time: HlcTime) -> Option<HlcTime> {
-        self.sequenced.ceiling.raised_for(time).filter(|_| self.sequenced.on_its_way.is_none())
+        self.ceiling.raised_for(time).filter(|_| self.on_its_way.is_none())
     }
 
-    fn send_off_ceiling(&mut self, ceiling: HlcTime) {
-        let (mut batch, (key, value)) = (Batch::default(), self.begin_attempt(ceiling, true));
-        batch.put_into_reserve(Space::Meta, key, value);
-        batch.demand_sync();
-        self.delete_stale_marks(&mut batch);
-        self.committer.submit(self.pending.last_ticket(), batch);
-    }
-
-    /// Takes a ticket for the ceiling, and returns the key and the value to store.
-    fn begin_attempt(&mut self, ceiling: HlcTime, is_alone: bool) -> (Bytes, Bytes) {
-        let key = Bytes::from([CEILING_KEY_PREFIX, format!("{}/sequencer", self.shard).as_bytes()].concat());
-        let ticket = self.pending.add(StorageKey { space: Space::Meta, key: key.clone() }, None);
-        self.sequenced.on_its_way = Some(Attempt { ticket, ceiling, is_alone });
-        (key, Bytes::copy_from_slice(&ceiling.as_u64().to_be_bytes()))
+    fn store(&mut self, ceiling: HlcTime, is_alone: bool, records: &mut RecordStore) {
+        let key = [CEILING_KEY_PREFIX, format!("{}/sequencer", records.shard()).as_bytes()].concat();
+        let mut write = Batch::default();
+        write.put_into_reserve(Space::Meta, key, ceiling.as_u64().to_be_bytes().to_vec());
+        write.demand_sync();
+        let ticket = if is_alone { records.submit_alone(write) } else { records.append(write) };
+        self.on_its_way = Some(Attempt { ticket, ceiling, is_alone });
     }
 }

@@ -1,9 +1,13 @@
-//! Pauses the deletion of records and hints while all members take a snapshot. Otherwise a copy
-//! could leave one node before its snapshot and reach another node only after that node's snapshot.
+//! Serves backups and archives.
+//!
+//! A shard pauses the deletion of records and hints while all members take a snapshot. Otherwise a
+//! copy could leave one node before its snapshot and reach another node only after that node's
+//! snapshot.
 
 use actix::{Handler, ResponseFuture};
 
 use super::Node;
+use crate::messages::archive::ConfirmLogging;
 use crate::messages::backup::DeleteNothing;
 use crate::messages::garbage::CollectError;
 use crate::messages::together::Answers;
@@ -12,9 +16,22 @@ impl Handler<DeleteNothing> for Node {
     type Result = ResponseFuture<Result<(), CollectError>>;
 
     fn handle(&mut self, DeleteNothing(from_now_on): DeleteNothing, _: &mut Self::Context) -> Self::Result {
-        self.keeps_all = from_now_on;
+        self.paused_for_snapshot = from_now_on;
+        self.logs.pause_for_snapshot(from_now_on);
         let (answers, settled) = Answers::to_one();
-        self.when_durable(move |outcome| answers.give(0, outcome));
+        self.records
+            .when_durable(move |is_durable| answers.give(0, is_durable.then_some(()).ok_or(CollectError::Refused)));
         Box::pin(async move { settled.await.unwrap_or(Err(CollectError::Refused)) })
+    }
+}
+
+impl Handler<ConfirmLogging> for Node {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, ConfirmLogging(archive): ConfirmLogging, _: &mut Self::Context) -> Self::Result {
+        let is_logging = self.records.changes().is_logging(archive);
+        let (answers, settled) = Answers::to_one();
+        self.records.when_durable(move |_| answers.give(0, is_logging));
+        Box::pin(async move { settled.await.unwrap_or(false) })
     }
 }

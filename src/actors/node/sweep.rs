@@ -13,8 +13,6 @@ use super::{Node, unreadable};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::tombstones::garbage_list::GarbageEntry;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableSchema;
 use crate::messages::garbage::{SweepRecords, SweptSlice};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{ScanRange, Space, Storage};
@@ -54,36 +52,19 @@ fn read_slice(storage: &dyn Storage, sweep: &SweepRecords) -> Result<(Vec<Met>, 
 }
 
 impl Node {
-    /// Whether the record belongs to a table that was dropped.
-    pub(super) fn is_of_dropped_table(&self, key: &RecordKey) -> bool {
-        TableSchema::stored_id(key.table()).is_some_and(|id| self.tables.is_dropped(id))
-    }
-
-    /// Whether the record is a leftover: its table was dropped, or its partition was handed over.
-    pub(super) fn is_left_over(&self, key: &RecordKey) -> bool {
-        self.is_of_dropped_table(key) || self.ring.has_left(key.partition())
-    }
-
-    /// Adds the deletion of a leftover record to the current batch.
-    fn delete_left_over(&mut self, at: StorageKey, record: Option<&StoredRecord>) {
-        match record {
-            Some(record) => self.replace(&at, &record.siblings, &Siblings::default()),
-            // The record is unreadable, so its digest in the tree is unknown.
-            None => self.trees.distrust(&at),
-        }
-        self.metrics.metadata.dropped_records.inc();
-        self.gathered.delete(at.space, at.key.clone());
-        self.pending.add(at, None);
-    }
-
     fn mark_key(&self) -> Bytes {
-        [MARK_KEY_PREFIX, self.shard.to_string().as_bytes()].concat().into()
+        [MARK_KEY_PREFIX, self.records.shard().to_string().as_bytes()].concat().into()
     }
 
     /// Returns `None` while the shard does not know the ring well enough to identify leftovers.
     fn present_mark(&self) -> Option<SweepMark> {
-        let (shards, at_ms) = (self.shards as u64, (self.wall)());
-        Some(SweepMark { shards, dropped_tables: self.tables.dropped(), ring_epoch: self.ring.certain_epoch()?, at_ms })
+        let (shards, at_ms) = (self.records.shards() as u64, self.records.now_ms());
+        Some(SweepMark {
+            shards,
+            dropped_tables: self.ring.dropped_tables(),
+            ring_epoch: self.ring.certain_epoch()?,
+            at_ms,
+        })
     }
 
     /// Returns `None` if there is nothing to sweep since the `last` one.
@@ -96,40 +77,34 @@ impl Node {
     fn end_sweep(&mut self) {
         let Some(sweep) = self.sweep.take().filter(|sweep| !sweep.has_missed) else { return };
         // A full disk takes the deletions, but not together with the mark.
-        self.send_off();
-        self.put_meta(self.mark_key(), sweep.began_with.to_bytes());
+        self.records.submit();
+        self.records.put(Space::Meta, self.mark_key(), sweep.began_with.to_bytes());
     }
 
     /// Invalidates the last sweep, because there is a new leftover.
     pub(super) fn sweep_again(&mut self) {
         self.sweep.iter_mut().for_each(|sweep| sweep.has_missed = true);
-        let key = self.mark_key();
-        self.gathered.delete(Space::Meta, key.clone());
-        self.pending.add(StorageKey { space: Space::Meta, key }, None);
-    }
-
-    pub(super) fn put_meta(&mut self, key: Bytes, value: Bytes) {
-        self.gathered.put(Space::Meta, key.clone(), value);
-        self.pending.add(StorageKey { space: Space::Meta, key }, None);
+        self.records.delete(Space::Meta, self.mark_key());
     }
 
     /// Returns whether the record was deleted as a leftover.
     fn sweep_record(&mut self, Met { key, record, unlisted }: Met, overtaken: &Overtaken) -> bool {
         let Ok(record_key) = RecordKey::try_from(key.clone()) else { return false };
-        if !self.owns(record_key.partition()) {
+        if !self.records.owns(record_key.partition()) {
             return false;
         }
         let at = StorageKey { space: Space::Records, key };
-        let is_left_over = self.is_left_over(&record_key);
-        if self.is_outdated(&at, overtaken) || self.keeps_all {
+        let is_left_over = self.ring.is_left_over(&record_key);
+        if self.is_outdated(&at, overtaken) || self.paused_for_snapshot {
             // A newer write adds its own garbage list entry.
             self.sweep.iter_mut().for_each(|sweep| sweep.has_missed |= is_left_over);
             return false;
         }
         if is_left_over {
-            self.delete_left_over(at, record.as_ref());
+            self.metrics.metadata.dropped_records.inc();
+            self.records.remove(at, record.as_ref().map(|record| &record.siblings));
         } else if let Some(entry) = unlisted {
-            self.put_meta(entry, Bytes::new());
+            self.records.put(Space::Meta, entry, Bytes::new());
         }
         is_left_over
     }

@@ -7,36 +7,58 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Node;
 use crate::actors::unfilled::{Unfilled, record_mark};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::replica::{ReadReplicaError, Slot};
-use crate::storage::Space;
+use crate::storage::{Batch, Space};
 
-impl Node {
-    /// Makes the shard track lost data, on a node whose `AntiEntropy` refills it.
-    pub(crate) fn with_unfilled(self, unfilled: Arc<Unfilled>) -> Self {
-        unfilled.add_partitions(self.logs.damaged());
-        Self { unfilled: Some(unfilled), ..self }
+/// The data that this node has lost. It is not tracked on a node where no actor refills it.
+#[derive(Clone, Default)]
+pub(super) struct Votes(Option<Arc<Unfilled>>);
+
+impl Votes {
+    pub(super) fn new(unfilled: Option<Arc<Unfilled>>) -> Self {
+        Self(unfilled)
     }
 
-    pub(super) fn check_filled(&self, partition: PartitionId) -> Result<(), ReadReplicaError> {
-        let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains(partition));
+    pub(super) fn check_partition(&self, partition: PartitionId) -> Result<(), ReadReplicaError> {
+        let is_unfilled = self.0.as_ref().is_some_and(|unfilled| unfilled.contains(partition));
         if is_unfilled { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
     }
 
     /// Fails if the copy is unfilled, and so must not count toward a read quorum.
-    pub(super) fn check_vote(&self, key: &RecordKey, slot: &Slot) -> Result<(), ReadReplicaError> {
-        let is_unfilled = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
+    pub(super) fn check_record(&self, key: &RecordKey, slot: &Slot) -> Result<(), ReadReplicaError> {
+        let is_unfilled = self.0.as_ref().is_some_and(|unfilled| unfilled.contains_record(key));
         if is_unfilled && *slot == Slot::Own { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
     }
 
-    /// Marks a damaged copy as unfilled, in the same batch as the write that overwrites it.
-    pub(super) fn withhold_vote(&mut self, key: &RecordKey, slot: &Slot) {
-        if let Some(unfilled) = self.unfilled.as_ref().filter(|_| *slot == Slot::Own) {
-            self.gathered.put(Space::Meta, record_mark(key), Bytes::new());
+    pub(super) fn lacks_a_record(&self, partition: PartitionId, table: &str) -> bool {
+        self.0.as_ref().is_some_and(|unfilled| unfilled.contains_record_of(partition, table))
+    }
+
+    pub(super) fn lacks_logs(&self, partition: PartitionId) -> bool {
+        self.0.as_ref().is_some_and(|unfilled| unfilled.lacks_logs(partition))
+    }
+
+    /// Marks a damaged copy as unfilled, in the batch of the write that overwrites it.
+    pub(super) fn withhold_damaged(&self, key: &RecordKey, batch: &mut Batch) {
+        if let Some(unfilled) = &self.0 {
+            batch.put(Space::Meta, record_mark(key), Bytes::new());
             unfilled.add_record(key.clone());
+        }
+    }
+
+    /// Marks a record as unfilled whose entry a log has dropped unapplied.
+    pub(super) fn withhold_skipped(&self, key: RecordKey) {
+        if let Some(unfilled) = &self.0 {
+            unfilled.add_skipped(key);
+        }
+    }
+
+    pub(super) fn withhold_partition(&self, partition: PartitionId) {
+        if let Some(unfilled) = &self.0 {
+            unfilled.add_partitions(std::iter::once(partition));
         }
     }
 }

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::leader_log::{AttachLeader, Basis, LeaderLog};
-use crate::actors::node::WallClock;
 use crate::calendar::millis_u32;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
@@ -23,7 +22,7 @@ use crate::item::{
     Turn, expiry,
 };
 use crate::messages::client::{GetError, GetReply, TableRefusal};
-use crate::messages::cluster::View;
+use crate::messages::cluster::{View, WallClock};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
 use crate::messages::together::Answers;
 use crate::messages::{LinkError, TraceId};

@@ -18,14 +18,13 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use super::disk_watch::DiskWatch;
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, is_cut_off};
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::detection::SilenceChanged;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::HandOverLeadership;

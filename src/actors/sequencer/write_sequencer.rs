@@ -16,14 +16,12 @@ use tokio::time::Instant;
 use super::leader_log::AttachLeader;
 use super::modify_in_turn::{ModifyReply, Queued, TurnContext, modify_in_turn};
 use super::pass_on_modify::{SequencerPaths, pass_on, pass_on_once, record_key, sequencer};
-use crate::actors::bridge::links::LinksChanged;
-use crate::actors::node::WallClock;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::item::{Action, Modification, Step, TableSchema};
 use crate::messages::Overloaded;
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
 use crate::messages::replica::StaleEpoch;
@@ -355,7 +353,6 @@ mod tests {
     use tokio::sync::oneshot::Receiver;
 
     use super::{Attach, SequencerParts, WriteSequencer};
-    use crate::actors::bridge::links::LinksChanged;
     use crate::actors::sequencer::pass_on_modify::{record_key, sequencer};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::replicas::copies::Quorum;
@@ -368,6 +365,7 @@ mod tests {
     use crate::item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableSchema};
     use crate::messages::TraceId;
     use crate::messages::client::{GetReply, PutError, PutReply};
+    use crate::messages::cluster::LinksChanged;
     use crate::messages::cluster::{MemberAddress, View, ViewChanged};
     use crate::messages::metadata::HeardOfRing;
     use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};

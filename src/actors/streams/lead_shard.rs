@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::stored_shard::{Found, StoredShard};
-use crate::actors::node::WallClock;
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::dynamo::leaders::log::Ballot;
 use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Stored};
@@ -22,6 +21,7 @@ use crate::dynamo::streams::shard::{Retention, Shard};
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
 use crate::messages::client::Query;
+use crate::messages::cluster::WallClock;
 use crate::messages::leaders::{LeadError, ProposeWrite, ReadAsLeader};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::streams::{FeedError, FeedShard};

@@ -17,7 +17,6 @@ use tokio::task::JoinHandle;
 pub(crate) use super::lead_shard::ShardContext;
 use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
-use crate::actors::bridge::links::LinksChanged;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::sequencer::pass_on_modify::next_hop;
 use crate::dynamo::leaders::log::LogId;
@@ -25,7 +24,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::streams::shard::shard_fed_by;
 use crate::item::{TableId, TableSchema};
-use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, Together};
 

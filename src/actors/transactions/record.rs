@@ -9,10 +9,9 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
-use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::decision_after_abort;
 use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};
-use crate::messages::cluster::View;
+use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modified, Modify, ModifyError};
 use crate::messages::{LinkError, TraceId};

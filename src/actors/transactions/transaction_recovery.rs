@@ -14,14 +14,13 @@ use tokio::time::sleep;
 
 use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
-use crate::actors::node::WallClock;
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{Item, Part, Step, TableSchema, Token, TransactionRecord};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanCursor};
-use crate::messages::cluster::View;
+use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;

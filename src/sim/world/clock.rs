@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tokio::time::Instant;
 
-use crate::actors::node::WallClock;
 use crate::calendar::millis;
+use crate::messages::cluster::WallClock;
 
 /// The true time at the start of every run, in ms since the Unix epoch.
 pub(crate) const BEGINNING_MS: i64 = 1_700_000_000_000;

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::Serialize;
 
-use crate::actors::node::node_parts::StorageKey;
 use crate::dynamo::leaders::log::{Ballot, Changes, Entry, Head, LogId, PartitionLog};
 use crate::dynamo::ring::PartitionId;
 use crate::item::TableId;
@@ -21,11 +20,6 @@ const PREFIX: &[u8] = b"partition_log/";
 const ENTRY: u8 = b'e';
 const HEAD: u8 = b'h';
 const PROMISE: u8 = b'p';
-
-/// The key under which a write of logs takes its ticket.
-pub(super) fn any_key() -> StorageKey {
-    StorageKey { space: Space::Meta, key: Bytes::from_static(PREFIX) }
-}
 
 fn key(id: LogId, rest: &[u8]) -> Vec<u8> {
     [PREFIX, &id.partition.0.to_be_bytes(), &id.table.0.to_be_bytes(), rest].concat()

@@ -1,71 +1,80 @@
 //! A replica's side of a log: it answers leaders, prods them, and copies logs for a node that has
 //! lost its own.
 
-use actix::{Handler, Message, ResponseFuture, WeakAddr};
-
-use super::Node;
-use super::replica::Role;
+use super::Logs;
+use super::effect::{Effect, Sent};
+use super::replica::{Reply, Role, StepReply};
 use super::reserve::may_use_reserve;
 use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position};
+use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position, Tail};
 use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::leaders::{CopyLogs, LogCopy, LogError, LogReply, LogStep, RestoreLog, StepPartitionLog};
+use crate::dynamo::ring::PartitionId;
+use crate::item::TableId;
+use crate::messages::leaders::{LogCopy, LogError, LogReply, LogStep, StepPartitionLog};
 use crate::messages::replica::StaleEpoch;
-use crate::messages::together::{Answers, Together};
+use crate::messages::together::Answers;
 
 /// The size of a [`LogCopy`] without entries, in bytes.
 const COPY_OVERHEAD_BYTES: usize = 64;
 
-/// Makes the reply to a step from the applied index, once the log is on disk.
-type Durable = Box<dyn FnOnce(u64) -> LogReply>;
+impl Logs {
+    /// Takes a step of another replica. `is_overloaded` says that the readers are far behind.
+    pub(crate) fn step(
+        &mut self,
+        StepPartitionLog { log: id, step }: StepPartitionLog,
+        to: StepReply,
+        is_overloaded: bool,
+    ) {
+        match step {
+            LogStep::Promise { ballot, last } => match self.promise(id, ballot, last) {
+                Ok(tail) => self.when_saved(id, Reply::Promised(to, tail)),
+                Err(refused) => to.give(Err(refused)),
+            },
+            LogStep::Append { append, is_paused } => {
+                let is_busy = (self.paused_for_snapshot && !is_paused) || self.is_behind_with(id, is_overloaded);
+                match self.accept(id, append, is_busy) {
+                    Ok(matched) => self.when_saved(id, Reply::Stored { to, matched }),
+                    Err(refused) => to.give(Err(refused)),
+                }
+            }
+            LogStep::Poll { fence, expected } => to.give(self.polled(id, fence, expected).map(LogReply::Progress)),
+            LogStep::Prod { fence, from } => to.give(self.prodded(id, fence, &from)),
+        }
+    }
 
-/// The leader has answered a prod that was sent after the read with this number began.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct LeaderStalled {
-    id: LogId,
-    first: Position,
-    last_read: u64,
-}
-
-impl Node {
     /// Checks that this node may vote in the log, and agrees with the sender on its replicas.
-    pub(super) fn check_fence(&self, id: LogId, fence: u64) -> Result<(), LogError> {
-        let known = self.ring.up_to_date().map_or(0, |topology| topology.fence(id.partition));
+    pub(super) fn check_fence(&mut self, id: LogId, fence: u64) -> Result<(), LogError> {
+        let known = self.topology.as_ref().map_or(0, |topology| topology.fence(id.partition));
         if fence < known {
             return Err(StaleEpoch { epoch: known }.into());
         }
-        if fence > known || !self.logs.tables.contains_key(&id.table) {
-            self.logs.heard_of(fence);
+        if fence > known || !self.tables.contains_key(&id.table) {
+            self.heard_of(fence);
             return Err(LogError::NotReady);
         }
-        let is_lost = self.unfilled.as_ref().is_some_and(|unfilled| unfilled.lacks_logs(id.partition));
-        if is_lost { Err(LogError::Unfilled) } else { Ok(()) }
+        if self.votes.lacks_logs(id.partition) { Err(LogError::Unfilled) } else { Ok(()) }
     }
 
-    fn promise(&mut self, id: LogId, ballot: Ballot, last: Position) -> Result<Durable, LogError> {
+    fn promise(&mut self, id: LogId, ballot: Ballot, last: Position) -> Result<Option<Tail>, LogError> {
         self.check_fence(id, ballot.fence)?;
-        let log = self.logs.all.entry(id).or_default();
+        let log = self.all.entry(id).or_default();
         log.state.promise(ballot)?;
         log.yield_if_outvoted();
-        let tail = (log.state.last() > last).then(|| log.state.tail());
-        Ok(Box::new(move |_| LogReply::Promised(tail)))
+        Ok((log.state.last() > last).then(|| log.state.tail()))
     }
 
     /// Whether the disk is too slow to read the records that this log's entries replace. The log
     /// would grow without a bound, because the other replicas let the leader go on.
-    fn is_behind_with(&self, id: LogId) -> bool {
-        let stuck = self.logs.all.get(&id).filter(|log| log.awaits_disk);
-        stuck.is_some_and(|log| self.disk_reads.is_overloaded() || log.state.bytes() > self.log_max_bytes() / 2)
+    fn is_behind_with(&self, id: LogId, is_overloaded: bool) -> bool {
+        let stuck = self.all.get(&id).filter(|log| log.awaits_disk);
+        stuck.is_some_and(|log| is_overloaded || log.state.bytes() > self.log_max_bytes / 2)
     }
 
     /// Returns the place of the first entry that this replica cannot take now, and why.
-    fn first_refused(&self, id: LogId, append: &Append, is_paused: bool) -> Option<(usize, LogError)> {
-        let is_busy = (self.keeps_all && !is_paused) || self.is_behind_with(id);
-        let refusal = if is_busy { LogError::NotReady } else { self.logs.check_room().err()?.into() };
-        let log = self.logs.all.get(&id);
-        let stores_stream = self.logs.streams.contains_key(&id.table);
+    fn first_refused(&self, id: LogId, append: &Append, is_busy: bool) -> Option<(usize, LogError)> {
+        let refusal = if is_busy { LogError::NotReady } else { self.check_room().err()?.into() };
+        let log = self.all.get(&id);
+        let stores_stream = self.streams.contains_key(&id.table);
         let is_refused = |(index, entry): (u64, &Entry)| {
             let is_new_write = entry.write.is_some() && !log.is_some_and(|log| log.state.holds(index, entry));
             is_new_write && (is_busy || !may_use_reserve(entry, append.ballot, stores_stream))
@@ -74,14 +83,15 @@ impl Node {
         Some((indexes.zip(&append.entries).position(is_refused)?, refusal))
     }
 
-    fn accept(&mut self, id: LogId, mut append: Append, is_paused: bool) -> Result<Durable, LogError> {
+    /// Returns the index up to which the log equals the leader's.
+    fn accept(&mut self, id: LogId, mut append: Append, is_busy: bool) -> Result<u64, LogError> {
         self.check_fence(id, append.ballot.fence)?;
         // A replica that takes no new writes must still learn the fate of those that it holds.
-        let refused = self.first_refused(id, &append, is_paused).map(|(first, refusal)| {
+        let refused = self.first_refused(id, &append, is_busy).map(|(first, refusal)| {
             append.entries.truncate(first);
             refusal
         });
-        let log = self.logs.all.entry(id).or_default();
+        let log = self.all.entry(id).or_default();
         let accepted = log.state.accept(append);
         log.yield_if_outvoted();
         log.quiet_ticks = 0;
@@ -90,147 +100,77 @@ impl Node {
         self.after_splice(id, accepted);
         // The next batch trims the entries whose fate the waiters have to see.
         self.wake(id);
-        self.logs.save(id);
-        refused.map_or(Ok(Box::new(move |applied| LogReply::Stored { matched, applied })), Err)
+        self.save(id);
+        refused.map_or(Ok(matched), Err)
     }
 
     fn prodded(&mut self, id: LogId, fence: u64, from: &NodeId) -> Result<LogReply, LogError> {
         self.check_fence(id, fence)?;
         self.take_over(id);
-        if let Some(log) = self.logs.all.get_mut(&id)
+        if let Some(log) = self.all.get_mut(&id)
             && let Role::Leader(leader) = &mut log.role
         {
             leader.prodded(&log.state, from);
             self.progressed(id);
         }
-        let stalled = self.first_stalled(id).filter(|_| self.logs.feature_level >= FeatureLevel::FAILURE_RECOVERY);
+        let stalled = self.all.get(&id).and_then(|log| log.first_stalled(self.tables.get(&id.table)));
+        let stalled = stalled.filter(|_| self.feature_level >= FeatureLevel::FAILURE_RECOVERY);
         Ok(stalled.map_or(LogReply::Noted, LogReply::Stalled))
-    }
-
-    /// As the leader, returns the entry from which on reads need not wait. With asynchronous
-    /// followers there is none, because uncommitted writes may have been acknowledged.
-    pub(super) fn first_stalled(&self, id: LogId) -> Option<Position> {
-        let log = self.logs.all.get(&id)?;
-        let Role::Leader(leader) = &log.role else { return None };
-        if self.logs.tables.get(&id.table)?.is_asynchronous { None } else { leader.first_stalled(&log.state) }
     }
 
     /// Has the entries that this node holds decided and applied as soon as possible.
     pub(super) fn prod(&mut self, id: LogId) {
         self.take_over(id);
         let appointed = self.appointed(id);
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(&id) else { return };
         if let Role::Leader(leader) = &mut log.role {
             leader.hurry(log.state.last().index);
             return self.progressed(id);
         }
         log.quiet_ticks = 0;
-        if !std::mem::replace(&mut log.has_prodded, true)
+        let last = log.state.last();
+        let is_repeated = log.prodded_for.replace(last) == Some(last);
+        if !is_repeated
             && let Some((leader, fence)) = appointed
-            && let Some(peer) = self.logs.peers.get(&leader)
+            && leader != self.local
         {
-            let step = LogStep::Prod { fence, from: self.ring.local().clone() };
-            self.metrics.leaders.messages.inc();
-            let address = self.logs.address.clone();
-            let last_read = self.logs.last_read;
-            // A prod that fails is repeated.
-            let answers = Answers::new(move |_, reply| {
-                if let Ok(LogReply::Stalled(first)) = reply
-                    && let Some(node) = address.as_ref().and_then(WeakAddr::upgrade)
-                {
-                    node.do_send(LeaderStalled { id, first, last_read });
-                }
-            });
-            peer.do_send(Together { requests: vec![StepPartitionLog { log: id, step }], answers });
+            let steps = vec![StepPartitionLog { log: id, step: LogStep::Prod { fence, from: self.local.clone() } }];
+            let receipts = vec![Sent::Prod { id, last_read: self.last_read }];
+            self.effects.push_back(Effect::Send { peer: leader, receipts, steps });
         }
-        self.logs.touch(id);
+        self.touch(id);
     }
 
-    /// Calls `reply` with the applied index once all changes of the log are on disk.
-    fn when_saved(&mut self, id: LogId, reply: impl FnOnce(Result<u64, LogError>) + 'static) {
-        let log = self.logs.all.entry(id).or_default();
-        log.replies.push(Box::new(move |outcome| reply(outcome.map_err(LogError::from))));
-        self.logs.save(id);
+    /// Sends the reply once all changes of the log are on disk.
+    fn when_saved(&mut self, id: LogId, reply: Reply) {
+        self.all.entry(id).or_default().replies.push(reply);
+        self.save(id);
     }
 
-    fn copy_logs(&self, CopyLogs { epoch, partition, after }: CopyLogs) -> Result<Vec<LogCopy>, LogError> {
-        if let Some(stale) = self.ring.refuses(partition, epoch) {
-            return Err(stale.into());
+    /// Replaces a lost log with another replica's.
+    pub(crate) fn restore(&mut self, copy: LogCopy, reply: Answers<Result<(), LogError>>) {
+        // This node may keep the partition only for a table with more replicas.
+        if self.voters(copy.log).is_some_and(|voters| voters.number(&self.local).is_none()) {
+            return reply.give(0, Ok(()));
         }
-        let (mut copies, mut bytes) = (Vec::new(), 0);
-        for (id, log) in self.logs.of_partition(partition).filter(|(id, _)| Some(id.table) > after) {
+        let log = self.all.entry(copy.log).or_default();
+        log.state.observe(copy.promised);
+        let accepted = log.state.adopt(copy.tail);
+        self.after_splice(copy.log, accepted);
+        self.when_saved(copy.log, Reply::Restored(reply));
+    }
+
+    /// Returns a page of the partition's logs.
+    pub(crate) fn copy(&self, partition: PartitionId, after: Option<TableId>) -> Vec<LogCopy> {
+        let mut copies = Vec::new();
+        let mut bytes = 0;
+        for (id, log) in self.of_partition(partition).filter(|(id, _)| Some(id.table) > after) {
             bytes += log.state.bytes() + COPY_OVERHEAD_BYTES;
-            if bytes > self.log_max_bytes() && !copies.is_empty() {
+            if bytes > self.log_max_bytes && !copies.is_empty() {
                 break;
             }
             copies.push(LogCopy { log: *id, promised: log.state.promised(), tail: log.state.tail() });
         }
-        Ok(copies)
-    }
-}
-
-impl Handler<Together<StepPartitionLog>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<StepPartitionLog>, _: &mut Self::Context) {
-        for (at, StepPartitionLog { log: id, step }) in requests.into_iter().enumerate() {
-            let taken = match step {
-                LogStep::Promise { ballot, last } => self.promise(id, ballot, last),
-                LogStep::Append { append, is_paused } => self.accept(id, append, is_paused),
-                LogStep::Poll { fence, expected } => {
-                    answers.give(at, self.polled(id, fence, expected).map(LogReply::Progress));
-                    continue;
-                }
-                LogStep::Prod { fence, from } => {
-                    answers.give(at, self.prodded(id, fence, &from));
-                    continue;
-                }
-            };
-            match taken {
-                Ok(reply) => {
-                    let answers = answers.clone();
-                    self.when_saved(id, move |applied| answers.give(at, applied.map(reply)));
-                }
-                Err(refused) => answers.give(at, Err(refused)),
-            }
-        }
-    }
-}
-
-impl Handler<LeaderStalled> for Node {
-    type Result = ();
-
-    fn handle(&mut self, LeaderStalled { id, first, last_read }: LeaderStalled, _: &mut Self::Context) {
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
-        log.pass_over(first, last_read);
-        self.logs.touch(id);
-    }
-}
-
-impl Handler<Together<CopyLogs>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<CopyLogs>, _: &mut Self::Context) {
-        for (at, copy) in requests.into_iter().enumerate() {
-            answers.give(at, self.copy_logs(copy));
-        }
-    }
-}
-
-impl Handler<RestoreLog> for Node {
-    type Result = ResponseFuture<Result<(), LogError>>;
-
-    fn handle(&mut self, RestoreLog(copy): RestoreLog, _: &mut Self::Context) -> Self::Result {
-        // This node may keep the partition only for a table with more replicas.
-        if self.voters(copy.log).is_some_and(|voters| voters.number(self.ring.local()).is_none()) {
-            return Box::pin(std::future::ready(Ok(())));
-        }
-        let log = self.logs.all.entry(copy.log).or_default();
-        log.state.observe(copy.promised);
-        let accepted = log.state.adopt(copy.tail);
-        self.after_splice(copy.log, accepted);
-        let (answers, saved) = Answers::to_one();
-        self.when_saved(copy.log, move |applied| answers.give(0, applied.map(drop)));
-        Box::pin(async move { saved.await.unwrap_or(Err(LinkError::Stopped.into())) })
+        copies
     }
 }

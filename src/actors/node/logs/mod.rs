@@ -1,42 +1,44 @@
-//! A `Node` shard's logs of leader tables. `dynamo::leaders` has the rules, and this module carries
-//! them out.
+//! A `Node` shard's logs of leader tables. `dynamo::leaders` has the rules for one log.
 //!
 //! ```text
-//!   a message or a tick changes a log ──▶ Advance ──▶ one batch for the disk, for all logs
-//!                                                 ├─▶ one message for each peer
-//!                                                 ├─▶ the changes for the streams
-//!                                                 └─▶ the requests that waited go on
+//!   a message or a tick changes a log ──▶ wake ─────▶ the requests that waited go on
+//!                                         prepare ──▶ the records that entries replace are read
+//!                                         advance ──▶ one batch for the disk, for all logs;
+//!                                                     one message for each peer; the feeds
 //! ```
 //!
-//! Handlers only change a log and `touch` it. `Advance` queues behind the messages that have
-//! arrived meanwhile, so their changes share a sync. The ticks stop when all logs are empty.
+//! [`Logs`] knows no actor. It answers requests through their sinks, and queues all other work as
+//! [`Effect`]s, which `log_driver` carries out.
 
 mod completeness;
 mod disk;
+mod effect;
 mod feed;
 mod flush;
 mod follow;
 mod lead;
+mod propose;
 mod reads;
 mod replaced;
 mod replica;
 mod reserve;
+mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Handler, Message, Recipient, WeakAddr};
 use flush::Flush;
-pub(super) use reads::Patience;
+use reads::WaitingRead;
 use replica::{Log, Role};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::error;
 
-use super::Node;
+use super::NodeLimits;
 use super::node_parts::StorageKey;
-use crate::actors::bridge::links::LinksChanged;
+use super::record_store::RecordStore;
+use super::votes::Votes;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::backlog::Backlog;
 use crate::dynamo::leaders::log::{Accepted, LogId};
@@ -47,24 +49,26 @@ use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
-use crate::messages::leaders::{FetchRecords, LeadError, StepPartitionLog};
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::Modify;
 use crate::messages::replica::{StorageRefusal, StoredRecord};
-use crate::messages::streams::FeedShard;
-use crate::messages::together::Together;
-use crate::metadata::Metadata;
+use crate::metadata::{LiveTables, Metadata};
+use crate::metrics::Metrics;
 use crate::storage::{Batch, ReadError, Space, Storage};
+use crate::wire::frame::PEER_FRAME_MIN_BYTES;
+
+pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
 
 /// The pace of retries and of news that no request waits for.
-const TICK: Duration = Duration::from_millis(50);
+pub(super) const TICK: Duration = Duration::from_millis(50);
 
 /// A follower that holds entries prods its leader after this many ticks without a message.
 const QUIET_TICKS: u32 = 10;
 
 /// The logs of one shard.
-#[derive(Default)]
 pub(super) struct Logs {
+    local: NodeId,
+    /// `None` until the shard knows a ring as new as the one before its restart.
+    topology: Option<Arc<Topology>>,
+    live_tables: LiveTables,
     all: BTreeMap<LogId, Log>,
     tables: BTreeMap<TableId, LeaderTable>,
     backlog: Backlog,
@@ -72,7 +76,7 @@ pub(super) struct Logs {
     feature_level: FeatureLevel,
     /// The open and the closed streams.
     streams: BTreeMap<TableId, StreamSettings>,
-    /// The logs that the next `Advance` looks at.
+    /// The logs that the next advance looks at.
     touched: BTreeSet<LogId>,
     /// The logs that the next tick looks at.
     active: BTreeSet<LogId>,
@@ -87,11 +91,19 @@ pub(super) struct Logs {
     full_disk: Option<(StorageRefusal, Instant)>,
     /// Numbers the reads that wait for a log.
     last_read: u64,
-    is_advancing: bool,
-    is_ticking: bool,
-    address: Option<WeakAddr<Node>>,
-    attached: Option<AttachLogs>,
-    peers: BTreeMap<NodeId, Recipient<Together<StepPartitionLog>>>,
+    reads: BTreeMap<u64, WaitingRead>,
+    effects: VecDeque<Effect>,
+    /// Whether an advance has anything to do.
+    is_due: bool,
+    /// Until it is set, the shard takes over no log.
+    may_lead: bool,
+    paused_for_snapshot: bool,
+    /// The most bytes of entries in one log. All of them must fit into one frame of any member.
+    log_max_bytes: usize,
+    /// The most bytes in all logs that this shard leads.
+    backlog_max_bytes: usize,
+    votes: Votes,
+    metrics: Metrics,
 }
 
 /// What the logs need to know of a leader table.
@@ -127,50 +139,106 @@ impl LeaderTable {
     }
 }
 
-/// Connects a shard's logs to the control actors. Until then, the shard leads no log.
-#[derive(Clone, Message)]
-#[rtype(result = "()")]
-pub(crate) struct AttachLogs {
-    /// Notified of rings newer than this node's.
-    pub(crate) rings: Recipient<HeardOfRing>,
-    /// Completes the records of a leader that has skipped entries.
-    pub(crate) fetch: Recipient<FetchRecords>,
-    /// Takes changes to their streams.
-    pub(crate) streams: Recipient<Together<FeedShard>>,
-    /// Deletes the expired items of tables with a stream.
-    pub(crate) modify: Recipient<Modify>,
-}
-
-/// Carries out what the touched logs have to do.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct Advance;
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct LogTick;
-
 impl Logs {
-    /// Loads the logs of the partitions for which `owns` holds.
-    pub(super) fn load(storage: &dyn Storage, owns: impl Fn(PartitionId) -> bool) -> Result<Self, ReadError> {
-        let mut logs = Self::default();
-        for (id, stored) in disk::load_all(storage, owns)? {
+    /// Loads the logs of the store's partitions. One with a damaged log counts as lost.
+    pub(super) fn load(
+        local: NodeId,
+        records: &RecordStore,
+        limits: NodeLimits,
+        metrics: Metrics,
+    ) -> Result<Self, ReadError> {
+        let mut all = BTreeMap::new();
+        for (id, stored) in disk::load_all(records.storage(), |partition| records.owns(partition))? {
             if stored.is_none() {
                 error!(partition = %id.partition, table = id.table.0, "a log is damaged: fetching its partition from the other replicas");
+                records.votes().withhold_partition(id.partition);
             }
-            logs.all.insert(id, Log::loaded(stored));
+            all.insert(id, Log::loaded(stored));
         }
-        Ok(logs)
+        let frame_share = usize::try_from(limits.siblings_max_bytes).unwrap_or(usize::MAX);
+        Ok(Self {
+            local,
+            topology: None,
+            live_tables: LiveTables::default(),
+            all,
+            tables: BTreeMap::new(),
+            backlog: Backlog::default(),
+            feature_level: FeatureLevel::default(),
+            streams: BTreeMap::new(),
+            touched: BTreeSet::new(),
+            active: BTreeSet::new(),
+            unsaved: BTreeSet::new(),
+            deletions: Vec::new(),
+            flush: None,
+            full_disk: None,
+            last_read: 0,
+            reads: BTreeMap::new(),
+            effects: VecDeque::new(),
+            is_due: false,
+            may_lead: false,
+            paused_for_snapshot: false,
+            log_max_bytes: frame_share.min(PEER_FRAME_MIN_BYTES) / 2,
+            backlog_max_bytes: limits.logs_bytes,
+            votes: records.votes().clone(),
+            metrics,
+        })
     }
 
-    pub(super) fn start(&mut self, address: WeakAddr<Node>) {
-        self.address = Some(address);
+    pub(super) fn allow_leading(&mut self) {
+        self.may_lead = true;
+    }
+
+    pub(super) fn pause_for_snapshot(&mut self, is_paused: bool) {
+        self.paused_for_snapshot = is_paused;
+    }
+
+    pub(super) fn next_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    pub(super) fn needs_advance(&self) -> bool {
+        self.is_due
+    }
+
+    /// The ticks stop when all logs are empty.
+    pub(super) fn needs_tick(&self) -> bool {
+        !self.active.is_empty() || !self.deletions.is_empty()
+    }
+
+    /// Begins an advance: ends the waits that are over. Returns the logs that have changed.
+    pub(super) fn wake_touched(&mut self) -> BTreeSet<LogId> {
+        self.is_due = false;
+        let touched = std::mem::take(&mut self.touched);
+        for &id in &touched {
+            self.active.insert(id);
+            self.wake(id);
+        }
+        touched
+    }
+
+    /// Adds the changes of all logs to the open batch, and sends what the touched ones have.
+    pub(super) fn advance(&mut self, touched: &BTreeSet<LogId>, records: &mut RecordStore) {
+        self.flush(records);
+        for &id in touched {
+            self.count_backlog(id);
+        }
+        self.send_steps(touched);
+        self.send_feeds(touched);
+    }
+
+    pub(super) fn tick(&mut self) {
+        for id in std::mem::take(&mut self.active) {
+            self.tick_log(id);
+        }
+        self.is_due |= !self.deletions.is_empty();
     }
 
     fn follow_tables(&mut self, metadata: &Metadata) {
         self.feature_level = metadata.feature_level();
+        self.live_tables = metadata.live_tables();
         let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
-        (self.tables, self.streams) = (tables.collect(), BTreeMap::new());
+        self.tables = tables.collect();
+        self.streams.clear();
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {
             self.streams.insert(stored.id, stream.settings);
             if let Some(table) = self.tables.get_mut(&TableId(stream.table)).filter(|_| stream.is_open) {
@@ -182,11 +250,6 @@ impl Logs {
     /// Whether the table with this storage name is a leader table.
     pub(super) fn are_kept_for(&self, table: &str) -> bool {
         TableSchema::stored_id(table).is_some_and(|id| self.tables.contains_key(&id))
-    }
-
-    /// Returns the partitions that have a damaged log.
-    pub(super) fn damaged(&self) -> impl Iterator<Item = PartitionId> {
-        self.all.iter().filter(|(_, log)| log.is_damaged).map(|(id, _)| id.partition)
     }
 
     /// Whether a log still holds a write of this key, which a replica may yet apply.
@@ -209,11 +272,10 @@ impl Logs {
         self.all.range(LogId { partition, table: TableId(0) }..=LogId { partition, table: TableId(u32::MAX) })
     }
 
-    /// Has the log looked at by the next `Advance`, and by the ticks until it is idle.
+    /// Has the log looked at by the next advance, and by the ticks until it is idle.
     fn touch(&mut self, id: LogId) {
         self.touched.insert(id);
-        self.active.insert(id);
-        self.advance_soon();
+        self.is_due = true;
     }
 
     /// Like `touch`, and writes the log's changes to the disk.
@@ -222,26 +284,8 @@ impl Logs {
         self.touch(id);
     }
 
-    fn advance_soon(&mut self) {
-        if !std::mem::replace(&mut self.is_advancing, true)
-            && let Some(node) = self.address.as_ref().and_then(WeakAddr::upgrade)
-        {
-            node.do_send(Advance);
-        }
-    }
-
-    fn keep_ticking(&mut self) {
-        let has_work = !self.active.is_empty() || !self.deletions.is_empty();
-        let Some(address) = self.address.clone().filter(|_| has_work && !self.is_ticking) else { return };
-        self.is_ticking = true;
-        actix::spawn(async move {
-            sleep(TICK).await;
-            address.upgrade().inspect(|node| node.do_send(LogTick));
-        });
-    }
-
-    fn heard_of(&self, epoch: u64) {
-        self.attached.iter().for_each(|attached| attached.rings.do_send(HeardOfRing { epoch }));
+    fn heard_of(&mut self, epoch: u64) {
+        self.effects.push_back(Effect::HeardOfRing(epoch));
     }
 
     /// Fails while the disk is known to be too full for new writes.
@@ -249,6 +293,108 @@ impl Logs {
         match &self.full_disk {
             Some((refusal, until)) if Instant::now() < *until => Err(refusal.clone()),
             _ => Ok(()),
+        }
+    }
+
+    /// Gives up the ballots of older fences, and deletes the logs that this node no longer keeps.
+    pub(super) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
+        self.topology.clone_from(&topology);
+        self.follow_tables(metadata);
+        let Some(topology) = topology else { return };
+        let mut obsolete = Vec::new();
+        let mut concerned = Vec::new();
+        for (id, log) in &mut self.all {
+            let fence = topology.fence(id.partition);
+            if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
+                log.role = Role::Follower;
+            }
+            let has_moved = |table: &LeaderTable| {
+                let is_replica = || Voters::of(&topology, id.partition, table.quorums).number(&self.local).is_some();
+                (log.state.promised().fence < fence || log.is_busy()) && !is_replica()
+            };
+            if self.live_tables.is_dropped(id.table) || self.tables.get(&id.table).is_some_and(has_moved) {
+                obsolete.push(*id);
+            } else if log.is_busy() || holds_up_move(&topology, self.tables.get(&id.table), *id, log) {
+                concerned.push(*id);
+            }
+        }
+        for id in obsolete {
+            self.delete_log(id, records.storage());
+        }
+        for id in concerned {
+            self.prod(id);
+        }
+    }
+
+    fn delete_log(&mut self, id: LogId, storage: &dyn Storage) {
+        let Some(log) = self.all.remove(&id) else { return };
+        self.count_backlog(id);
+        let mut deletion = Batch::default();
+        if log.is_damaged {
+            disk::delete_damaged(storage, id, &log.state, &mut deletion);
+        } else {
+            let in_flight = self.flush.iter().flat_map(|flush| flush.removed(id));
+            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
+        }
+        self.deletions.push((id, deletion));
+        self.is_due = true;
+        // A stopping node waits until it has answered every request.
+        for reply in self.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies) {
+            reply.send(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() }));
+        }
+        for waiter in log.waiters {
+            self.give_up(id, waiter);
+        }
+    }
+
+    /// Returns the epoch that this shard vouches for in a comparison. A move takes it as proof that
+    /// all writes of older epochs are in the records, so it stays below the fence until they are.
+    pub(super) fn vouched_epoch(&self, partition: PartitionId, epoch: u64) -> u64 {
+        let Some(topology) = self.topology.as_ref() else { return epoch };
+        let mut logs = self.of_partition(partition);
+        let is_held_up = logs.any(|(id, log)| holds_up_move(topology, self.tables.get(&id.table), *id, log));
+        if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
+    }
+
+    /// Withholds the votes of the keys whose entries were dropped in a skip.
+    fn after_splice(&self, id: LogId, accepted: Accepted) {
+        if accepted.contradicts {
+            self.metrics.leaders.contradictions.inc();
+            error!(partition = %id.partition, table = id.table.0, "a leader contradicts a committed entry, so acknowledged writes may be lost: was a disk rolled back?");
+        }
+        let Some(dropped) = accepted.skipped else { return };
+        self.metrics.leaders.skips.inc();
+        for key in dropped {
+            self.votes.withhold_skipped(key);
+        }
+    }
+
+    fn tick_log(&mut self, id: LogId) {
+        let topology = self.topology.as_ref();
+        let Some(log) = self.all.get_mut(&id) else { return };
+        let is_needed = log.is_busy()
+            || topology.is_some_and(|topology| holds_up_move(topology, self.tables.get(&id.table), id, log));
+        log.quiet_ticks += 1;
+        log.prodded_for = None;
+        log.feed.tick();
+        match &mut log.role {
+            Role::Leader(leader) => {
+                let is_busy = leader.tick(&log.state);
+                if leader.should_tidy(&log.state) {
+                    self.save(id);
+                } else if is_busy || is_needed {
+                    self.touch(id);
+                }
+            }
+            Role::Candidate(candidate) => {
+                if !candidate.tick() {
+                    log.role = Role::Follower;
+                }
+                self.progressed(id);
+            }
+            Role::Follower if is_needed && (log.quiet_ticks >= QUIET_TICKS || !log.waiters.is_empty()) => self.prod(id),
+            Role::Follower if is_needed => drop(self.active.insert(id)),
+            Role::Follower => {}
         }
     }
 }
@@ -264,164 +410,4 @@ fn holds_up_move(topology: &Topology, table: Option<&LeaderTable>, id: LogId, lo
         && log.state.last().index > 0
         && log.state.applied().ballot.fence < topology.fence(id.partition)
         && table.is_none_or(has_survivor)
-}
-
-impl Node {
-    /// Gives up the ballots of older fences, and deletes the logs that this node no longer keeps.
-    pub(super) fn follow_logs(&mut self, metadata: &Metadata) {
-        self.logs.follow_tables(metadata);
-        let Some(topology) = self.ring.up_to_date().map(Arc::clone) else { return };
-        let (mut obsolete, mut concerned) = (Vec::new(), Vec::new());
-        for (id, log) in &mut self.logs.all {
-            let fence = topology.fence(id.partition);
-            if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
-                log.role = Role::Follower;
-            }
-            let has_moved = |table: &LeaderTable| {
-                let is_replica =
-                    || Voters::of(&topology, id.partition, table.quorums).number(self.ring.local()).is_some();
-                (log.state.promised().fence < fence || log.is_busy()) && !is_replica()
-            };
-            if self.tables.is_dropped(id.table) || self.logs.tables.get(&id.table).is_some_and(has_moved) {
-                obsolete.push(*id);
-            } else if log.is_busy() || holds_up_move(&topology, self.logs.tables.get(&id.table), *id, log) {
-                concerned.push(*id);
-            }
-        }
-        obsolete.into_iter().for_each(|id| self.delete_log(id));
-        concerned.into_iter().for_each(|id| self.prod(id));
-    }
-
-    fn delete_log(&mut self, id: LogId) {
-        let Some(log) = self.logs.all.remove(&id) else { return };
-        self.count_backlog(id);
-        let mut deletion = Batch::default();
-        if log.is_damaged {
-            disk::delete_damaged(self.storage.as_ref(), id, &log.state, &mut deletion);
-        } else {
-            let in_flight = self.logs.flush.iter().flat_map(|flush| flush.removed(id));
-            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
-        }
-        self.logs.deletions.push((id, deletion));
-        self.logs.advance_soon();
-        // A stopping node waits until it has answered every request.
-        let replies = self.logs.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies);
-        replies.for_each(|reply| reply(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() })));
-        log.waiters.into_iter().for_each(|waiter| waiter.give_up(self));
-    }
-
-    /// Returns the epoch that this shard vouches for in a comparison. A move takes it as proof that
-    /// all writes of older epochs are in the records, so it stays below the fence until they are.
-    pub(super) fn vouched_epoch(&self, partition: PartitionId) -> u64 {
-        let epoch = self.ring.lasting_epoch();
-        let Some(topology) = self.ring.up_to_date() else { return epoch };
-        let mut logs = self.logs.of_partition(partition);
-        let is_held_up = logs.any(|(id, log)| holds_up_move(topology, self.logs.tables.get(&id.table), *id, log));
-        if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
-    }
-
-    /// Withholds the votes of the keys whose entries were dropped in a skip.
-    fn after_splice(&self, id: LogId, accepted: Accepted) {
-        if accepted.contradicts {
-            self.metrics.leaders.contradictions.inc();
-            error!(partition = %id.partition, table = id.table.0, "a leader contradicts a committed entry, so acknowledged writes may be lost: was a disk rolled back?");
-        }
-        let Some(dropped) = accepted.skipped else { return };
-        self.metrics.leaders.skips.inc();
-        if let Some(unfilled) = &self.unfilled {
-            dropped.into_iter().for_each(|key| unfilled.add_skipped(key));
-        }
-    }
-
-    fn tick_log(&mut self, id: LogId) {
-        let topology = self.ring.up_to_date();
-        let Some(log) = self.logs.all.get_mut(&id) else { return };
-        let is_needed = log.is_busy()
-            || topology.is_some_and(|topology| holds_up_move(topology, self.logs.tables.get(&id.table), id, log));
-        (log.quiet_ticks, log.has_prodded) = (log.quiet_ticks + 1, false);
-        log.feed.tick();
-        match &mut log.role {
-            Role::Leader(leader) => {
-                let is_busy = leader.tick(&log.state);
-                if leader.should_tidy(&log.state) {
-                    self.logs.save(id);
-                } else if is_busy || is_needed {
-                    self.logs.touch(id);
-                }
-            }
-            Role::Candidate(candidate) => {
-                if !candidate.tick() {
-                    log.role = Role::Follower;
-                }
-                self.progressed(id);
-            }
-            Role::Follower if is_needed && (log.quiet_ticks >= QUIET_TICKS || !log.waiters.is_empty()) => self.prod(id),
-            Role::Follower if is_needed => drop(self.logs.active.insert(id)),
-            Role::Follower => {}
-        }
-    }
-
-    /// Lets the requests go on that wait for this log, if they can or must.
-    fn wake(&mut self, id: LogId) {
-        let stalled = self.first_stalled(id);
-        let Some(log) = self.logs.all.get_mut(&id).filter(|log| !log.waiters.is_empty()) else { return };
-        if let Some(first) = stalled {
-            log.pass_over(first, self.logs.last_read);
-        }
-        let now = Instant::now();
-        for (waiter, outcome) in log.take_due(now) {
-            if waiter.is_late_write(now) {
-                self.metrics.leaders.late_writes.inc();
-            }
-            if outcome == Err(LeadError::Unknown) {
-                self.metrics.leaders.undecided_writes.inc();
-            }
-            waiter.go_on(self, outcome);
-        }
-    }
-}
-
-impl Handler<Advance> for Node {
-    type Result = ();
-
-    fn handle(&mut self, _: Advance, _: &mut Self::Context) {
-        self.logs.is_advancing = false;
-        let touched = std::mem::take(&mut self.logs.touched);
-        touched.iter().for_each(|id| self.wake(*id));
-        self.flush_logs();
-        touched.iter().for_each(|id| self.count_backlog(*id));
-        self.send_steps(&touched);
-        self.send_feeds(&touched);
-        self.send_off();
-        self.logs.keep_ticking();
-    }
-}
-
-impl Handler<LogTick> for Node {
-    type Result = ();
-
-    fn handle(&mut self, _: LogTick, _: &mut Self::Context) {
-        self.logs.is_ticking = false;
-        std::mem::take(&mut self.logs.active).into_iter().for_each(|id| self.tick_log(id));
-        if !self.logs.deletions.is_empty() {
-            self.logs.advance_soon();
-        }
-        self.logs.keep_ticking();
-    }
-}
-
-impl Handler<AttachLogs> for Node {
-    type Result = ();
-
-    fn handle(&mut self, attach: AttachLogs, _: &mut Self::Context) {
-        self.logs.attached = Some(attach);
-    }
-}
-
-impl Handler<LinksChanged<Recipient<Together<StepPartitionLog>>>> for Node {
-    type Result = ();
-
-    fn handle(&mut self, changed: LinksChanged<Recipient<Together<StepPartitionLog>>>, _: &mut Self::Context) {
-        self.logs.peers = changed.0;
-    }
 }

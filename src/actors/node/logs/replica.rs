@@ -2,14 +2,15 @@
 
 use tokio::time::Instant;
 
-use super::Node;
+use super::LeaderTable;
 use super::replaced::Replaced;
 use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::leader::Leader;
-use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position};
-use crate::messages::leaders::LeadError;
+use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position, Tail};
+use crate::messages::leaders::{LeadError, LogError, LogReply, TakeTurn, WriteReply};
 use crate::messages::replica::StorageRefusal;
+use crate::messages::together::{Answers, ReplyTo};
 
 /// This node's replica of one log.
 #[derive(Default)]
@@ -23,8 +24,8 @@ pub(super) struct Log {
     pub(super) waiters: Vec<Waiter>,
     /// The ticks since the last message from the leader, or the last prod.
     pub(super) quiet_ticks: u32,
-    /// Whether the leader has been prodded since the last tick.
-    pub(super) has_prodded: bool,
+    /// The last entry for which the leader has been prodded since the last tick.
+    pub(super) prodded_for: Option<Position>,
     /// Whether the disk holds an unreadable copy, which the next write replaces.
     pub(super) is_damaged: bool,
     pub(super) replaced: Replaced,
@@ -62,17 +63,45 @@ pub(super) enum Fetch {
     FailedAt(Instant),
 }
 
-/// Takes the applied index once the log is on disk, or else the disk's refusal.
-pub(super) type Reply = Box<dyn FnOnce(Result<u64, StorageRefusal>)>;
+pub(super) type StepReply = ReplyTo<Result<LogReply, LogError>>;
 
-/// The rest of a request that has waited.
-type Continuation = Box<dyn FnOnce(&mut Node, Result<(), LeadError>)>;
+/// A reply that waits for the disk.
+pub(super) enum Reply {
+    Promised(StepReply, Option<Tail>),
+    Stored { to: StepReply, matched: u64 },
+    Restored(Answers<Result<(), LogError>>),
+}
+
+impl Reply {
+    /// Takes the applied index once the log is on disk, or else the disk's refusal.
+    pub(super) fn send(self, applied: Result<u64, StorageRefusal>) {
+        let applied = applied.map_err(LogError::from);
+        match self {
+            Self::Promised(to, tail) => to.give(applied.map(|_| LogReply::Promised(tail))),
+            Self::Stored { to, matched } => to.give(applied.map(|applied| LogReply::Stored { matched, applied })),
+            Self::Restored(to) => to.give(0, applied.map(drop)),
+        }
+    }
+}
 
 /// A request that waits for a log.
 pub(super) struct Waiter {
-    until: Until,
-    deadline: Instant,
-    then: Continuation,
+    pub(super) until: Until,
+    pub(super) deadline: Instant,
+    pub(super) then: Then,
+}
+
+/// How a request goes on.
+pub(super) enum Then {
+    Lead(TakeTurn),
+    /// The read with this number waits for one log less.
+    Read(u64),
+    /// The writer learns the outcome.
+    Answer(WriteReply),
+    /// Like `Answer`, but a committed write first waits for the stream to take this index.
+    Feed(WriteReply, u64),
+    /// The write is committed, whatever has become of its feed.
+    Acknowledge(WriteReply),
 }
 
 /// What a request waits for.
@@ -96,29 +125,12 @@ pub(super) enum Until {
 }
 
 impl Waiter {
-    pub(super) fn new(
-        until: Until,
-        deadline: Instant,
-        then: impl FnOnce(&mut Node, Result<(), LeadError>) + 'static,
-    ) -> Self {
-        Self { until, deadline, then: Box::new(then) }
-    }
-
-    pub(super) fn go_on(self, node: &mut Node, outcome: Result<(), LeadError>) {
-        (self.then)(node, outcome);
-    }
-
-    pub(super) fn give_up(self, node: &mut Node) {
-        let failed = self.failure();
-        self.go_on(node, Err(failed));
-    }
-
     /// Whether this is a write whose time is up.
     pub(super) fn is_late_write(&self, now: Instant) -> bool {
         now >= self.deadline && !matches!(self.until, Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_))
     }
 
-    fn failure(&self) -> LeadError {
+    pub(super) fn failure(&self) -> LeadError {
         match self.until {
             Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => LeadError::Retry,
             Until::Stored(_) | Until::Committed(_) | Until::Applied { .. } => LeadError::Unknown,
@@ -143,6 +155,13 @@ impl Log {
         if self.role.ballot().is_some_and(|ballot| ballot < self.state.promised()) {
             self.role = Role::Follower;
         }
+    }
+
+    /// As the leader, returns the entry from which on reads need not wait. With asynchronous
+    /// followers there is none, because uncommitted writes may have been acknowledged.
+    pub(super) fn first_stalled(&self, table: Option<&LeaderTable>) -> Option<Position> {
+        let Role::Leader(leader) = &self.role else { return None };
+        if table?.is_asynchronous { None } else { leader.first_stalled(&self.state) }
     }
 
     /// Stops the reads up to `last_read` from waiting for the entries from `stalled` on. Their

@@ -1,0 +1,57 @@
+//! Builds new indexes and deletes dropped ones, one slice for each message of the indexer.
+
+use actix::{Handler, ResponseFuture};
+
+use super::disk_reads::Reply;
+use super::indexes::BuildStep;
+use super::node_parts::StorageKey;
+use super::{Node, unreadable};
+use crate::messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
+use crate::messages::replica::ReadReplicaError;
+use crate::storage::{ScanRange, Space, Storage};
+
+impl Node {
+    /// Adds the next records to the first unfinished index.
+    fn build(&mut self, limit: usize, reply: Reply<BuiltSlice>) {
+        let (index, from, end) = match self.records.indexes().next_step(self.records.pending()) {
+            BuildStep::Done => return reply.send(Ok(BuiltSlice { records: 0, is_done: true })),
+            BuildStep::Wait => return reply.send(Ok(BuiltSlice::default())),
+            BuildStep::Read { index, from, end } => (index, from, end),
+        };
+        let own = self.records.indexes().own_partitions();
+        let read = move |storage: &dyn Storage| (own.walk(storage, &index.table, from, limit), index);
+        self.read_in_background(read, move |node, (walked, index), overtaken| {
+            reply.send(walked.map(|(mut records, next)| {
+                // A newer write adds its own entries.
+                records.retain(|(key, _)| {
+                    !node.is_outdated(&StorageKey { space: Space::Records, key: key.clone() }, overtaken)
+                });
+                node.records.add_to_index(&index, (records, next.or(end)))
+            }));
+        });
+    }
+}
+
+impl Handler<BuildIndexes> for Node {
+    type Result = ResponseFuture<Result<BuiltSlice, ReadReplicaError>>;
+
+    fn handle(&mut self, BuildIndexes { limit }: BuildIndexes, _: &mut Self::Context) -> Self::Result {
+        Reply::of(|reply| self.build(limit, reply))
+    }
+}
+
+impl Handler<SweepIndexes> for Node {
+    type Result = ResponseFuture<Result<SweptEntries, ReadReplicaError>>;
+
+    fn handle(&mut self, SweepIndexes { after, limit }: SweepIndexes, _: &mut Self::Context) -> Self::Result {
+        let read = move |storage: &dyn Storage| {
+            let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
+            storage.scan(Space::Indexes, range, limit).map_err(unreadable)
+        };
+        Reply::of(|reply| {
+            self.read_in_background(read, move |node, page, _| {
+                reply.send(page.map(|page| node.records.sweep_entries(page)))
+            });
+        })
+    }
+}

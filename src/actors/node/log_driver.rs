@@ -1,0 +1,431 @@
+//! Passes a shard's messages to its logs, and carries out their effects.
+//!
+//! `Advance` queues behind the messages that have arrived meanwhile, so their changes share a sync.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use actix::{Handler, Message, MessageResult, Recipient, ResponseFuture, WeakAddr};
+use futures_util::future::join_all;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Node;
+use super::logs::{Effect, Fetching, Logs, Sent, TICK};
+use super::lookups::Demand;
+use super::node_parts::StorageKey;
+use crate::dynamo::leaders::freshness::ReplicaProgress;
+use crate::dynamo::leaders::log::{LogId, Position};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::precedence::Insistence;
+use crate::dynamo::versions::siblings::Siblings;
+use crate::item::{Action, Conflict, Modification, Step};
+use crate::messages::cluster::LinksChanged;
+use crate::messages::leaders::{
+    CopyLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, LogStep, PollReplicas, Proposal, ProposeWrite,
+    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn,
+};
+use crate::messages::metadata::HeardOfRing;
+use crate::messages::modify::Modify;
+use crate::messages::replica::{Slot, WriteReplica};
+use crate::messages::storage::StorageFailed;
+use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
+use crate::messages::together::{Answers, Together};
+use crate::messages::{LinkError, TraceId};
+
+/// Connects a shard's logs to the control actors. Until then, the shard leads no log.
+#[derive(Clone, Message)]
+#[rtype(result = "()")]
+pub(crate) struct AttachLogs {
+    /// Notified of rings newer than this node's.
+    pub(crate) rings: Recipient<HeardOfRing>,
+    /// Completes the records of a leader that has skipped entries.
+    pub(crate) fetch: Recipient<FetchRecords>,
+    /// Takes changes to their streams.
+    pub(crate) streams: Recipient<Together<FeedShard>>,
+    /// Deletes the expired items of tables with a stream.
+    pub(crate) modify: Recipient<Modify>,
+}
+
+type StepRecipient = Recipient<Together<StepPartitionLog>>;
+
+/// The actors that the logs work with.
+#[derive(Default)]
+pub(super) struct LogDriver {
+    shard: Option<WeakAddr<Node>>,
+    attached: Option<AttachLogs>,
+    peers: BTreeMap<NodeId, StepRecipient>,
+    replies: Arc<Mutex<Vec<Reply>>>,
+    is_advancing: bool,
+    is_ticking: bool,
+}
+
+/// The result of an effect.
+enum Reply {
+    Step(Sent, Result<LogReply, LogError>),
+    Feed((LogId, Position), Result<(), FeedError>),
+    Fetch(Fetching, Vec<NodeId>),
+}
+
+/// Replies have arrived. All that arrive before it is handled share this message.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Replied;
+
+/// Carries out what the touched logs have to do.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Advance;
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct LogTick;
+
+impl LogDriver {
+    pub(super) fn start(&mut self, shard: WeakAddr<Node>) {
+        self.shard = Some(shard);
+    }
+
+    /// Returns a function that takes a reply back to the shard, from any thread.
+    fn reply_sink(&self) -> impl Fn(Reply) + Send + Sync + use<> {
+        let shard = self.shard.clone();
+        let replies = Arc::clone(&self.replies);
+        move |reply| {
+            let mut replies = replies.lock().unwrap_or_else(PoisonError::into_inner);
+            replies.push(reply);
+            if replies.len() == 1
+                && let Some(shard) = shard.as_ref().and_then(WeakAddr::upgrade)
+            {
+                shard.do_send(Replied);
+            }
+        }
+    }
+
+    fn send(&self, peer: &NodeId, receipts: Vec<Sent>, steps: Vec<StepPartitionLog>) {
+        let deliver = self.reply_sink();
+        let Some(peer) = self.peers.get(peer) else {
+            for receipt in receipts {
+                deliver(Reply::Step(receipt, Err(LinkError::Unreachable.into())));
+            }
+            return;
+        };
+        let answers = Answers::new(move |at: usize, reply| deliver(Reply::Step(receipts[at], reply)));
+        peer.do_send(Together { requests: steps, answers });
+    }
+
+    fn feed(&self, receipts: Vec<(LogId, Position)>, feeds: Vec<FeedShard>) {
+        let Some(attached) = &self.attached else { return };
+        let deliver = self.reply_sink();
+        let answers = Answers::new(move |at: usize, reply| deliver(Reply::Feed(receipts[at], reply)));
+        attached.streams.do_send(Together { requests: feeds, answers });
+    }
+
+    fn fetch(&self, receipt: Fetching, request: FetchRecords) {
+        let Some(attached) = &self.attached else { return };
+        let deliver = self.reply_sink();
+        let sources = attached.fetch.send(request);
+        actix::spawn(async move { deliver(Reply::Fetch(receipt, sources.await.unwrap_or_default())) });
+    }
+
+    /// Keeps one `Advance` and one tick on their way, as long as the logs need them.
+    fn schedule(&mut self, logs: &Logs) {
+        let Some(shard) = &self.shard else { return };
+        if logs.needs_advance()
+            && !self.is_advancing
+            && let Some(shard) = shard.upgrade()
+        {
+            self.is_advancing = true;
+            shard.do_send(Advance);
+        }
+        if logs.needs_tick() && !self.is_ticking {
+            self.is_ticking = true;
+            let shard = shard.clone();
+            actix::spawn(async move {
+                sleep(TICK).await;
+                if let Some(shard) = shard.upgrade() {
+                    shard.do_send(LogTick);
+                }
+            });
+        }
+    }
+}
+
+impl Node {
+    pub(super) fn carry_out_effects(&mut self) {
+        while let Some(effect) = self.logs.next_effect() {
+            self.carry_out(effect);
+        }
+        self.log_driver.schedule(&self.logs);
+    }
+
+    fn carry_out(&mut self, effect: Effect) {
+        match effect {
+            Effect::Send { peer, receipts, steps } => {
+                self.metrics.leaders.messages.inc_by(steps.len() as u64);
+                self.log_driver.send(&peer, receipts, steps);
+            }
+            Effect::Feed { receipts, feeds } => self.log_driver.feed(receipts, feeds),
+            Effect::Fetch { receipt, request } => self.log_driver.fetch(receipt, request),
+            Effect::LookUp { id, key, bytes } => {
+                let at = StorageKey::of(&key, &Slot::Own);
+                self.with_committed(at, Demand::accepted(bytes), move |node, found| node.logs.found(id, key, found));
+            }
+            Effect::Hint { target, key, siblings } => self.keep_hint(target, key, siblings),
+            Effect::Serve(read) => self.serve(read),
+            Effect::Lead(turn) => self.lead(turn),
+            Effect::HeardOfRing(epoch) => {
+                if let Some(attached) = &self.log_driver.attached {
+                    attached.rings.do_send(HeardOfRing { epoch });
+                }
+            }
+            Effect::StorageFailed(reason) => self.storage_failed.do_send(StorageFailed { reason }),
+        }
+    }
+
+    fn keep_hint(&mut self, target: NodeId, key: RecordKey, siblings: Siblings) {
+        let write = WriteReplica {
+            trace: TraceId::default(),
+            epoch: 0,
+            key,
+            slot: Slot::HintFor(target),
+            siblings,
+            conflict: Conflict::Lww,
+            insists: Insistence::Nothing,
+        };
+        let demand = Demand::of(write.trace, write.siblings.payload_bytes());
+        self.with_latest(StorageKey::of(&write.key, &write.slot), demand, move |node, latest| {
+            // Anti-entropy brings a write for which there is no room.
+            if node.merge(write, latest).is_ok() {
+                node.metrics.hints_kept.inc();
+            }
+        });
+    }
+
+    fn take_turn(&mut self, turn: TakeTurn) {
+        if let Some(turn) = self.logs.admit(turn) {
+            self.lead(turn);
+        }
+    }
+
+    /// Reads, decides and appends. If the record is in memory, all that happens at once.
+    fn lead(&mut self, TakeTurn { read, decide }: TakeTurn) {
+        let at = StorageKey::of(&read.key, &Slot::Own);
+        self.with_latest(at, Demand::of(TraceId::default(), 0), move |node, latest| {
+            if let Some(proposal) = decide(node.logs.read_as_leader(read.log, &read.key, latest)) {
+                node.propose(proposal);
+            }
+        });
+    }
+
+    fn propose(&mut self, mut proposal: Proposal) {
+        if proposal.write.change.is_none() {
+            return self.logs.propose(proposal, None, &mut self.records);
+        }
+        let began = Instant::now();
+        self.with_committed(
+            StorageKey::of(&proposal.write.key, &Slot::Own),
+            Demand::accepted(0),
+            move |node, found| {
+                proposal.write.timeout = proposal.write.timeout.saturating_sub(began.elapsed());
+                node.logs.propose(proposal, Some(found), &mut node.records);
+            },
+        );
+    }
+
+    fn poll_replicas(&mut self, poll: PollReplicas) -> Option<ResponseFuture<Option<Vec<ReplicaProgress>>>> {
+        let (own, others) = self.logs.begin_poll(poll)?;
+        let mut replies = Vec::new();
+        for node in others {
+            let step = LogStep::Poll { fence: poll.fence, expected: poll.expected };
+            let (request, reply) = Together::alone(StepPartitionLog { log: poll.log, step });
+            self.log_driver.peers.get(&node)?.do_send(request);
+            self.metrics.leaders.messages.inc();
+            replies.push(reply);
+        }
+        Some(Box::pin(async move {
+            let mut replicas = Vec::from_iter(own);
+            for reply in join_all(replies).await {
+                let Ok(Ok(LogReply::Progress(progress))) = reply else { return None };
+                replicas.push(progress);
+            }
+            Some(replicas)
+        }))
+    }
+
+    /// Has the leader delete an item whose time to live has ended, if its table has a stream. The
+    /// stream then gets a record with the old image. Returns whether the payload must stay for it.
+    pub(super) fn expire_through_log(&self, key: &RecordKey) -> bool {
+        let Some(id) = LogId::of(key).filter(|id| self.logs.has_stream(id.table)) else { return false };
+        if let Some(attached) = &self.log_driver.attached
+            && self.logs.is_appointed(id)
+        {
+            // Any turn deletes an expired item. The next walk repeats a turn that fails.
+            let step = Step::Change(Modification { condition: None, action: Action::Keep });
+            let (table, key) = (key.table().to_owned(), key.as_bytes().slice_ref(key.key()));
+            attached.modify.do_send(Modify { trace: TraceId::default(), table, key, step, timeout_ms: None });
+        }
+        true
+    }
+}
+
+impl Handler<Advance> for Node {
+    type Result = ();
+
+    fn handle(&mut self, _: Advance, _: &mut Self::Context) {
+        self.log_driver.is_advancing = false;
+        let touched = self.logs.wake_touched();
+        self.carry_out_effects();
+        self.logs.prepare();
+        self.carry_out_effects();
+        self.logs.advance(&touched, &mut self.records);
+        self.finish();
+    }
+}
+
+impl Handler<LogTick> for Node {
+    type Result = ();
+
+    fn handle(&mut self, _: LogTick, _: &mut Self::Context) {
+        self.log_driver.is_ticking = false;
+        self.logs.tick();
+        self.finish();
+    }
+}
+
+impl Handler<Replied> for Node {
+    type Result = ();
+
+    fn handle(&mut self, _: Replied, _: &mut Self::Context) {
+        let replies = std::mem::take(&mut *self.log_driver.replies.lock().unwrap_or_else(PoisonError::into_inner));
+        for reply in replies {
+            match reply {
+                Reply::Step(sent, reply) => self.logs.replied(sent, reply),
+                Reply::Feed((id, last), reply) => self.logs.fed(id, last, &reply),
+                Reply::Fetch(receipt, sources) => self.logs.fetched(receipt, sources),
+            }
+        }
+        self.finish();
+    }
+}
+
+impl Handler<AttachLogs> for Node {
+    type Result = ();
+
+    fn handle(&mut self, attach: AttachLogs, _: &mut Self::Context) {
+        self.log_driver.attached = Some(attach);
+        self.logs.allow_leading();
+    }
+}
+
+impl Handler<LinksChanged<StepRecipient>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<StepRecipient>, _: &mut Self::Context) {
+        self.log_driver.peers = peers;
+    }
+}
+
+impl Handler<ReadAsLeader> for Node {
+    type Result = ResponseFuture<Result<LeaderRead, LeadError>>;
+
+    fn handle(&mut self, read: ReadAsLeader, _: &mut Self::Context) -> Self::Result {
+        let (reply, answer) = oneshot::channel();
+        let answer = timeout(read.timeout, answer);
+        let decide = Box::new(move |found| {
+            // The sender may have given up.
+            let _ = reply.send(found);
+            None
+        });
+        self.take_turn(TakeTurn { read, decide });
+        self.finish();
+        Box::pin(async move { answer.await.ok().and_then(Result::ok).ok_or(LeadError::Retry)? })
+    }
+}
+
+impl Handler<ProposeWrite> for Node {
+    type Result = ResponseFuture<Result<(), LeadError>>;
+
+    fn handle(&mut self, write: ProposeWrite, _: &mut Self::Context) -> Self::Result {
+        let (reply, answer) = oneshot::channel();
+        self.propose(Proposal { write, reply: Box::new(move |outcome| drop(reply.send(outcome))) });
+        self.finish();
+        Box::pin(async move { answer.await.unwrap_or(Err(LeadError::Unknown)) })
+    }
+}
+
+impl Handler<Together<StepPartitionLog>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<StepPartitionLog>, _: &mut Self::Context) {
+        for (at, step) in requests.into_iter().enumerate() {
+            self.logs.step(step, answers.to(at), self.disk_reads.is_overloaded());
+        }
+        self.finish();
+    }
+}
+
+impl Handler<Together<CopyLogs>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<CopyLogs>, _: &mut Self::Context) {
+        for (at, CopyLogs { epoch, partition, after }) in requests.into_iter().enumerate() {
+            match self.ring.refuses(partition, epoch) {
+                Some(stale) => answers.give(at, Err(stale.into())),
+                None => answers.give(at, Ok(self.logs.copy(partition, after))),
+            }
+        }
+    }
+}
+
+impl Handler<RestoreLog> for Node {
+    type Result = ResponseFuture<Result<(), LogError>>;
+
+    fn handle(&mut self, RestoreLog(copy): RestoreLog, _: &mut Self::Context) -> Self::Result {
+        let (reply, saved) = Answers::to_one();
+        self.logs.restore(copy, reply);
+        self.finish();
+        Box::pin(async move { saved.await.unwrap_or(Err(LinkError::Stopped.into())) })
+    }
+}
+
+impl Handler<PollReplicas> for Node {
+    type Result = ResponseFuture<Option<Vec<ReplicaProgress>>>;
+
+    fn handle(&mut self, poll: PollReplicas, _: &mut Self::Context) -> Self::Result {
+        let replies = self.poll_replicas(poll);
+        self.finish();
+        replies.unwrap_or_else(|| Box::pin(async { None }))
+    }
+}
+
+impl Handler<SurveyLogs> for Node {
+    type Result = MessageResult<SurveyLogs>;
+
+    fn handle(&mut self, SurveyLogs { with_idle }: SurveyLogs, _: &mut Self::Context) -> Self::Result {
+        MessageResult(self.logs.survey(with_idle))
+    }
+}
+
+/// A feed finds its worker through the shard of its partition.
+impl Handler<Together<FeedShard>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, feeds: Together<FeedShard>, _: &mut Self::Context) {
+        match &self.log_driver.attached {
+            Some(attached) => attached.streams.do_send(feeds),
+            None => (0..feeds.requests.len()).for_each(|at| feeds.answers.give(at, Err(FeedError::NotReady))),
+        }
+    }
+}
+
+impl Handler<Together<DrainFeed>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<DrainFeed>, _: &mut Self::Context) {
+        for (at, drain) in requests.into_iter().enumerate() {
+            answers.give(at, self.logs.drain_feed(drain));
+        }
+        self.finish();
+    }
+}

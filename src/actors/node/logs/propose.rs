@@ -1,0 +1,163 @@
+//! The read and the write of a turn, at the leader of its log.
+
+use tokio::time::Instant;
+
+use super::Logs;
+use super::replica::{Log, Role, Then, Until, Waiter};
+use super::reserve::may_use_reserve;
+use crate::actors::node::node_parts::Found;
+use crate::actors::node::record_store::RecordStore;
+use crate::dynamo::leaders::log::{Entry, LogId};
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::hlc::HlcTime;
+use crate::dynamo::versions::minter::Ground;
+use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
+use crate::dynamo::versions::version::VersionVector;
+use crate::messages::Overloaded;
+use crate::messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
+use crate::messages::replica::Slot;
+use crate::wire::frame::PEER_FRAME_MIN_BYTES;
+
+impl Logs {
+    /// Returns the turn if this node leads its log. Otherwise the turn waits for a takeover.
+    pub(crate) fn admit(&mut self, turn: TakeTurn) -> Option<TakeTurn> {
+        let id = turn.read.log;
+        if matches!(self.all.get(&id), Some(Log { role: Role::Leader(_), .. })) {
+            return Some(turn);
+        }
+        self.take_over(id);
+        let deadline = Instant::now() + turn.read.timeout;
+        self.wait(id, Waiter { until: Until::Leading, deadline, then: Then::Lead(turn) });
+        None
+    }
+
+    /// Returns what a write builds on: the key's last entry, or else its `latest` record.
+    pub(crate) fn read_as_leader(
+        &mut self,
+        id: LogId,
+        key: &RecordKey,
+        latest: Found,
+    ) -> Result<LeaderRead, LeadError> {
+        let Some(Log { role: Role::Leader(leader), state, .. }) = self.all.get(&id) else {
+            return Err(LeadError::Retry);
+        };
+        let ballot = leader.ballot();
+        let stream = self.tables.get(&id.table).and_then(|table| table.stream);
+        if let Some((_, written)) = state.last_write(0, |written| written == key) {
+            return Ok(LeaderRead { ballot, latest: Some(written.clone()), stream });
+        }
+        let is_unfilled = self.votes.check_record(key, &Slot::Own).is_err();
+        let is_complete = self.complete_through(id).is_some();
+        if !is_complete {
+            self.complete_records(id);
+        }
+        let latest = latest.ok().filter(|_| is_complete && !is_unfilled);
+        self.metrics.leaders.majority_reads.inc_by(u64::from(latest.is_none()));
+        let latest = latest.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default());
+        Ok(LeaderRead { ballot, latest, stream })
+    }
+
+    /// Appends a write, and answers once its fate is known. `replaces` is the record on disk.
+    pub(crate) fn propose(
+        &mut self,
+        Proposal { write, reply }: Proposal,
+        replaces: Option<Found>,
+        records: &mut RecordStore,
+    ) {
+        let id = write.log;
+        let feeds = write.changes.is_some();
+        let deadline = Instant::now() + write.timeout;
+        let until = match self.append(write, replaces, records) {
+            Ok(until) => until,
+            Err(refused) => return reply(Err(refused)),
+        };
+        let then = match until {
+            Until::Committed(position) | Until::Applied { position, .. } if feeds => Then::Feed(reply, position.index),
+            _ => Then::Answer(reply),
+        };
+        self.wait(id, Waiter { until, deadline, then });
+    }
+
+    /// Appends a write, and returns what its acknowledgement has to wait for.
+    fn append(
+        &mut self,
+        propose: ProposeWrite,
+        committed: Option<Found>,
+        records: &mut RecordStore,
+    ) -> Result<Until, LeadError> {
+        let ProposeWrite { log: id, key, ballot, seen, change, changes, may_be_asynchronous, .. } = propose;
+        let tenure = self.topology.as_ref().ok_or(LeadError::Retry)?.tenure(id.partition);
+        let write = change.map(|change| (key, mint_above(&seen, Change { tenure, ..change }, records)));
+        let entry = Entry { ballot, write, captured: changes };
+        debug_assert!(entry.bytes() < PEER_FRAME_MIN_BYTES / 2, "an entry holds at most three large images");
+        if let Err(full) = self.check_room()
+            && !may_use_reserve(&entry, ballot, self.streams.contains_key(&id.table))
+        {
+            return Err(LeadError::Refused(full));
+        }
+        let max_bytes = self.log_max_bytes;
+        let table = *self.tables.get(&id.table).ok_or(LeadError::Retry)?;
+        let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.all.get_mut(&id) else {
+            return Err(LeadError::Retry);
+        };
+        if leader.ballot() != ballot || self.paused_for_snapshot || (leader.is_stalled(state) && !table.is_asynchronous)
+        {
+            return Err(LeadError::Retry);
+        }
+        if state.bytes() + entry.bytes() > max_bytes / 2 {
+            leader.hurry(state.last().index + 1);
+            self.unsaved.insert(id);
+        }
+        let room = if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
+            Err(state.bytes())
+        } else if entry.write.is_none() || self.streams.contains_key(&id.table) {
+            // The writes of a stream free the logs that feed it.
+            Ok(())
+        } else {
+            self.backlog.check(id.table, table.stream.is_some(), entry.bytes(), self.backlog_max_bytes)
+        };
+        if let Err(held) = room {
+            self.abandon_closed_streams(id.table);
+            self.touch(id);
+            let limit = "the table's backlog for its replicas and its stream, in bytes".to_owned();
+            return Err(LeadError::Backlog(Overloaded { limit, max: held as u64 }));
+        }
+        let awaits_records = table.awaits_records && entry.write.is_some();
+        if let Some(((key, _), committed)) = entry.write.as_ref().zip(committed) {
+            replaced.found(key.clone(), committed);
+        }
+        let position = leader.propose(state, entry);
+        let is_asynchronous = table.is_asynchronous && may_be_asynchronous;
+        let until = if leader.is_alone() || (awaits_records && !is_asynchronous) {
+            leader.hurry(position.index);
+            Until::Applied { position, is_committed: false }
+        } else if is_asynchronous {
+            Until::Stored(position)
+        } else {
+            Until::Committed(position)
+        };
+        self.count_backlog(id);
+        self.save(id);
+        Ok(until)
+    }
+
+    pub(super) fn count_backlog(&mut self, id: LogId) {
+        let led = self.all.get(&id).filter(|log| matches!(log.role, Role::Leader(_)));
+        let bytes = led.map_or(0, |log| log.state.bytes());
+        let before = self.backlog.set(id, bytes);
+        if bytes != before {
+            self.metrics.memory.log_bytes.inc_by(bytes as i64 - before as i64);
+        }
+    }
+}
+
+/// Returns a version that supersedes all that the leader has read.
+fn mint_above(seen: &VersionVector, change: Change, records: &mut RecordStore) -> Siblings {
+    let ground = Ground { born: HlcTime::default(), above: seen.latest(), stands_in_for: None, is_sequenced: true };
+    // Every earlier dot of this node for the key is superseded or discarded, so one span will do.
+    let mint = Mint { since: HlcTime::default(), ..records.mint(ground) };
+    let mut siblings = Siblings::default();
+    siblings.write(seen, mint, change);
+    siblings.keep_latest();
+    siblings
+}

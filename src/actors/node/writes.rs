@@ -1,0 +1,207 @@
+//! Mints the writes of leaderless tables, and merges the copies that other replicas send.
+
+use actix::Handler;
+use bytes::Bytes;
+use tracing::warn;
+
+use super::Node;
+use super::lookups::Demand;
+use super::node_parts::{Found, StorageKey};
+use super::record_store::WriteBase;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::versions::hlc::{HlcTime, TooFarAhead};
+use crate::dynamo::versions::minter::Ground;
+use crate::dynamo::versions::precedence::{Objection, later_tenure, objection};
+use crate::dynamo::versions::siblings::Siblings;
+use crate::dynamo::versions::version::VersionVector;
+use crate::item::{Conflict, Key};
+use crate::messages::replica::{
+    CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica, WriteReplicaError,
+};
+use crate::messages::together::Together;
+use crate::metrics::HintLoss;
+
+impl Node {
+    fn coordinate(&mut self, write: CoordinateWrite, latest: Found) -> Result<Siblings, CoordinateWriteError> {
+        if let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch) {
+            return Err(stale.into());
+        }
+        let WriteBase { record: base, is_damaged } = self.records.write_base(latest)?;
+        let mut siblings = base.siblings.clone();
+        if write.conflict == Conflict::Lww
+            && let Some(epoch) = later_tenure(&siblings, write.change.tenure)
+        {
+            return Err(StaleEpoch { epoch }.into());
+        }
+        let now_ms = self.records.now_ms();
+        let stored = siblings.latest().max(write.above);
+        let seen = write.context.as_ref().and_then(VersionVector::latest);
+        if let Some(seen) = seen.filter(|seen| Some(*seen) > stored && !write.is_sequenced) {
+            self.check_context(seen, now_ms, &write)?;
+        }
+        let stands_in_for = match &write.slot {
+            Slot::Own => None,
+            Slot::HintFor(node) => Some(node),
+        };
+        let (born, above, is_sequenced) = (base.born, stored.max(seen), write.is_sequenced);
+        let mint = self.records.mint(Ground { born, above, stands_in_for, is_sequenced });
+        let seen = match write.conflict {
+            Conflict::Siblings => write.context.unwrap_or_default(),
+            // The write's rank, not the client's context, decides what it supersedes on every
+            // replica.
+            Conflict::Lww => siblings.context().clone(),
+        };
+        siblings.write(&seen, mint, write.change);
+        if write.conflict == Conflict::Lww {
+            siblings.keep_latest();
+        }
+        self.check_siblings(&write.key, &base.siblings, &siblings)?;
+        let max_bytes = self.limits.hints.max_bytes;
+        self.hints
+            .check_room(&write.key, &write.slot, siblings.payload_bytes())
+            .map_err(|target| CoordinateWriteError::HintsFull { target, max_bytes })?;
+        let record = StoredRecord { born: base.born, siblings: siblings.clone() };
+        // A sequenced write follows from a quorum's read, so it supersedes the damaged copy.
+        if is_damaged && !is_sequenced {
+            self.records.withhold_vote(&write.key, &write.slot);
+        }
+        self.store(&write.key, &write.slot, &base.siblings, record);
+        if self.ring.is_of_dropped_table(&write.key) {
+            // The sender does not know yet that the table was dropped.
+            self.sweep_again();
+        }
+        Ok(siblings)
+    }
+
+    /// Refuses a context from the future. A client may claim a timestamp that no replica holds, and
+    /// the item would keep it forever. If the claim is true, a replica that holds the item accepts
+    /// the write.
+    fn check_context(&self, seen: HlcTime, now_ms: u64, write: &CoordinateWrite) -> Result<(), TooFarAhead> {
+        if !self.records.is_ahead(seen, now_ms) {
+            return Ok(());
+        }
+        let (ahead_ms, max_skew_ms) = (seen.unix_ms().saturating_sub(now_ms), self.limits.max_clock_skew_ms);
+        let refused = TooFarAhead { ahead_ms, max_skew_ms };
+        self.metrics.clock_skew_refusals.inc();
+        warn!(trace = %write.trace, table = %write.key.table(), key = %item_key(&write.key), %refused, "refused a write whose context has a timestamp in the future");
+        Err(refused)
+    }
+
+    /// Enforces the sibling limits on a client's write that adds siblings or bytes. Replication and
+    /// repair are never refused, because replicas could not converge otherwise.
+    fn check_siblings(&self, key: &RecordKey, before: &Siblings, after: &Siblings) -> Result<(), CoordinateWriteError> {
+        let (found, limits) = (after.versions().len(), self.limits);
+        self.metrics.siblings.observe(found as f64);
+        if found > limits.siblings_max && found > before.versions().len() {
+            self.metrics.sibling_limit_rejections.inc();
+            let (found, max) = (found as u64, limits.siblings_max as u64);
+            return Err(CoordinateWriteError::TooManySiblings { found, max });
+        }
+        let (bytes, max_bytes) = (after.payload_bytes() as u64, limits.siblings_max_bytes);
+        if found > 1 && bytes > max_bytes && bytes > before.payload_bytes() as u64 {
+            self.metrics.sibling_limit_rejections.inc();
+            return Err(CoordinateWriteError::SiblingsTooLarge { bytes, max_bytes });
+        }
+        if found == limits.siblings_warn {
+            warn!(
+                table = %key.table(),
+                key = %item_key(key),
+                siblings = found,
+                "a key has many siblings: its writers do not send back the context that they read"
+            );
+        }
+        Ok(())
+    }
+
+    /// Merges a write into the stored copy. Returns the ticket to wait for before acknowledging it,
+    /// or `None` if nothing has to reach the disk.
+    pub(super) fn merge(&mut self, write: WriteReplica, latest: Found) -> Result<Option<u64>, WriteReplicaError> {
+        // A hint is accepted from a stale ring, because handoff finds the current owners.
+        if write.slot == Slot::Own
+            && let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch)
+        {
+            return Err(stale.into());
+        }
+        if self.ring.is_of_dropped_table(&write.key) {
+            // Acknowledge the write as if it had been stored and then deleted with its table.
+            return Ok(None);
+        }
+        // Accept a copy with a future timestamp too, because it may be the only remaining copy of
+        // an acknowledged write.
+        self.records.hear(&write.siblings);
+        let WriteBase { record: base, is_damaged } =
+            self.records.write_base(latest).map_err(WriteReplicaError::Storage)?;
+        match objection(&base.siblings, &write.siblings, write.insists) {
+            Some(Objection::Tenure(epoch)) => return Err(StaleEpoch { epoch }.into()),
+            Some(Objection::Time(time)) => return Err(WriteReplicaError::Outranked { time }),
+            None => {}
+        }
+        let mut siblings = base.siblings.clone();
+        siblings.merge(&write.siblings);
+        if write.conflict == Conflict::Lww {
+            siblings.keep_latest();
+        }
+        // Replace a damaged copy even if the merge changed nothing. Otherwise a key that the other
+        // replicas do not hold stays unreadable here until its next write.
+        if siblings == base.siblings && !is_damaged {
+            return Ok(self.records.pending().ticket(&StorageKey::of(&write.key, &write.slot)));
+        }
+        if let Err(target) = self.hints.check_room(&write.key, &write.slot, siblings.payload_bytes()) {
+            self.hints.lose(write.key.partition(), &target, HintLoss::Full, &mut self.records);
+            return Err(WriteReplicaError::HintsFull { target, max_bytes: self.limits.hints.max_bytes });
+        }
+        if is_damaged {
+            self.records.withhold_vote(&write.key, &write.slot);
+        }
+        self.store(&write.key, &write.slot, &base.siblings, StoredRecord { born: base.born, siblings });
+        Ok(Some(self.records.pending().last_ticket()))
+    }
+
+    fn store(&mut self, key: &RecordKey, slot: &Slot, base: &Siblings, record: StoredRecord) {
+        let since_ms = record.born.unix_ms();
+        let bytes = self.records.store(StorageKey::of(key, slot), base, record);
+        if let Slot::HintFor(target) = slot {
+            self.hints.kept(target, key.clone(), bytes, since_ms);
+        }
+    }
+}
+
+/// The key of a record's item, as a log line shows it.
+fn item_key(record: &RecordKey) -> String {
+    Key::from_bytes(record.key()).map_or_else(|_| record.key().escape_ascii().to_string(), |key| key.to_string())
+}
+
+impl Handler<Together<CoordinateWrite>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<CoordinateWrite>, _: &mut Self::Context) {
+        for (at, write) in requests.into_iter().enumerate() {
+            let (key, is_sequenced) = (StorageKey::of(&write.key, &write.slot), write.is_sequenced);
+            let demand = Demand::of(write.trace, write.change.value.as_ref().map_or(0, Bytes::len));
+            let reply = answers.to(at);
+            self.with_latest(key, demand, move |node, latest| match node.coordinate(write, latest) {
+                Ok(minted) if is_sequenced => node.sequenced.answer(minted, reply, &mut node.records),
+                outcome => reply.give(outcome),
+            });
+        }
+        self.finish();
+    }
+}
+
+impl Handler<Together<WriteReplica>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<WriteReplica>, _: &mut Self::Context) {
+        for (at, write) in requests.into_iter().enumerate() {
+            self.records.load().count_write(write.key.partition(), &write.siblings);
+            let key = StorageKey::of(&write.key, &write.slot);
+            let demand = Demand::of(write.trace, write.siblings.payload_bytes());
+            let acknowledgement = answers.to(at);
+            self.with_latest(key, demand, move |node, latest| match node.merge(write, latest) {
+                Ok(Some(ticket)) => node.records.acknowledge(ticket, acknowledgement),
+                outcome => acknowledgement.give(outcome.map(drop)),
+            });
+        }
+        self.finish();
+    }
+}
