@@ -37,6 +37,7 @@ pub(super) struct Entrance {
     tables: TableMetrics,
     /// By the table and the operation, and by the outcome.
     counters: RefCell<BTreeMap<(Tenant, &'static str), Counter>>,
+    known_removals: Cell<u64>,
     last_logged: Cell<Option<Instant>>,
 }
 
@@ -53,6 +54,7 @@ impl Entrance {
             security: metrics.security.clone(),
             tables: metrics.tables.clone(),
             counters: RefCell::default(),
+            known_removals: Cell::new(0),
             last_logged: Cell::new(None),
         }
     }
@@ -114,8 +116,15 @@ impl Entrance {
         Running { values, timeout: self.memory.request_timeout }
     }
 
-    /// `table` is empty unless it exists.
-    pub(super) fn count(&self, table: &str, operation: &'static str, status: u16, is_throttled: bool) {
+    pub(super) fn count(
+        &self,
+        table: &str,
+        operation: &'static str,
+        status: u16,
+        is_throttled: bool,
+        exists: impl Fn(&str) -> bool,
+    ) {
+        let table = if exists(table) { table } else { "" };
         let outcome = match status {
             _ if is_throttled => "throttled",
             ..400 => "ok",
@@ -126,11 +135,12 @@ impl Entrance {
             self.tables.throttled.inc();
         }
         let mut counters = self.counters.borrow_mut();
-        if counters.len() >= COUNTERS_MAX {
+        let removals = self.tables.removals();
+        if self.known_removals.replace(removals) != removals || counters.len() >= COUNTERS_MAX {
             counters.clear();
         }
         let counter = counters.entry((Tenant::of(table, operation), outcome));
-        counter.or_insert_with(|| self.tables.counter(table, operation, outcome)).inc();
+        counter.or_insert_with(|| self.tables.counter(table, operation, outcome, exists)).inc();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Counts the requests of both HTTP APIs by table, operation and outcome.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::metrics::counter::Counter;
@@ -14,10 +15,14 @@ const LABELLED_TABLES_MAX: usize = 100;
 /// The label of all further tables. No table can have this name.
 const OTHER_TABLES: &str = "(other)";
 
+type Labels = [(&'static str, String); 3];
+
 #[derive(Clone, Default)]
 pub(crate) struct TableMetrics {
-    requests: Family<[(&'static str, String); 3], Counter>,
-    labelled: Arc<Mutex<BTreeSet<String>>>,
+    requests: Family<Labels, Counter>,
+    /// The series of each table that has a label.
+    labelled: Arc<Mutex<BTreeMap<String, BTreeSet<Labels>>>>,
+    removals: Arc<AtomicU64>,
     /// The throttled requests of all tables.
     pub(crate) throttled: Counter,
 }
@@ -31,15 +36,39 @@ impl TableMetrics {
         own
     }
 
-    /// `table` is empty unless it exists, so that clients cannot invent labels.
-    pub(crate) fn counter(&self, table: &str, operation: &str, outcome: &str) -> Counter {
+    /// A table gets a label only while it `exists`, so that clients cannot invent labels.
+    pub(crate) fn counter(
+        &self,
+        table: &str,
+        operation: &str,
+        outcome: &str,
+        exists: impl Fn(&str) -> bool,
+    ) -> Counter {
         let mut labelled = self.labelled.lock().unwrap_or_else(PoisonError::into_inner);
-        if labelled.len() < LABELLED_TABLES_MAX && !table.is_empty() {
-            labelled.insert(table.to_owned());
+        if exists(table) && !labelled.contains_key(table) {
+            for (_, series) in labelled.extract_if(.., |table, _| !exists(table)) {
+                self.removals.fetch_add(1, Ordering::Relaxed);
+                for labels in series {
+                    self.requests.remove(&labels);
+                }
+            }
+            if labelled.len() < LABELLED_TABLES_MAX {
+                labelled.insert(table.to_owned(), BTreeSet::new());
+            }
         }
-        let table = if table.is_empty() || labelled.contains(table) { table } else { OTHER_TABLES };
+        let series = labelled.get_mut(table);
+        let table = if table.is_empty() || series.is_some() { table } else { OTHER_TABLES };
         let labels = [("table", table), ("operation", operation), ("outcome", outcome)];
-        self.requests.get_or_create_owned(&labels.map(|(name, value)| (name, value.to_owned())))
+        let labels = labels.map(|(name, value)| (name, value.to_owned()));
+        if let Some(series) = series {
+            series.insert(labels.clone());
+        }
+        self.requests.get_or_create_owned(&labels)
+    }
+
+    /// Grows when a dropped table loses its label. Counters from before then may be detached.
+    pub(crate) fn removals(&self) -> u64 {
+        self.removals.load(Ordering::Relaxed)
     }
 }
 
@@ -51,9 +80,11 @@ mod tests {
     fn further_tables_share_one_label() {
         let metrics = TableMetrics::default();
         for number in 0..LABELLED_TABLES_MAX + 50 {
-            metrics.counter(&format!("table-{number}"), "GetItem", "ok").inc();
+            metrics.counter(&format!("table-{number}"), "GetItem", "ok", |_| true).inc();
         }
-        assert_eq!(metrics.counter("table-0", "GetItem", "ok").get(), 1);
-        assert_eq!(metrics.counter("one-more", "GetItem", "ok").get(), 50);
+        assert_eq!(metrics.counter("table-0", "GetItem", "ok", |_| true).get(), 1);
+        assert_eq!(metrics.counter("one-more", "GetItem", "ok", |_| true).get(), 50);
+        let after_drop = metrics.counter("one-more", "GetItem", "ok", |table| table != "table-0");
+        assert_eq!(after_drop.get(), 0, "it takes the place of the dropped table");
     }
 }

@@ -14,6 +14,7 @@ use super::tasks::Progress;
 use crate::backup::{ContentDigest, Entries, Entry, SavedValue};
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expiry::is_hidden_by;
+use crate::item::footprint::Footprint;
 use crate::item::{Conflict, Item, TableBinding, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
@@ -21,6 +22,9 @@ use crate::messages::together::Together;
 
 /// How many entries are put together.
 const BATCH_ENTRIES: usize = 64;
+
+/// The memory that the puts of one task take at a time, unless one alone takes more.
+const IN_FLIGHT_BYTES: usize = 16 << 20;
 
 /// How many items are read at once to compare them.
 const PAGE_ITEMS: u32 = 1_000;
@@ -90,7 +94,9 @@ impl<'a> TableFiller<'a> {
                     values.extend(restored.iter().map(|value| (entry.key.clone(), value.clone())));
                     content.add(entry.key.clone(), restored);
                 }
-                self.put(values, is_resumed).await?;
+                for wave in waves(&values) {
+                    self.put(wave, is_resumed).await?;
+                }
                 progress.add(batch.len() as u64);
             }
             let [part, parts] = source.parts();
@@ -229,4 +235,26 @@ impl<'a> TableFiller<'a> {
         sleep(pause.ok_or(error)?).await;
         Ok(())
     }
+}
+
+/// Divides values, each with its key, into groups that may be put at once.
+fn waves(values: &[(Bytes, SavedValue)]) -> Vec<Vec<(Bytes, SavedValue)>> {
+    let mut waves = Vec::new();
+    let mut wave = Vec::new();
+    let mut wave_bytes = 0;
+    for siblings in values.chunk_by(|(one, _), (other, _)| one == other) {
+        // Each put carries and rewrites all siblings of its key.
+        let text = siblings.iter().map(|(_, value)| value.item.len()).sum();
+        for (key, value) in siblings {
+            let bytes = Footprint { text, ..Footprint::of_encoded(&value.item) }.in_flight();
+            if wave_bytes + bytes > IN_FLIGHT_BYTES && !wave.is_empty() {
+                waves.push(std::mem::take(&mut wave));
+                wave_bytes = 0;
+            }
+            wave_bytes += bytes;
+            wave.push((key.clone(), value.clone()));
+        }
+    }
+    waves.push(wave);
+    waves
 }

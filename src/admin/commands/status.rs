@@ -29,6 +29,12 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let mut disks = vec![disk(&status)];
     let others = nodes.iter().filter(|row| !row.this_node);
     for (disk, warnings) in join_all(others.map(|row| of_member(session, row))).await {
+        if let Some(DiskRow { node, read_only: true, .. }) = &disk {
+            problems.push(
+                WarningCode::DiskFull
+                    .says(format!("the disk of {node} is full: it refuses writes until there is space")),
+            );
+        }
         disks.extend(disk);
         problems.extend(warnings.into_iter().filter(|warning| warning.code.concerns_cluster()));
     }

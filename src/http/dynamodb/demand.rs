@@ -40,7 +40,10 @@ pub(super) fn first_table<'a>(json: &'a Json<'_>) -> Option<&'a str> {
     match json {
         Json::Array(elements) => first_table(elements.first()?),
         Json::Object(fields) => fields.iter().find_map(|(name, value)| match (name.as_ref(), value) {
-            ("TableName" | "TargetTableName", Json::Text(table)) => Some(table.as_ref()),
+            ("TableName" | "TargetTableName", Json::Text(table)) => {
+                // The name may be an ARN.
+                Some(table.split('/').nth(1).unwrap_or(table))
+            }
             ("RequestItems", Json::Object(tables)) => Some(tables.first()?.0.as_ref()),
             ("Statement", Json::Text(statement)) => table_of_statement(statement),
             (_, Json::Text(arn)) if name.ends_with("Arn") || name == "ShardIterator" => arn.split('/').nth(1),

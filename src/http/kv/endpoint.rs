@@ -236,8 +236,8 @@ impl Surface for KvEndpoint {
             );
         }
         self.waiters.metrics.answered(label(request.method()), answer.status);
-        let table = if self.door.has_table(&table) { table.as_str() } else { "" };
-        self.entrance.count(table, label(request.method()), answer.status, answer.status == 429);
+        let exists = |table: &str| self.door.has_table(table);
+        self.entrance.count(&table, label(request.method()), answer.status, answer.status == 429, exists);
         self.respond(request, answer, trace, unread)
     }
 }

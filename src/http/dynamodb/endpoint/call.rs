@@ -27,6 +27,9 @@ pub(super) struct Call<'a> {
     operation: Operation,
     /// The first table that the request names. Empty until its body is parsed.
     table: String,
+    /// The backup and the new table that an administrative action names, for the audit log.
+    backup: Option<String>,
+    new_table: Option<String>,
     /// Whether the request can be refused even after it has run.
     is_read: bool,
 }
@@ -43,7 +46,16 @@ impl<'a> Call<'a> {
         if operation.is_err() && !body.bytes.is_empty() {
             parse(&body::unpacked(http, &body.bytes)?, &entrance.memory)?;
         }
-        Ok(Self { http, entrance, key, operation: operation?, table: String::new(), is_read: false })
+        Ok(Self {
+            http,
+            entrance,
+            key,
+            operation: operation?,
+            table: String::new(),
+            backup: None,
+            new_table: None,
+            is_read: false,
+        })
     }
 
     pub(super) async fn run(&mut self, api: &impl Api, body: Body, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -84,6 +96,10 @@ impl<'a> Call<'a> {
         let operation = self.operation;
         self.table = first_table(json).filter(|name| name.len() <= TABLE_BYTES_MAX).unwrap_or_default().to_owned();
         self.is_read = if operation.runs_statements() { only_selects(json) } else { operation.role() == Role::Read };
+        if operation.role() == Role::Admin {
+            self.backup = short_text(json, "BackupArn").or_else(|| short_text(json, "BackupName"));
+            self.new_table = short_text(json, "TargetTableName");
+        }
         let Some(key) = self.key else { return Ok(()) };
         let tables = match json.get("TableName") {
             Some(Json::Text(name)) if !name.starts_with("arn:") => vec![name.as_ref()],
@@ -93,9 +109,9 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn report(&self, api: &impl Api, error: Option<&ApiError>) {
-        let table = if api.has_table(&self.table) { self.table.as_str() } else { "" };
+        let status = error.map_or(200, ApiError::status);
         let is_throttled = matches!(error, Some(ApiError::Throttling { .. }));
-        self.entrance.count(table, self.operation.name(), error.map_or(200, ApiError::status), is_throttled);
+        self.entrance.count(&self.table, self.operation.name(), status, is_throttled, |table| api.has_table(table));
         if self.key.is_some() && matches!(error, Some(ApiError::AccessDenied { .. })) {
             self.entrance.security.denied_requests.inc();
         }
@@ -111,10 +127,17 @@ impl<'a> Call<'a> {
             table = self.table,
             key = self.key.map(AccessKey::id),
             address = client_address(self.http),
+            backup = self.backup,
+            new_table = self.new_table,
             error = error.map(ApiError::name),
             "{message}"
         );
     }
+}
+
+fn short_text(json: &Json<'_>, field: &str) -> Option<String> {
+    let Json::Text(text) = json.get(field)? else { return None };
+    Some(text.chars().take(2 * TABLE_BYTES_MAX).collect())
 }
 
 /// Refuses a body whose tree alone would be too large. Only a long one can be.

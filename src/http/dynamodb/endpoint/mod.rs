@@ -230,7 +230,7 @@ impl<A: Api + 'static> Endpoint<A> {
     async fn run(&self, request: &HttpRequest, body: Body) -> Result<Reply, ApiError> {
         let operation = Operation::from_target(value(request, &TARGET));
         if let Some(limit) = body.throttled {
-            self.entrance.count("", operation?.name(), 400, true);
+            self.entrance.count("", operation?.name(), 400, true, |_| false);
             return Err(Shortage::Busy(limit).into());
         }
         let keys = self.entrance.keys();
