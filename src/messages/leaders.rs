@@ -1,7 +1,7 @@
 //! The logs of leader tables.
 //!
 //! ```text
-//!   WriteSequencer ── ReadAsLeader, ProposeWrite ──▶ Node of the leader
+//!   WriteSequencer ────────── TakeTurns ───────────▶ Node of the leader
 //!                                                      │ StepPartitionLog
 //!                                                      ▼
 //!                                                    Node of each follower
@@ -164,6 +164,11 @@ pub(crate) struct ProposeWrite {
     pub(crate) timeout: Duration,
 }
 
+/// The turns that a sequencer has begun together.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct TakeTurns(pub(crate) Vec<TakeTurn>);
+
 /// Like [`ReadAsLeader`] and a [`ProposeWrite`] that depends on it, with no message in between.
 pub(crate) struct TakeTurn {
     pub(crate) read: ReadAsLeader,
@@ -203,10 +208,10 @@ pub(crate) struct PollReplicas {
     pub(crate) expected: Position,
 }
 
-/// Counts a write of a leader table toward the hot keys.
+/// Counts writes of leader tables toward the hot keys.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct CountKey(pub(crate) RecordKey);
+pub(crate) struct CountKeys(pub(crate) Vec<RecordKey>);
 
 /// Replies once all entries that a shard holds now are applied or discarded. The reply is `false`
 /// if that takes longer than the given time.

@@ -158,6 +158,7 @@ fn attach_logs(
     let (shard, sequencer) = (&foundation.shards[worker], &foundation.sequencers[worker]);
     let Control { log, repair, .. } = &foundation.control;
     let logs = AttachLeader {
+        turns: shard.clone().recipient(),
         read: shard.clone().recipient(),
         propose: shard.clone().recipient(),
         count: coordinator.clone().recipient(),

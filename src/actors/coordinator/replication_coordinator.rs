@@ -54,7 +54,7 @@ use crate::messages::client::{
 };
 use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
-use crate::messages::leaders::{CountKey, PollReplicas};
+use crate::messages::leaders::{CountKeys, PollReplicas};
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
@@ -671,11 +671,14 @@ impl Handler<RankKeys> for ReplicationCoordinator {
     }
 }
 
-impl Handler<CountKey> for ReplicationCoordinator {
+impl Handler<CountKeys> for ReplicationCoordinator {
     type Result = ();
 
-    fn handle(&mut self, CountKey(key): CountKey, _: &mut Self::Context) {
-        self.keys.count(&key, self.now_ms());
+    fn handle(&mut self, CountKeys(keys): CountKeys, _: &mut Self::Context) {
+        let now_ms = self.now_ms();
+        for key in keys {
+            self.keys.count(&key, now_ms);
+        }
     }
 }
 

@@ -11,7 +11,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Node;
-use super::logs::{Effect, Fetching, Logs, Sent, TICK};
+use super::logs::effect::{Effect, Fetching, Sent};
+use super::logs::{Logs, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
 use crate::dynamo::leaders::freshness::ReplicaProgress;
@@ -24,7 +25,7 @@ use crate::item::{Action, Conflict, Modification, Step};
 use crate::messages::cluster::LinksChanged;
 use crate::messages::leaders::{
     CopyLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, LogStep, PollReplicas, Proposal, ProposeWrite,
-    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn,
+    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
 };
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
@@ -323,6 +324,17 @@ impl Handler<LinksChanged<StepRecipient>> for Node {
 
     fn handle(&mut self, LinksChanged(peers): LinksChanged<StepRecipient>, _: &mut Self::Context) {
         self.log_driver.peers = peers;
+    }
+}
+
+impl Handler<TakeTurns> for Node {
+    type Result = ();
+
+    fn handle(&mut self, TakeTurns(turns): TakeTurns, _: &mut Self::Context) {
+        for turn in turns {
+            self.take_turn(turn);
+        }
+        self.finish();
     }
 }
 

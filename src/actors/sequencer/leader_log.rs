@@ -12,11 +12,11 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::preference_list::replicas_of;
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
-use crate::item::{ItemChange, StreamView, TableId, TableSchema};
+use crate::item::{StreamView, TableId, TableSchema, Turn, expiry};
 use crate::messages::LinkError;
 use crate::messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutcome};
 use crate::messages::cluster::View;
-use crate::messages::leaders::{CountKey, LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
+use crate::messages::leaders::{CountKeys, LeadError, LeaderRead, ProposeWrite, ReadAsLeader, TakeTurns};
 use crate::messages::modify::ModifyError;
 
 /// The pause before a write is proposed again that found no room in the logs.
@@ -26,10 +26,11 @@ const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Clone, Message)]
 #[rtype(result = "()")]
 pub(crate) struct AttachLeader {
+    pub(crate) turns: Recipient<TakeTurns>,
     pub(crate) read: Recipient<ReadAsLeader>,
     pub(crate) propose: Recipient<ProposeWrite>,
     /// Counts hot keys.
-    pub(crate) count: Recipient<CountKey>,
+    pub(crate) count: Recipient<CountKeys>,
 }
 
 /// One key of a leader table, for the length of a turn.
@@ -53,26 +54,47 @@ impl LeaderLog<'_> {
         LogId { partition: self.key.partition(), table: self.table.id }
     }
 
-    pub(super) async fn read(&self, timeout: Duration) -> Result<LeaderRead, ModifyError> {
+    pub(super) fn read_request(&self, timeout: Duration) -> Result<ReadAsLeader, ModifyError> {
         self.check_majority()?;
-        let read = self.node.read.send(ReadAsLeader { log: self.id(), key: self.key.clone(), timeout }).await;
+        Ok(ReadAsLeader { log: self.id(), key: self.key.clone(), timeout })
+    }
+
+    pub(super) async fn read(&self, timeout: Duration) -> Result<LeaderRead, ModifyError> {
+        let read = self.node.read.send(self.read_request(timeout)?).await;
         read.map_err(|_| LinkError::Stopped)?.map_err(|error| self.failure(error))
     }
 
-    /// Commits the result of a turn. Without a change, it confirms what the turn has read.
-    pub(super) async fn write(
+    /// Returns the write for the result of a turn. Without a change, it confirms the turn's read.
+    pub(super) fn proposal(
         &self,
         Basis { ballot, seen, stream }: Basis,
-        change: Option<Change>,
-        changes: &[ItemChange],
+        turn: &Turn,
         may_be_asynchronous: bool,
+        now_ms: u64,
         timeout: Duration,
-    ) -> Result<(), ModifyError> {
-        self.node.count.do_send(CountKey(self.key.clone()));
-        let (log, key) = (self.id(), self.key.clone());
+    ) -> ProposeWrite {
+        let change = turn.to_write().map(|value| {
+            let expires_at_ms =
+                expiry::expires_at_ms(value.as_deref(), turn.expires_at_ms(), &self.table.settings, now_ms);
+            Change { value, expires_at_ms, tenure: 0 }
+        });
         let value = change.as_ref().and_then(|change| change.value.as_ref());
-        let changes = stream.and_then(|(stream, _)| Captured::new(stream, changes.to_vec(), value));
-        let propose = ProposeWrite { log, key, ballot, seen, change, changes, may_be_asynchronous, timeout };
+        let changes = stream.and_then(|(stream, _)| Captured::new(stream, turn.changes().to_vec(), value));
+        ProposeWrite {
+            log: self.id(),
+            key: self.key.clone(),
+            ballot,
+            seen,
+            change,
+            changes,
+            may_be_asynchronous,
+            timeout,
+        }
+    }
+
+    /// Commits a write, and waits for room in the logs if necessary.
+    pub(super) async fn write(&self, propose: ProposeWrite) -> Result<(), ModifyError> {
+        let timeout = propose.timeout;
         let began = Instant::now();
         loop {
             let attempt = ProposeWrite { timeout: timeout.saturating_sub(began.elapsed()), ..propose.clone() };
@@ -103,7 +125,7 @@ impl LeaderLog<'_> {
         Err(self.no_majority(list.absent().iter().map(down).collect(), WriteOutcome::NotApplied))
     }
 
-    fn failure(&self, error: LeadError) -> ModifyError {
+    pub(super) fn failure(&self, error: LeadError) -> ModifyError {
         match error {
             LeadError::Retry => ModifyError::NotFirst,
             LeadError::Backlog(limit) => limit.into(),

@@ -24,6 +24,7 @@
 
 pub(super) mod disk_watch;
 pub(super) mod leader_log;
+mod leader_turn;
 pub(super) mod modify_in_turn;
 pub(super) mod pass_on_modify;
 pub mod sideliner;

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::{Message, Recipient};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -16,70 +16,94 @@ use super::leader_log::{AttachLeader, Basis, LeaderLog};
 use crate::calendar::millis_u32;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::{Change, Version, Versions};
+use crate::dynamo::versions::siblings::{Version, Versions};
 use crate::item::{
-    CodecError, Decision, Intent, Key, Standing, Step, StepOutcome, TableSchema, TransactionId, TransactionRecord,
-    Turn, expiry,
+    CodecError, Decision, Intent, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema, TransactionId,
+    TransactionRecord, Turn,
 };
 use crate::messages::client::{GetError, GetReply, TableRefusal};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
-use crate::messages::together::Answers;
+use crate::messages::together::ReplyTo;
 use crate::messages::{LinkError, TraceId};
 
-/// What a turn needs.
-#[derive(Clone)]
-pub(crate) struct TurnContext {
-    pub(crate) read: Recipient<ReadSurely>,
-    pub(crate) write: Recipient<WriteSequenced>,
+/// The actors that the turns of one sequencer work with.
+pub(super) struct TurnLinks {
+    pub(super) read: Recipient<ReadSurely>,
+    pub(super) write: Recipient<WriteSequenced>,
     /// Takes the place of `read` and `write` on a leader table.
-    pub(crate) leader: Option<AttachLeader>,
-    pub(crate) key: RecordKey,
+    pub(super) leader: Option<AttachLeader>,
     /// Changes the records of transactions.
-    pub(crate) modify: Recipient<Modify>,
+    pub(super) modify: Recipient<Modify>,
+    pub(super) over: Recipient<TurnOver>,
+    pub(super) wall: WallClock,
+}
+
+/// What a turn needs.
+pub(super) struct TurnContext {
+    pub(super) links: Arc<TurnLinks>,
+    pub(super) key: RecordKey,
     /// The cluster as it was when the turn began.
-    pub(crate) view: Arc<View>,
-    pub(crate) wall: WallClock,
+    pub(super) view: Arc<View>,
+}
+
+/// A key's turn has ended. `waiting` holds the changes that it has left to a later one.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct TurnOver {
+    pub(super) key: RecordKey,
+    pub(super) waiting: Vec<Queued>,
 }
 
 /// Runs a turn. Returns the steps that must wait for a transaction, or found the turn full.
-pub(crate) async fn modify_in_turn(cx: TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
-    let now = Instant::now();
-    for late in queue.extract_if(.., |queued| queued.is_late(now)) {
-        let refused = if late.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
-        late.answer.give(Err(refused));
-    }
-    let Some(last) = queue.iter().max_by_key(|queued| queued.overdue_at) else { return Vec::new() };
-    let subject = Subject::of(&last.modify, last.overdue_at);
+async fn modify_in_turn(cx: &TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
+    refuse_late(&mut queue);
+    let Some(subject) = Subject::of(&queue) else { return Vec::new() };
     let (mut turn, found) = match cx.begin(&subject, &queue).await {
         Ok(begun) => begun,
         Err(error) => {
-            queue.into_iter().for_each(|queued| queued.answer.give(Err(error.clone())));
+            refuse_all(queue, &error);
             return Vec::new();
         }
     };
-    // If a prepared or settled item were lost, a part of its transaction would be.
-    let is_of_transaction = |queued: &Queued| matches!(queued.modify.step, Step::Prepare { .. } | Step::Settle { .. });
-    let may_be_asynchronous = !queue.iter().any(is_of_transaction);
     let confirms = subject.decides() || matches!(found, Found::Leader(_));
-    let Taken { answers, waiting } = take_all(queue, &mut turn, confirms);
-    turn.pack();
+    let taken = take_all(queue, &mut turn, confirms);
     let done = match (found, turn.to_write()) {
-        (_, None) if answers.is_empty() => Ok(()),
-        (Found::Leader(basis), _) => cx.propose(&subject, basis, &turn, may_be_asynchronous).await,
+        _ if !taken.awaits_write(&turn) => Ok(()),
+        (Found::Leader(basis), _) => cx.propose(&subject, basis, &turn, taken.may_be_asynchronous).await,
         (Found::Quorum { version, context }, Some(stored)) => {
             cx.write(&subject, (version, context), &turn, stored).await
         }
         (Found::Quorum { .. }, None) => cx.put_back(&subject).await,
     };
-    for (answer, outcome) in answers {
-        answer.give(done.clone().and(outcome));
+    taken.answer(&done)
+}
+
+pub(super) fn refuse_late(queue: &mut Vec<Queued>) {
+    let now = Instant::now();
+    for late in queue.extract_if(.., |queued| queued.is_late(now)) {
+        let refused = if late.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
+        late.answer.give(Err(refused));
     }
-    waiting
+}
+
+pub(super) fn refuse_all(queue: Vec<Queued>, error: &ModifyError) {
+    for queued in queue {
+        queued.answer.give(Err(error.clone()));
+    }
+}
+
+/// Returns the intent whose decision has to be looked up before these steps can be taken.
+pub(super) fn blocking_intent<'a>(turn: &'a Turn, queue: &[Queued]) -> Option<&'a Intent> {
+    let intent = turn.intent()?;
+    // A `Settle` step carries the decision.
+    let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
+    let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));
+    (is_in_the_way && !settles).then_some(intent)
 }
 
 /// The item that a turn works on, and the turn's time limit.
-struct Subject {
+pub(super) struct Subject {
     /// Identifies the turn in the logs.
     trace: TraceId,
     table: String,
@@ -88,12 +112,17 @@ struct Subject {
 }
 
 impl Subject {
-    fn of(modify: &Modify, overdue_at: Instant) -> Self {
-        let (trace, table, key) = (modify.trace, modify.table.clone(), modify.key.clone());
-        Self { trace, table, key, overdue_at }
+    pub(super) fn of(queue: &[Queued]) -> Option<Self> {
+        let Queued { modify, overdue_at, .. } = queue.iter().max_by_key(|queued| queued.overdue_at)?;
+        Some(Self {
+            trace: modify.trace,
+            table: modify.table.clone(),
+            key: modify.key.clone(),
+            overdue_at: *overdue_at,
+        })
     }
 
-    fn time_left(&self) -> Duration {
+    pub(super) fn time_left(&self) -> Duration {
         self.overdue_at.saturating_duration_since(Instant::now())
     }
 
@@ -119,17 +148,35 @@ enum Found {
 }
 
 /// The outcomes of the steps of a turn.
-struct Taken {
+pub(super) struct Taken {
     /// Outcomes to send once W replicas hold the item. The other steps are already answered.
     answers: Vec<(ModifyReply, Result<Modified, ModifyError>)>,
     /// Steps that wait for a transaction, or for the next turn.
     waiting: Vec<Queued>,
+    pub(super) may_be_asynchronous: bool,
+}
+
+impl Taken {
+    fn awaits_write(&self, turn: &Turn) -> bool {
+        turn.is_changed() || !self.answers.is_empty()
+    }
+
+    /// Answers the steps after the turn's write. Returns those that are left to a later turn.
+    pub(super) fn answer(self, written: &Result<(), ModifyError>) -> Vec<Queued> {
+        for (answer, outcome) in self.answers {
+            answer.give(written.clone().and(outcome));
+        }
+        self.waiting
+    }
 }
 
 /// Applies the queued steps. With `confirms`, every answer waits for the write, even if nothing
 /// has changed.
-fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> Taken {
-    let mut taken = Taken { answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
+pub(super) fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> Taken {
+    // If a prepared or settled item were lost, a part of its transaction would be.
+    let is_of_transaction = |queued: &Queued| matches!(queued.modify.step, Step::Prepare { .. } | Step::Settle { .. });
+    let may_be_asynchronous = !queue.iter().any(is_of_transaction);
+    let mut taken = Taken { may_be_asynchronous, answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
     for queued in queue {
         if turn.is_full() {
             taken.waiting.push(queued);
@@ -155,6 +202,7 @@ fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> Taken {
             queued.answer.give(outcome);
         }
     }
+    turn.pack();
     taken
 }
 
@@ -163,15 +211,27 @@ fn damaged(_: CodecError) -> ModifyError {
 }
 
 impl TurnContext {
-    fn table(&self, subject: &Subject) -> Result<&TableSchema, ModifyError> {
+    /// Runs the turn as a task, which may wait for other replicas and for transactions.
+    pub(super) fn spawn(self, queue: Vec<Queued>) {
+        actix::spawn(async move {
+            let waiting = modify_in_turn(&self, queue).await;
+            self.end(waiting);
+        });
+    }
+
+    pub(super) fn end(self, waiting: Vec<Queued>) {
+        self.links.over.do_send(TurnOver { key: self.key, waiting });
+    }
+
+    pub(super) fn table(&self, subject: &Subject) -> Result<&TableSchema, ModifyError> {
         self.view.served_table(&subject.table).map_err(|refusal| match refusal {
             TableRefusal::Missing(table) => ModifyError::NoSuchTable { table },
             restoring @ TableRefusal::Restoring(_) => ModifyError::Read(restoring.into()),
         })
     }
 
-    fn log<'a>(&'a self, table: &'a TableSchema) -> Result<LeaderLog<'a>, ModifyError> {
-        let node = self.leader.as_ref().ok_or(ModifyError::NotFirst)?;
+    pub(super) fn log<'a>(&'a self, table: &'a TableSchema) -> Result<LeaderLog<'a>, ModifyError> {
+        let node = self.links.leader.as_ref().ok_or(ModifyError::NotFirst)?;
         Ok(LeaderLog { node, view: &self.view, table, key: &self.key })
     }
 
@@ -181,7 +241,7 @@ impl TurnContext {
         let latest = |versions: Versions| versions.into_iter().max_by_key(Version::rank);
         if !table.has_leader() {
             let GetReply { mut versions, context } = self.read(subject, &subject.table, &subject.key).await?;
-            versions.retain(|version| version.is_visible((self.wall)()));
+            versions.retain(|version| version.is_visible((self.links.wall)()));
             let version = latest(versions);
             return Ok((version.clone(), Found::Quorum { version, context }));
         }
@@ -204,42 +264,47 @@ impl TurnContext {
         turn: &Turn,
         may_be_asynchronous: bool,
     ) -> Result<(), ModifyError> {
-        let table = self.table(subject)?;
-        let change = turn.to_write().map(|value| {
-            let expires_at_ms =
-                expiry::expires_at_ms(value.as_deref(), turn.expires_at_ms(), &table.settings, (self.wall)());
-            Change { value, expires_at_ms, tenure: 0 }
-        });
-        self.log(table)?.write(basis, change, turn.changes(), may_be_asynchronous, subject.time_left()).await
+        let log = self.log(self.table(subject)?)?;
+        log.write(log.proposal(basis, turn, may_be_asynchronous, (self.links.wall)(), subject.time_left())).await
     }
 
     /// Reads the item and starts a turn. Resolves an intent that blocks a step, if its transaction
     /// is decided.
     async fn begin(&self, subject: &Subject, queue: &[Queued]) -> Result<(Turn, Found), ModifyError> {
         let table = self.table(subject)?;
-        let key =
-            Key::from_bytes(&subject.key).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
-        let (mut version, found) = self.find(subject, table).await?;
-        let expired = version.take_if(|version| !version.is_visible((self.wall)())).and_then(|version| version.value);
-        let stored = version.as_ref().and_then(|version| version.value.clone());
-        let turn = Turn::new(stored, table.key_attributes(&key), (self.wall)()).map_err(damaged)?;
-        let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
-        if let Found::Leader(Basis { stream: Some((_, view)), .. }) = &found {
-            turn.capture(*view, expired.as_ref());
-        }
-        // A backup may hold items that are older than an index of their table.
-        if !table.settings.later.is_restoring {
-            turn.enforce(table.index_key_rules());
-        }
-        // A `Settle` step carries the decision, so no lookup is needed.
-        let settles = queue.iter().any(|queued| matches!(queued.modify.step, Step::Settle { .. }));
-        let is_in_the_way = queue.iter().any(|queued| turn.is_in_the_way_of(&queued.modify.step));
-        if let Some(intent) = turn.intent().filter(|_| is_in_the_way && !settles)
+        let (version, found) = self.find(subject, table).await?;
+        let stream = if let Found::Leader(basis) = &found { basis.stream } else { None };
+        let mut turn = self.start(table, version, stream)?;
+        if let Some(intent) = blocking_intent(&turn, queue)
             && let Some(decision) = self.decision(subject, intent).await?
         {
             turn.settle(decision).map_err(damaged)?;
         }
         Ok((turn, found))
+    }
+
+    /// Starts a turn on the item's latest version, which may have expired.
+    pub(super) fn start(
+        &self,
+        table: &TableSchema,
+        mut version: Option<Version>,
+        stream: Option<(TableId, StreamView)>,
+    ) -> Result<Turn, ModifyError> {
+        let key =
+            Key::from_bytes(self.key.key()).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
+        let now_ms = (self.links.wall)();
+        let expired = version.take_if(|version| !version.is_visible(now_ms)).and_then(|version| version.value);
+        let stored = version.as_ref().and_then(|version| version.value.clone());
+        let turn = Turn::new(stored, table.key_attributes(&key), now_ms).map_err(damaged)?;
+        let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
+        if let Some((_, view)) = stream {
+            turn.capture(view, expired.as_ref());
+        }
+        // A backup may hold items that are older than an index of their table.
+        if !table.settings.later.is_restoring {
+            turn.enforce(table.index_key_rules());
+        }
+        Ok(turn)
     }
 
     /// Returns the decision of the transaction that prepared the item, or `None` if it is still
@@ -263,7 +328,7 @@ impl TurnContext {
                 let stored = self.ask(subject, name, &key, true).await?;
                 Ok(standing_in(id, stored.versions).and_then(Standing::decision))
             }
-            _ if id.is_overdue(intent.deadline_ms, (self.wall)()) => {
+            _ if id.is_overdue(intent.deadline_ms, (self.links.wall)()) => {
                 let step = Step::Change(TransactionRecord::decide(id, Decision::Aborted));
                 let abort = Modify {
                     trace: subject.trace,
@@ -272,7 +337,7 @@ impl TurnContext {
                     step,
                     timeout_ms: subject.timeout_ms(),
                 };
-                Ok(self.modify.send(abort).await.ok().and_then(|reply| decision_after_abort(id, reply)))
+                Ok(self.links.modify.send(abort).await.ok().and_then(|reply| decision_after_abort(id, reply)))
             }
             _ => Ok(None),
         }
@@ -293,7 +358,7 @@ impl TurnContext {
         let (least_epoch, timeout_ms) = (self.view.topology.epoch(), subject.timeout_ms());
         let read = ReadSurely { trace, table, key, least_epoch, as_stored: true, puts_back, timeout_ms };
         let stopped = |_| ModifyError::Link(LinkError::Stopped);
-        self.read.send(read).await.map_err(stopped)?.map_err(ModifyError::Read)
+        self.links.read.send(read).await.map_err(stopped)?.map_err(ModifyError::Read)
     }
 
     async fn write(
@@ -315,7 +380,7 @@ impl TurnContext {
             timeout_ms: subject.timeout_ms(),
         };
         let stopped = |_| ModifyError::Link(LinkError::Stopped);
-        self.write.send(write).await.map_err(stopped)?.map(drop).map_err(ModifyError::Write)
+        self.links.write.send(write).await.map_err(stopped)?.map(drop).map_err(ModifyError::Write)
     }
 }
 
@@ -359,13 +424,4 @@ impl Queued {
 }
 
 /// Where one answer goes.
-pub(crate) struct ModifyReply {
-    pub(crate) answers: Answers<Result<Modified, ModifyError>>,
-    pub(crate) at: usize,
-}
-
-impl ModifyReply {
-    pub(crate) fn give(self, outcome: Result<Modified, ModifyError>) {
-        self.answers.give(self.at, outcome);
-    }
-}
+pub(super) type ModifyReply = ReplyTo<Result<Modified, ModifyError>>;

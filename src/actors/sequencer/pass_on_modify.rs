@@ -1,6 +1,7 @@
 //! Forwards a change to the sequencer of its key's partition.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -24,13 +25,19 @@ use crate::messages::together::Together;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How the sequencers of the cluster are reached.
-pub(crate) struct SequencerPaths {
-    pub(crate) views: Views,
+#[derive(Clone, Default)]
+pub(crate) struct Sequencers {
     /// This node's sequencers, one per shard.
     pub(crate) here: Vec<Recipient<Together<SequenceModify>>>,
     pub(crate) peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
     /// Notified of rings newer than this node's. `None` until this node's worker runs.
     pub(crate) rings: Option<Recipient<HeardOfRing>>,
+}
+
+/// What one change needs to find its sequencer.
+pub(crate) struct SequencerPaths {
+    pub(crate) views: Views,
+    pub(crate) sequencers: Rc<Sequencers>,
     pub(crate) overdue_at: Instant,
 }
 
@@ -103,17 +110,18 @@ pub(crate) async fn pass_on_once(
 
 impl SequencerPaths {
     async fn ask(&self, view: &View, first: NodeId, sequence: SequenceModify) -> Result<Modified, ModifyError> {
+        let Sequencers { here, peers, .. } = &*self.sequencers;
         let recipient = match first == view.local {
-            true if self.here.is_empty() => None,
-            true => self.here.get(sequence.partition.shard_of(self.here.len())),
-            false => self.peers.get(&first),
+            true if here.is_empty() => None,
+            true => here.get(sequence.partition.shard_of(here.len())),
+            false => peers.get(&first),
         };
         let late = Err(ModifyError::Link(LinkError::TimedOut));
         timeout_at(self.overdue_at, ask(recipient, sequence)).await.unwrap_or(late)
     }
 
     async fn catch_up(&self, StaleEpoch { epoch }: StaleEpoch) {
-        if let Some(rings) = &self.rings {
+        if let Some(rings) = &self.sequencers.rings {
             rings.do_send(HeardOfRing { epoch });
         }
         // A timeout needs no handling, because the caller checks the deadline next.

@@ -7,6 +7,7 @@
 //! applied, and a change that was being written may be.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,14 +15,16 @@ use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, Resp
 use tokio::time::Instant;
 
 use super::leader_log::AttachLeader;
-use super::modify_in_turn::{ModifyReply, Queued, TurnContext, modify_in_turn};
-use super::pass_on_modify::{SequencerPaths, pass_on, pass_on_once, record_key, sequencer};
+use super::leader_turn::LeaderTurn;
+use super::modify_in_turn::{ModifyReply, Queued, TurnContext, TurnLinks, TurnOver, refuse_all};
+use super::pass_on_modify::{SequencerPaths, Sequencers, pass_on, pass_on_once, record_key, sequencer};
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::item::{Action, Modification, Step, TableSchema};
 use crate::messages::Overloaded;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use crate::messages::leaders::{CountKeys, TakeTurn, TakeTurns};
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
 use crate::messages::replica::StaleEpoch;
@@ -55,9 +58,11 @@ pub struct WriteSequencer {
     waiting_max: usize,
     wall: WallClock,
     metrics: Metrics,
-    peers: BTreeMap<NodeId, Recipient<Together<SequenceModify>>>,
+    sequencers: Rc<Sequencers>,
     attached: Option<Attach>,
     leader: Option<AttachLeader>,
+    links: Option<Arc<TurnLinks>>,
+    leader_turns: Vec<TakeTurn>,
     /// One queue for each key that is being changed.
     queues: BTreeMap<RecordKey, KeyQueue>,
     /// The number of requests in all queues.
@@ -79,19 +84,12 @@ pub struct Attach {
 }
 
 /// Requests that wait for one key.
-#[derive(Default)]
 struct KeyQueue {
+    /// The view in which this node was found to be the key's sequencer.
+    opened_in: Arc<View>,
     requests: VecDeque<Queued>,
     /// Whether the queue waits for an undecided transaction. No turn runs meanwhile.
     is_paused: bool,
-}
-
-/// A key's turn has ended. `waiting` holds the changes that it has left to a later one.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct TurnOver {
-    key: RecordKey,
-    waiting: Vec<Queued>,
 }
 
 /// Retries a queue that waits for a transaction.
@@ -109,9 +107,11 @@ impl WriteSequencer {
             waiting_max: parts.waiting_max,
             wall: parts.wall,
             metrics: parts.metrics,
-            peers: BTreeMap::new(),
+            sequencers: Rc::default(),
             attached: None,
             leader: None,
+            links: None,
+            leader_turns: Vec::new(),
             queues: BTreeMap::new(),
             waiting: 0,
         }
@@ -123,17 +123,23 @@ impl WriteSequencer {
     }
 
     fn paths(&self, overdue_at: Instant) -> SequencerPaths {
-        SequencerPaths {
-            views: self.views.clone(),
-            here: self.attached.as_ref().map(|attached| attached.sequencers.clone()).unwrap_or_default(),
-            peers: self.peers.clone(),
-            rings: self.attached.as_ref().map(|attached| attached.rings.clone()),
-            overdue_at,
-        }
+        SequencerPaths { views: self.views.clone(), sequencers: Rc::clone(&self.sequencers), overdue_at }
+    }
+
+    fn link_turns(&mut self, ctx: &Context<Self>) {
+        let Some(attached) = &self.attached else { return };
+        self.links = Some(Arc::new(TurnLinks {
+            read: attached.read.clone(),
+            write: attached.write.clone(),
+            leader: self.leader.clone(),
+            modify: ctx.address().recipient(),
+            over: ctx.address().recipient(),
+            wall: Arc::clone(&self.wall),
+        }));
     }
 
     /// Queues a change, and starts a turn at once if its key is idle.
-    fn enqueue(&mut self, sequence: SequenceModify, answer: ModifyReply, ctx: &mut Context<Self>) {
+    fn enqueue(&mut self, sequence: SequenceModify, answer: ModifyReply) {
         let SequenceModify { epoch, forwarded, modify, .. } = sequence;
         if self.attached.is_none() {
             // This worker's coordinator does not run yet.
@@ -163,7 +169,11 @@ impl WriteSequencer {
             answer,
         };
         self.waiting += 1;
-        let queue = self.queues.entry(key.clone()).or_default();
+        let queue = self.queues.entry(key.clone()).or_insert_with(|| KeyQueue {
+            opened_in: Arc::clone(&self.view),
+            requests: VecDeque::new(),
+            is_paused: false,
+        });
         // A `Settle` step jumps the queue, because the other requests may be waiting for it.
         let settles = matches!(queued.modify.step, Step::Settle { .. });
         if settles {
@@ -172,7 +182,7 @@ impl WriteSequencer {
             queue.requests.push_back(queued)
         }
         if is_first || (settles && queue.is_paused) {
-            self.begin_turn(key, ctx);
+            self.begin_turn(key);
         }
     }
 
@@ -198,39 +208,41 @@ impl WriteSequencer {
         }
     }
 
-    fn begin_turn(&mut self, key: RecordKey, ctx: &mut Context<Self>) {
-        let (Some(attached), Some(queue)) = (&self.attached, self.queues.get_mut(&key)) else { return };
+    /// [`send_turns`](Self::send_turns) must follow.
+    fn begin_turn(&mut self, key: RecordKey) {
+        let (Some(links), Some(queue)) = (&self.links, self.queues.get_mut(&key)) else { return };
         queue.is_paused = false;
         let turn: Vec<Queued> = queue.requests.drain(..queue.requests.len().min(TURN_MAX)).collect();
-        if turn.is_empty() {
+        let Some(Queued { modify, .. }) = turn.first() else {
             self.queues.remove(&key);
             return;
-        }
+        };
         self.waiting -= turn.len();
         // The view may have changed while the requests waited, and made another node the sequencer
         // or given the name to another table.
-        let is_first = turn.first().is_some_and(|queued| {
-            let is_same_table = record_key(&self.view, &queued.modify).is_ok_and(|present| present == key);
-            is_same_table && sequencer(&self.view, &queued.modify, &key).is_ok_and(|first| first == self.view.local)
-        });
-        if !is_first {
-            turn.into_iter().for_each(|queued| queued.answer.give(Err(ModifyError::NotFirst)));
-            return ctx.notify(TurnOver { key, waiting: Vec::new() });
-        }
-        let cx = TurnContext {
-            read: attached.read.clone(),
-            write: attached.write.clone(),
-            leader: self.leader.clone(),
-            key: key.clone(),
-            modify: ctx.address().recipient(),
-            view: Arc::clone(&self.view),
-            wall: Arc::clone(&self.wall),
+        let is_placed_here = || {
+            record_key(&self.view, modify).is_ok_and(|present| present == key)
+                && sequencer(&self.view, modify, &key).is_ok_and(|first| first == self.view.local)
         };
-        let over = ctx.address();
-        actix::spawn(async move {
-            let waiting = modify_in_turn(cx, turn).await;
-            over.do_send(TurnOver { key, waiting });
-        });
+        let is_first = Arc::ptr_eq(&queue.opened_in, &self.view) || is_placed_here();
+        let cx = TurnContext { links: Arc::clone(links), key, view: Arc::clone(&self.view) };
+        if is_first {
+            self.leader_turns.extend(LeaderTurn::begin(cx, turn));
+        } else {
+            refuse_all(turn, &ModifyError::NotFirst);
+            cx.end(Vec::new());
+        }
+    }
+
+    /// Hands the turns that have begun on leader tables to the shard, as one message.
+    fn send_turns(&mut self) {
+        if let Some(leader) = &self.leader
+            && !self.leader_turns.is_empty()
+        {
+            let keys = self.leader_turns.iter().map(|turn| turn.read.key.clone()).collect();
+            leader.turns.do_send(TakeTurns(std::mem::take(&mut self.leader_turns)));
+            leader.count.do_send(CountKeys(keys));
+        }
     }
 }
 
@@ -259,16 +271,21 @@ impl Actor for WriteSequencer {
 impl Handler<Attach> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, attach: Attach, _: &mut Self::Context) {
+    fn handle(&mut self, attach: Attach, ctx: &mut Self::Context) {
+        let sequencers = Rc::make_mut(&mut self.sequencers);
+        sequencers.here.clone_from(&attach.sequencers);
+        sequencers.rings = Some(attach.rings.clone());
         self.attached = Some(attach);
+        self.link_turns(ctx);
     }
 }
 
 impl Handler<AttachLeader> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, attach: AttachLeader, _: &mut Self::Context) {
+    fn handle(&mut self, attach: AttachLeader, ctx: &mut Self::Context) {
         self.leader = Some(attach);
+        self.link_turns(ctx);
     }
 }
 
@@ -289,11 +306,11 @@ impl Handler<Modify> for WriteSequencer {
 impl Handler<Together<SequenceModify>> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, ctx: &mut Self::Context) {
+    fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, _: &mut Self::Context) {
         for (at, sequence) in requests.into_iter().enumerate() {
-            let answer = ModifyReply { answers: answers.clone(), at };
-            self.enqueue(sequence, answer, ctx);
+            self.enqueue(sequence, answers.to(at));
         }
+        self.send_turns();
     }
 }
 
@@ -310,7 +327,8 @@ impl Handler<TurnOver> for WriteSequencer {
         if queue.is_paused && settled == 0 {
             ctx.notify_later(PauseOver(key), TRANSACTION_PAUSE);
         } else {
-            self.begin_turn(key, ctx);
+            self.begin_turn(key);
+            self.send_turns();
         }
     }
 }
@@ -318,9 +336,10 @@ impl Handler<TurnOver> for WriteSequencer {
 impl Handler<PauseOver> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, PauseOver(key): PauseOver, ctx: &mut Self::Context) {
+    fn handle(&mut self, PauseOver(key): PauseOver, _: &mut Self::Context) {
         if self.queues.get(&key).is_some_and(|queue| queue.is_paused) {
-            self.begin_turn(key, ctx);
+            self.begin_turn(key);
+            self.send_turns();
         }
     }
 }
@@ -338,7 +357,7 @@ impl Handler<LinksChanged<Recipient<Together<SequenceModify>>>> for WriteSequenc
     type Result = ();
 
     fn handle(&mut self, changed: LinksChanged<Recipient<Together<SequenceModify>>>, _: &mut Self::Context) {
-        self.peers = changed.0;
+        Rc::make_mut(&mut self.sequencers).peers = changed.0;
     }
 }
 

@@ -1,0 +1,91 @@
+//! The usual turn on a leader table: the shard reads, decides and appends in one handler, and
+//! answers the clients at the commit. It needs no task, channel or timer.
+//!
+//! A turn that has to read a majority or look up a transaction is left to `modify_in_turn`.
+
+use super::leader_log::{Basis, LeaderLog};
+use super::modify_in_turn::{Queued, Subject, Taken, TurnContext, blocking_intent, refuse_all, refuse_late, take_all};
+use crate::dynamo::versions::siblings::Version;
+use crate::messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
+use crate::messages::modify::ModifyError;
+
+pub(super) struct LeaderTurn {
+    cx: TurnContext,
+    subject: Subject,
+}
+
+impl LeaderTurn {
+    /// Returns the turn for the shard. A turn of any other kind is started as a task.
+    pub(super) fn begin(cx: TurnContext, mut queue: Vec<Queued>) -> Option<TakeTurn> {
+        refuse_late(&mut queue);
+        let Some(subject) = Subject::of(&queue) else {
+            cx.end(Vec::new());
+            return None;
+        };
+        let turn = Self { cx, subject };
+        let log = turn.log().ok().filter(|log| log.table.has_leader());
+        let Some(Ok(read)) = log.map(|log| log.read_request(turn.subject.time_left())) else {
+            turn.cx.spawn(queue);
+            return None;
+        };
+        Some(TakeTurn { read, decide: Box::new(move |read| turn.decide(queue, read)) })
+    }
+
+    fn log(&self) -> Result<LeaderLog<'_>, ModifyError> {
+        self.cx.log(self.cx.table(&self.subject)?)
+    }
+
+    fn decide(self, mut queue: Vec<Queued>, read: Result<LeaderRead, LeadError>) -> Option<Proposal> {
+        match self.take_steps(&mut queue, read) {
+            Ok(Some((taken, write))) => {
+                let repeated = write.clone();
+                return Some(Proposal {
+                    write,
+                    reply: Box::new(move |outcome| self.written(taken, repeated, outcome)),
+                });
+            }
+            Ok(None) => self.cx.spawn(queue),
+            Err(error) => {
+                refuse_all(queue, &error);
+                self.cx.end(Vec::new());
+            }
+        }
+        None
+    }
+
+    /// Returns `None`, and leaves the queue alone, if the shard does not know enough.
+    fn take_steps(
+        &self,
+        queue: &mut Vec<Queued>,
+        read: Result<LeaderRead, LeadError>,
+    ) -> Result<Option<(Taken, ProposeWrite)>, ModifyError> {
+        let log = self.log()?;
+        let LeaderRead { ballot, latest, stream } = read.map_err(|error| log.failure(error))?;
+        let timeout = self.subject.time_left();
+        if timeout.is_zero() {
+            return Err(log.failure(LeadError::Retry));
+        }
+        let Some(latest) = latest else { return Ok(None) };
+        let (seen, versions) = latest.into_visible(0);
+        let mut turn = self.cx.start(log.table, versions.into_iter().max_by_key(Version::rank), stream)?;
+        if blocking_intent(&turn, queue).is_some() {
+            return Ok(None);
+        }
+        let taken = take_all(std::mem::take(queue), &mut turn, true);
+        let now_ms = (self.cx.links.wall)();
+        let write = log.proposal(Basis { ballot, seen, stream }, &turn, taken.may_be_asynchronous, now_ms, timeout);
+        Ok(Some((taken, write)))
+    }
+
+    fn written(self, taken: Taken, write: ProposeWrite, outcome: Result<(), LeadError>) {
+        if let Err(LeadError::Backlog(_)) = outcome {
+            actix::spawn(async move {
+                let written = async { self.log()?.write(write).await }.await;
+                self.cx.end(taken.answer(&written));
+            });
+        } else {
+            let written = outcome.or_else(|error| Err(self.log()?.failure(error)));
+            self.cx.end(taken.answer(&written));
+        }
+    }
+}
