@@ -115,6 +115,10 @@ impl Unfilled {
         self.lock().skipped.contains(key)
     }
 
+    pub(crate) fn has_skipped(&self) -> bool {
+        !self.lock().skipped.is_empty()
+    }
+
     pub(crate) fn remove_record(&self, key: &RecordKey) {
         self.change(|lost| (lost.records.remove(key), lost.skipped.remove(key)));
     }

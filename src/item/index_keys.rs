@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::key::{KeyValue, MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
+use super::key_bytes::decode;
 use super::schema::TableSchema;
 use super::table_settings::IndexSchema;
 use super::transaction::Intent;
@@ -61,6 +62,20 @@ impl IndexKeys {
     /// All attributes, in the order of the key.
     pub fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         self.partition.iter().chain(&self.sort)
+    }
+
+    /// Returns the encoded value that all index keys with this prefix have for an attribute of the
+    /// index's partition key.
+    pub(crate) fn fixed_value(&self, attribute: &str, prefix: &Bytes) -> Option<Bytes> {
+        let mut rest = &prefix[..];
+        for part in &self.partition {
+            let (_, after) = decode(rest).ok()?;
+            if part.name == attribute {
+                return Some(prefix.slice_ref(&rest[..rest.len() - after.len()]));
+            }
+            rest = after;
+        }
+        None
     }
 
     /// Returns all attributes, each with the size limit of its values in bytes.

@@ -172,7 +172,7 @@ fn escape(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Reads one part, and returns it with the bytes that follow it.
-fn decode(bytes: &[u8]) -> Result<(KeyValue, &[u8]), KeyBytesError> {
+pub(super) fn decode(bytes: &[u8]) -> Result<(KeyValue, &[u8]), KeyBytesError> {
     let (tag, rest) = bytes.split_first().ok_or(KeyBytesError::Truncated)?;
     match *tag {
         TEXT => {

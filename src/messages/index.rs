@@ -122,6 +122,9 @@ pub struct IndexSlice {
     pub found: Vec<(EntryPlace, Siblings)>,
     /// The last position that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<Bytes>,
+    /// Whether the replica holds a write that the slice may lack. A consistent read asks again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_behind: bool,
 }
 
 /// Why a replica could not read an index.

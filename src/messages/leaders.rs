@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use actix::Message;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -213,11 +214,25 @@ pub(crate) struct PollReplicas {
 #[rtype(result = "()")]
 pub(crate) struct CountKeys(pub(crate) Vec<RecordKey>);
 
-/// Replies once all entries that a shard holds now are applied or discarded. The reply is `false`
-/// if that takes longer than the given time.
-#[derive(Clone, Copy, Debug, Message)]
+/// Replies once some entries that a shard holds now are applied or discarded. The reply is `false`
+/// if that takes longer than `patience`.
+#[derive(Clone, Debug, Message)]
 #[rtype(result = "bool")]
-pub struct DrainLogs(pub(crate) Duration);
+pub struct DrainLogs {
+    pub(crate) entries: Drained,
+    pub(crate) patience: Duration,
+}
+
+/// The entries that a [`DrainLogs`] waits for.
+#[derive(Clone, Debug)]
+pub(crate) enum Drained {
+    /// All of them, even those that cannot be committed now.
+    ForSnapshot,
+    /// Those of this table, and the decisions of transactions.
+    ForArchive(TableId),
+    /// Those of these logs whose keys begin with `prefix`.
+    ForIndex { logs: Vec<LogId>, prefix: Bytes },
+}
 
 /// Fetches the records of some tables that other replicas of a partition hold and this node lacks.
 /// The reply lists the sources whose records this node now has.

@@ -167,6 +167,7 @@ fn attach_logs(
     let feeds = |peer: &_| FeedRecipients { feed: link(peer), drain: link(peer) };
     links.do_send(FollowLinks::new(streams.clone().recipient(), feeds));
     shard.do_send(AttachLogs {
+        shards: foundation.shards.iter().map(|shard| shard.clone().recipient()).collect(),
         rings: log.clone().recipient(),
         fetch: repair.clone().recipient(),
         streams: streams.recipient(),

@@ -14,6 +14,7 @@ use crate::backup::archive::log_entry::{self, LOG_PREFIX};
 use crate::item::TableSchema;
 use crate::messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
 use crate::messages::backup::{HeldSlice, ReadBase, held_prefix};
+use crate::messages::leaders::Drained;
 use crate::storage::{Batch, ScanRange, Space, Storage};
 
 /// How many entries are read, or deleted, at once.
@@ -39,6 +40,11 @@ fn failed(reason: impl ToString) -> ChangeLogError {
 
 /// Also serves the log of a dropped table, because no write is missing from it.
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
+    // A leader acknowledges a write before it is applied, and only that logs it for the archive.
+    let is_drained = asked.after.is_some() || backups.snapshots.drain_logs(Drained::ForArchive(asked.table)).await;
+    if !is_drained || backups.parts.unfilled.has_skipped() {
+        return Err(failed("a write of a leader table is still undecided"));
+    }
     let is_unfilled = !backups.parts.unfilled.partitions().is_empty();
     let page = read_page(backups, asked.archive, asked.after).await?;
     let view = backups.view();

@@ -28,7 +28,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::LinkError;
 use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
-use crate::messages::leaders::DrainLogs;
+use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
 
@@ -115,12 +115,18 @@ impl Snapshots {
         if self.paused_for.get() == Some(number) { Ok(()) } else { Err(HeldError::GoneOn) }
     }
 
+    /// Returns whether these entries of the leader tables' logs have become records.
+    pub(super) async fn drain_logs(&self, entries: Drained) -> bool {
+        let drain = DrainLogs { entries, patience: DRAIN_MAX };
+        let drained = join_all(self.logs.iter().map(|shard| shard.send(drain.clone()))).await;
+        drained.into_iter().all(|drained| drained.unwrap_or(false))
+    }
+
     /// Takes a snapshot. Each of the `members` takes one backup at a time, so any further snapshots
     /// were abandoned by dead nodes. The least recently read one is evicted.
     pub(super) async fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
         // An acknowledged write of a leader table may still be only in the logs.
-        let drained = join_all(self.logs.iter().map(|shard| shard.send(DrainLogs(DRAIN_MAX)))).await;
-        if !drained.into_iter().all(|drained| drained.unwrap_or(false)) {
+        if !self.drain_logs(Drained::ForSnapshot).await {
             return Err(HeldError::Unreadable { reason: "a write of a leader table is still undecided".to_owned() });
         }
         if self.paused_for.get() != Some(number) {

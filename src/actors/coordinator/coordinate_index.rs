@@ -50,7 +50,7 @@ const SLICE_MAX: u32 = 256;
 const INDEX_BUILD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The pause before the replicas are asked again.
-const BUILDING_PAUSE: Duration = Duration::from_millis(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The validated parameters of an index query.
 struct Search {
@@ -133,7 +133,7 @@ impl Search {
             };
             match read {
                 Err(QueryIndexError::Building { .. }) if Instant::now() < patience.min(cx.deadline) => {
-                    sleep(BUILDING_PAUSE).await;
+                    sleep(RETRY_PAUSE).await;
                 }
                 read => return read,
             }
@@ -218,7 +218,7 @@ impl Search {
                 while let Some(at) = tally.ask() {
                     let message = self.message(cx, PartitionSet::from_iter([partition]), range, limit);
                     let (cx, node) = (Rc::clone(cx), order[at].node.clone());
-                    replies.push(async move { (at, self.ask(&cx, &node, message).await) });
+                    replies.push(async move { (at, self.ask_until_current(&cx, &node, message).await) });
                 }
                 match timeout_at(cx.deadline, replies.next()).await {
                     Ok(Some((at, outcome))) => tally.record(at, outcome),
@@ -270,7 +270,8 @@ impl Search {
             let places = self.places_of(&key, &siblings).filter(|place| range.contains(place.as_bytes()));
             agreed.extend(places.map(|place| (place, siblings.clone())));
         }
-        let (mut agreed, covers_up_to) = merged(vec![IndexSlice { found: agreed, covers_up_to }], range);
+        let (mut agreed, covers_up_to) =
+            merged(vec![IndexSlice { found: agreed, covers_up_to, is_behind: false }], range);
         agreed.dedup_by(|(one, _), (other, _)| one == other);
         Ok((agreed, covers_up_to))
     }
@@ -292,12 +293,29 @@ impl Search {
         }
     }
 
-    /// Waits for a third of the remaining time at most, which leaves time to ask another node.
     async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
         let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
-        let now = Instant::now();
-        let patience = now + cx.deadline.saturating_duration_since(now) / 3;
-        timeout_at(patience, ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()))
+        timeout_at(patience(cx), ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()))
+    }
+
+    /// Like [`ask`](Self::ask), but a consistent read takes no slice that may lack a write.
+    async fn ask_until_current(
+        &self,
+        cx: &Coordination,
+        node: &NodeId,
+        message: ReadIndex,
+    ) -> Result<IndexSlice, ReadIndexError> {
+        let patience = patience(cx);
+        loop {
+            let slice = self.ask(cx, node, message.clone()).await?;
+            if !slice.is_behind || !self.terms.awaits_log() {
+                return Ok(slice);
+            }
+            if Instant::now() >= patience {
+                return Err(LinkError::TimedOut.into());
+            }
+            sleep(RETRY_PAUSE).await;
+        }
     }
 
     fn not_read(&self, needed: usize, failed: impl Iterator<Item = (NodeId, ReadIndexError)>) -> QueryIndexError {
@@ -332,6 +350,12 @@ impl Search {
         };
         Ok(if visible.iter().any(has_value) { visible } else { Vec::new() })
     }
+}
+
+/// A node gets a third of the remaining time, which leaves time to ask another one.
+fn patience(cx: &Coordination) -> Instant {
+    let now = Instant::now();
+    now + cx.deadline.saturating_duration_since(now) / 3
 }
 
 /// Merges slices in the order of the range, up to the position that all of them cover.

@@ -1,10 +1,11 @@
 //! Each shard's progress in building each index. An index is readable once all shards are done.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
+use super::upcoming::UpcomingEntries;
 use crate::dynamo::indexes::entry::IndexOwner;
 use crate::item::{IndexId, TableId};
 use crate::messages::index::IndexState;
@@ -15,6 +16,7 @@ pub struct IndexRegister {
     shards_by_index: Mutex<BTreeMap<IndexOwner, Vec<Option<Progress>>>>,
     /// The age of each table's oldest hint on this node, in seconds.
     lags: Mutex<BTreeMap<TableId, u64>>,
+    pub(crate) upcoming: Arc<UpcomingEntries>,
 }
 
 /// One shard's progress in building an index.

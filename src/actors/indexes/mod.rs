@@ -3,3 +3,4 @@
 pub mod gsi_indexer;
 pub mod index_lag;
 pub mod index_register;
+pub(super) mod upcoming;

@@ -51,6 +51,12 @@ impl ChangeLog {
         self.logged.tables.iter().any(|(_, known)| *known == archive)
     }
 
+    /// Whether this metadata turns an archive off, or drops its table.
+    pub(super) fn ends_with(&self, metadata: &Metadata) -> bool {
+        let goes_on = |archive: u64| metadata.tables().iter().any(|table| table.archive_id() == Some(archive));
+        metadata.revision() >= self.logged.revision && !self.logged.tables.iter().all(|(_, archive)| goes_on(*archive))
+    }
+
     pub(super) fn follow(&mut self, metadata: &Metadata, pending: &mut Pending) {
         let archived = |table: &TableSchema| table.archive_id().map(|id| (table.storage_name().into_owned(), id));
         let tables: Vec<_> = metadata.tables().iter().filter_map(archived).collect();

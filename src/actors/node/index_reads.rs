@@ -1,21 +1,26 @@
 //! Serves queries by index: it scans a range of entries, and reads the record of each.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use actix::Handler;
+use actix::{AsyncContext as _, Handler, Message};
 use bytes::Bytes;
+use futures_util::future::{OptionFuture, join_all};
 use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
+use super::logs::BRIEF_WAIT;
 use super::lookups::decode_record;
 use super::slices::is_due;
 use super::{Node, unreadable};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
+use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{IndexKeys, TableSchema};
 use crate::messages::index::{IndexSlice, ReadIndex, ReadIndexError};
+use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
-use crate::messages::together::{Answers, Together};
+use crate::messages::together::{ReplyTo, Together};
 use crate::storage::{ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 
@@ -31,7 +36,40 @@ enum Sliced {
     Damaged(PartitionId),
 }
 
+/// A read that has waited for the logs, in vain if it `is_behind`.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct IndexRead {
+    read: ReadIndex,
+    is_behind: bool,
+    reply: ReplyTo<Result<IndexSlice, ReadIndexError>>,
+}
+
 impl Node {
+    /// Returns the entries that a read could miss, by the number of their shard.
+    fn awaited_entries(&self, read: &ReadIndex) -> Option<Vec<(usize, Drained)>> {
+        let table = TableSchema::stored_id(&read.table)?;
+        let partition_key = self.logs.indexed_partition_key(table)?;
+        let indexes = self.records.indexes();
+        let index = indexes.index(IndexOwner { table: table.0, index: read.index.0 })?;
+        let prefix = index.keys.fixed_value(partition_key, &read.range.prefix).unwrap_or_default();
+        // Only a read of one partition can be consistent, and announcements may come late.
+        let partitions = match read.partitions.len() {
+            1 => read.partitions.clone(),
+            _ => indexes.upcoming().partitions(index.owner, &read.range).shared_with(&read.partitions),
+        };
+        let mut by_shard: BTreeMap<usize, Vec<LogId>> = BTreeMap::new();
+        for partition in partitions.iter() {
+            by_shard.entry(partition.shard_of(self.records.shards())).or_default().push(LogId { partition, table });
+        }
+        Some(
+            by_shard
+                .into_iter()
+                .map(|(shard, logs)| (shard, Drained::ForIndex { logs, prefix: prefix.clone() }))
+                .collect(),
+        )
+    }
+
     fn check_epochs(&self, read: &ReadIndex) -> Result<(), ReadIndexError> {
         if self.ring.is_current(read.epoch) {
             return Ok(());
@@ -51,10 +89,10 @@ impl Node {
             .ok_or(ReadIndexError::Building)
     }
 
-    fn read_index(&mut self, read: ReadIndex, answers: Answers<Result<IndexSlice, ReadIndexError>>, at: usize) {
+    fn read_index(&mut self, IndexRead { read, is_behind, reply }: IndexRead) {
         let index = match self.readable_index(&read) {
             Ok(index) => index,
-            Err(refused) => return answers.give(at, Err(refused)),
+            Err(refused) => return reply.give(Err(refused)),
         };
         let (trace, budget) = (read.trace, self.limits.page_budget().at_most(SLICE_MAX_BYTES));
         let read =
@@ -65,14 +103,14 @@ impl Node {
                 node.check_epochs(&read)?;
                 node.records.indexes().still(&index).ok_or(ReadIndexError::Building)?;
                 match sliced {
-                    Sliced::Whole(slice) => Ok(slice),
+                    Sliced::Whole(slice) => Ok(IndexSlice { is_behind, ..slice }),
                     Sliced::Damaged(partition) => {
                         node.records.note_damaged(partition, 1);
                         Err(ReadReplicaError::Corrupt.into())
                     }
                 }
             });
-            answers.give(at, checked);
+            reply.give(checked);
         });
     }
 }
@@ -91,7 +129,8 @@ fn read_slice(
     // Otherwise an item whose index key changes meanwhile would be under neither key.
     let view = storage.view();
     let page = view.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
-    let mut slice = IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes) };
+    let mut slice =
+        IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes), is_behind: false };
     for (entry, _) in page.entries {
         if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
             return Ok(ended_early(slice));
@@ -131,7 +170,35 @@ fn place_bytes(entry: &Bytes) -> Bytes {
 impl Handler<Together<ReadIndex>> for Node {
     type Result = ();
 
-    fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, _: &mut Self::Context) {
-        requests.into_iter().enumerate().for_each(|(at, read)| self.read_index(read, answers.clone(), at));
+    fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, ctx: &mut Self::Context) {
+        for (at, read) in requests.into_iter().enumerate() {
+            let reply = answers.to(at);
+            let awaited = self.awaited_entries(&read).unwrap_or_default();
+            if awaited.is_empty() {
+                self.read_index(IndexRead { read, is_behind: false, reply });
+                continue;
+            }
+            let drain = |(shard, entries)| {
+                Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience: BRIEF_WAIT }))
+            };
+            let drained = join_all(awaited.into_iter().map(drain).map(OptionFuture::from));
+            let node = ctx.address();
+            actix::spawn(async move {
+                let is_behind = drained.await.into_iter().any(|drained| drained != Some(Ok(true)));
+                node.do_send(IndexRead { read, is_behind, reply });
+            });
+        }
+    }
+}
+
+impl Handler<IndexRead> for Node {
+    type Result = ();
+
+    fn handle(&mut self, mut waited: IndexRead, _: &mut Self::Context) {
+        let ReadIndex { partitions, table, .. } = &waited.read;
+        // A log that has skipped ahead has dropped the entries instead of applying them.
+        waited.is_behind |= partitions.iter().any(|partition| self.records.votes().lacks_a_record(partition, table));
+        waited.is_behind &= self.logs.do_readers_wait();
+        self.read_index(waited);
     }
 }

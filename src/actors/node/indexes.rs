@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::node_parts::{Pending, StorageKey};
 use super::unreadable;
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
+use crate::actors::indexes::upcoming::{Announcement, UpcomingEntries};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -208,6 +209,16 @@ impl NodeIndexes {
     /// `earlier` was copied.
     pub(super) fn still(&self, earlier: &ShardIndex) -> Option<&ShardIndex> {
         self.index(earlier.owner).filter(|index| index.build == earlier.build)
+    }
+
+    pub(super) fn upcoming(&self) -> &UpcomingEntries {
+        &self.register.upcoming
+    }
+
+    /// Tells queries that a log is about to store or to replace these versions of a record.
+    pub(super) fn announce(&self, table: TableId, key: &RecordKey, siblings: &Siblings) -> Announcement {
+        let indexes = self.by_table.get(&table).into_iter().flatten();
+        self.register.upcoming.announce(indexes.flat_map(|index| index.entries(key, siblings)).collect())
     }
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut ShardIndex> {

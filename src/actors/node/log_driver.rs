@@ -11,8 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Node;
-use super::logs::effect::{Effect, Fetching, Sent};
-use super::logs::{Logs, TICK};
+use super::logs::{Effect, Fetching, Logs, Sent, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
 use crate::dynamo::leaders::freshness::ReplicaProgress;
@@ -24,8 +23,8 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Action, Conflict, Modification, Step};
 use crate::messages::cluster::LinksChanged;
 use crate::messages::leaders::{
-    CopyLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, LogStep, PollReplicas, Proposal, ProposeWrite,
-    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
+    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, LogStep, PollReplicas, Proposal,
+    ProposeWrite, ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
 };
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
@@ -47,6 +46,8 @@ pub(crate) struct AttachLogs {
     pub(crate) streams: Recipient<Together<FeedShard>>,
     /// Deletes the expired items of tables with a stream.
     pub(crate) modify: Recipient<Modify>,
+    /// All shards of this node, in order. An index query concerns the logs of all of them.
+    pub(crate) shards: Vec<Recipient<DrainLogs>>,
 }
 
 type StepRecipient = Recipient<Together<StepPartitionLog>>;
@@ -86,6 +87,10 @@ struct LogTick;
 impl LogDriver {
     pub(super) fn start(&mut self, shard: WeakAddr<Node>) {
         self.shard = Some(shard);
+    }
+
+    pub(super) fn shard(&self, number: usize) -> Option<&Recipient<DrainLogs>> {
+        self.attached.as_ref()?.shards.get(number)
     }
 
     /// Returns a function that takes a reply back to the shard, from any thread.
@@ -170,7 +175,9 @@ impl Node {
             Effect::Fetch { receipt, request } => self.log_driver.fetch(receipt, request),
             Effect::LookUp { id, key, bytes } => {
                 let at = StorageKey::of(&key, &Slot::Own);
-                self.with_committed(at, Demand::accepted(bytes), move |node, found| node.logs.found(id, key, found));
+                self.with_committed(at, Demand::accepted(bytes), move |node, found| {
+                    node.logs.found(id, key, found, &node.records)
+                });
             }
             Effect::Hint { target, key, siblings } => self.keep_hint(target, key, siblings),
             Effect::Serve(read) => self.serve(read),

@@ -264,6 +264,9 @@ impl Handler<MetadataChanged> for Node {
     type Result = ();
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
+        if self.records.changes().ends_with(&metadata) {
+            self.logs.archive_unapplied(&metadata, &mut self.records);
+        }
         self.records.follow(&metadata);
         self.ring.follow(&metadata, &mut self.records);
         self.logs.follow(&metadata, self.ring.up_to_date().cloned(), &self.records);

@@ -11,7 +11,7 @@ use super::ring::BindingRead;
 use super::slices::{Scanned, read_slice};
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::leaders::DrainLogs;
+use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
 use crate::messages::together::{Answers, Together};
 use crate::storage::Storage;
@@ -29,6 +29,10 @@ impl Node {
             Read::Record(read, reply) => self.read(read, reply),
             Read::Comparison(read, reply) => self.compare(read, reply),
             Read::Scan(scan, reply) => self.scan(scan, reply),
+            // The last changes of a dropped table may still be on their way to the disk.
+            Read::Drain(DrainLogs { entries: Drained::ForArchive(_), .. }, reply) => {
+                self.records.when_durable(move |_| reply.give(0, true))
+            }
             Read::Drain(_, reply) => reply.give(0, true),
         }
     }

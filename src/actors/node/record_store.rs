@@ -204,6 +204,17 @@ impl RecordStore {
     /// Adds a record that replaces `base` to the open batch. Returns its size on disk.
     pub(super) fn store(&mut self, at: StorageKey, base: &Siblings, record: StoredRecord) -> u64 {
         self.changes.add(&at, &record.siblings, (self.wall)(), self.pending.batch());
+        self.store_unlogged(at, base, record)
+    }
+
+    /// Logs an entry of a leader's log for its archives, under the time at which it was made.
+    pub(super) fn archive(&mut self, key: &RecordKey, written: &Siblings) {
+        let made_ms = written.versions().iter().map(|version| version.dot.time.unix_ms()).max();
+        let at_ms = made_ms.unwrap_or(u64::MAX).min((self.wall)());
+        self.changes.add(&StorageKey::of(key, &Slot::Own), written, at_ms, self.pending.batch());
+    }
+
+    fn store_unlogged(&mut self, at: StorageKey, base: &Siblings, record: StoredRecord) -> u64 {
         let bytes = record.to_bytes();
         let size = bytes.len() as u64;
         self.replace(&at, base, &record.siblings);
@@ -216,6 +227,7 @@ impl RecordStore {
     pub(super) fn apply(&mut self, key: &RecordKey, written: &Siblings, committed: Found) {
         self.load.count_write(key.partition(), written);
         self.hear(written);
+        self.archive(key, written);
         let at = StorageKey::of(key, &Slot::Own);
         let latest = self.pending.latest(&at).map_or(committed, Ok);
         // The log cannot go on without this entry, so an unreadable copy is replaced.
@@ -232,7 +244,7 @@ impl RecordStore {
         siblings.keep_latest();
         // An equal copy that is still pending may yet be refused.
         if siblings != base.siblings || self.pending.contains(&at) {
-            self.store(at, &base.siblings, StoredRecord { born: base.born, siblings });
+            self.store_unlogged(at, &base.siblings, StoredRecord { born: base.born, siblings });
         }
     }
 

@@ -264,7 +264,7 @@ mod tests {
         let other = Mocker::<()>::mock(Box::new(|_, _| panic!("nothing is written without a ballot"))).start();
         let (propose, count) = (other.clone().recipient(), other.clone().recipient());
         let cx = ShardContext {
-            logs: AttachLeader { read: log.start().recipient(), propose, count },
+            logs: AttachLeader { read: log.start().recipient(), propose, count, turns: other.clone().recipient() },
             query: other.clone().recipient(),
             change_tables: other.clone().recipient(),
             retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },

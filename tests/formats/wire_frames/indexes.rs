@@ -48,7 +48,7 @@ pub fn index_operations(records: &mut Records) {
     let (id, partitions) = (IndexId(0xFEED), [3, 77].map(PartitionId).into_iter().collect());
     let read = ReadIndex { trace, epoch: 41, table: "orders#3".to_owned(), index: id, partitions, range, limit: 256 };
     let covers_up_to = Some(place.as_bytes().clone());
-    let slice = IndexSlice { found: vec![(place, Siblings::default())], covers_up_to };
+    let slice = IndexSlice { found: vec![(place, Siblings::default())], covers_up_to, is_behind: false };
     records.operation(&read, &slice, &[ReadIndexError::Building, ReadIndexError::Read(ReadReplicaError::Corrupt)]);
     let state = IndexState { table: TableId(3), index: id, done: 12, total: 256, for_s: 1.5, lately: 9, lag_s: 0 };
     records.operation(&ReadIndexStates, &vec![state.clone()], &[LinkError::Stopped]);

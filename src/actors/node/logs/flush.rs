@@ -70,8 +70,15 @@ impl Logs {
     }
 
     /// Takes the result of an [`Effect::LookUp`].
-    pub(crate) fn found(&mut self, id: LogId, key: RecordKey, record: Found) {
+    pub(crate) fn found(&mut self, id: LogId, key: RecordKey, record: Found, records: &RecordStore) {
         let Some(log) = self.all.get_mut(&id) else { return };
+        if let Ok(Some(record)) = &record
+            && self.indexed.contains_key(&id.table)
+            && log.readable != log.state.last()
+        {
+            log.announcements
+                .push((log.state.last().index, records.indexes().announce(id.table, &key, &record.siblings)));
+        }
         log.replaced.found(key, record);
         if log.awaits_disk {
             self.save(id);
@@ -196,6 +203,7 @@ impl Logs {
         debug_assert!(promised <= log.state.promised(), "the disk is never ahead of the log");
         log.readable = applied;
         log.is_damaged = false;
+        log.announcements.retain(|(index, _)| (applied.index + 1..=log.state.last().index).contains(index));
         match &mut log.role {
             Role::Leader(leader) => leader.stored(&mut log.state, last, applied.index),
             Role::Candidate(candidate) => candidate.stored(promised),

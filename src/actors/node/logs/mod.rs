@@ -22,6 +22,7 @@ mod reads;
 mod replaced;
 mod replica;
 mod reserve;
+mod unapplied;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -56,6 +57,7 @@ use crate::storage::{Batch, ReadError, Space, Storage};
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
+pub(super) use reads::BRIEF_WAIT;
 
 /// The pace of retries and of news that no request waits for.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -71,6 +73,8 @@ pub(super) struct Logs {
     live_tables: LiveTables,
     all: BTreeMap<LogId, Log>,
     tables: BTreeMap<TableId, LeaderTable>,
+    /// The leader tables with indexes, each with the name of its partition key.
+    indexed: BTreeMap<TableId, String>,
     backlog: Backlog,
     /// Says which messages the peers understand.
     feature_level: FeatureLevel,
@@ -111,9 +115,8 @@ pub(super) struct Logs {
 struct LeaderTable {
     quorums: Quorums,
     is_asynchronous: bool,
-    /// Whether a write is acknowledged only once a majority has applied it. Indexes and archives
-    /// are written with the records, and their readers do not wait for the log.
-    awaits_records: bool,
+    is_archived: bool,
+    stores_transactions: bool,
     is_converting: bool,
     /// The open stream.
     stream: Option<(TableId, StreamView)>,
@@ -122,7 +125,6 @@ struct LeaderTable {
 impl LeaderTable {
     fn of(metadata: &Metadata, table: &TableSchema) -> Option<Self> {
         let settings = &table.settings;
-        let has_indexes = !settings.local_indexes.is_empty() || !settings.global_indexes.is_empty();
         let is_archived = match table.transaction_generation() {
             // A decision goes into the archives of the transaction's tables.
             Some(_) => metadata.tables().iter().any(|other| other.archive_id().is_some()),
@@ -131,9 +133,11 @@ impl LeaderTable {
         Some(Self {
             is_converting: table.leadership()?.conversion.is_some(),
             quorums: metadata.quorums(table)?,
-            // A consistent read of a local index asks any majority, and does not wait for the log.
+            // A consistent read of a local index asks any majority, and does not wait for the
+            // leader.
             is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),
-            awaits_records: has_indexes || is_archived,
+            is_archived,
+            stores_transactions: table.transaction_generation().is_some(),
             stream: None,
         })
     }
@@ -162,6 +166,7 @@ impl Logs {
             live_tables: LiveTables::default(),
             all,
             tables: BTreeMap::new(),
+            indexed: BTreeMap::new(),
             backlog: Backlog::default(),
             feature_level: FeatureLevel::default(),
             streams: BTreeMap::new(),
@@ -218,6 +223,9 @@ impl Logs {
 
     /// Adds the changes of all logs to the open batch, and sends what the touched ones have.
     pub(super) fn advance(&mut self, touched: &BTreeSet<LogId>, records: &mut RecordStore) {
+        for &id in touched {
+            self.announce_entries(id, records);
+        }
         self.flush(records);
         for &id in touched {
             self.count_backlog(id);
@@ -238,6 +246,9 @@ impl Logs {
         self.live_tables = metadata.live_tables();
         let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
         self.tables = tables.collect();
+        let indexed =
+            metadata.tables().iter().filter(|table| table.has_leader() && !table.keys_of_indexes().is_empty());
+        self.indexed = indexed.map(|table| (table.id, table.partition_key.name.clone())).collect();
         self.streams.clear();
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {
             self.streams.insert(stored.id, stream.settings);

@@ -95,6 +95,8 @@ impl Logs {
         {
             return Err(LeadError::Refused(full));
         }
+        let awaits_records =
+            entry.write.as_ref().is_some_and(|(_, written)| self.awaits_records(id.table, written, records));
         let max_bytes = self.log_max_bytes;
         let table = *self.tables.get(&id.table).ok_or(LeadError::Retry)?;
         let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.all.get_mut(&id) else {
@@ -122,7 +124,6 @@ impl Logs {
             let limit = "the table's backlog for its replicas and its stream, in bytes".to_owned();
             return Err(LeadError::Backlog(Overloaded { limit, max: held as u64 }));
         }
-        let awaits_records = table.awaits_records && entry.write.is_some();
         if let Some(((key, _), committed)) = entry.write.as_ref().zip(committed) {
             replaced.found(key.clone(), committed);
         }

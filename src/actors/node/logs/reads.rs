@@ -13,10 +13,11 @@ use crate::dynamo::leaders::log::{LogId, Position};
 use crate::dynamo::record_key::RecordKey;
 use crate::item::TableSchema;
 use crate::messages::LinkError;
+use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{CompareReplica, ReadReplica, ScanReplica, Slot};
 
 /// An eventually consistent read waits this long, which is enough for a healthy leader.
-const BRIEF_WAIT: Duration = Duration::from_millis(100);
+pub(crate) const BRIEF_WAIT: Duration = Duration::from_millis(100);
 
 /// A consistent read waits this long. Its coordinator has a deadline of its own.
 const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -46,7 +47,7 @@ impl Read {
 
     fn patience(&self) -> Duration {
         match self {
-            Self::Drain(drain, _) => drain.0,
+            Self::Drain(drain, _) => drain.patience,
             _ if self.is_consistent() => LONG_WAIT,
             _ => BRIEF_WAIT,
         }
@@ -72,12 +73,12 @@ impl Logs {
                 Vec::from_iter(self.awaited_by_read(key, records))
             }
             Read::Scan(scan, _) => Vec::from_iter(self.awaited_by_scan(scan)),
-            Read::Drain(..) => self.all.keys().filter_map(|id| self.awaited(*id, |_| true)).collect(),
+            Read::Drain(drain, _) => self.awaited_by_drain(&drain.entries),
         };
         if awaited.is_empty() {
             return Some(read);
         }
-        let is_for_snapshot = matches!(read, Read::Drain(..));
+        let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::ForSnapshot, .. }, _));
         self.metrics.leaders.waiting_reads.inc_by(u64::from(!is_for_snapshot));
         self.last_read += 1;
         let number = self.last_read;
@@ -120,6 +121,20 @@ impl Logs {
     fn awaited_by_scan(&self, scan: &ScanReplica) -> Option<Awaited> {
         let id = LogId { partition: scan.partition, table: TableSchema::stored_id(&scan.table)? };
         self.awaited(id, |key| key.key().starts_with(&scan.range.prefix))
+    }
+
+    fn awaited_by_drain(&self, entries: &Drained) -> Vec<Awaited> {
+        let whole = |id: &LogId| self.awaited(*id, |_| true);
+        match entries {
+            Drained::ForSnapshot => self.all.keys().filter_map(whole).collect(),
+            Drained::ForArchive(table) => {
+                let decides = |id: &LogId| self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
+                self.all.keys().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
+            }
+            Drained::ForIndex { logs, prefix } => {
+                logs.iter().filter_map(|id| self.awaited(*id, |key| key.key().starts_with(prefix))).collect()
+            }
+        }
     }
 
     fn awaited(&self, id: LogId, wanted: impl Fn(&RecordKey) -> bool) -> Option<Awaited> {

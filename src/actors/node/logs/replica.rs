@@ -4,6 +4,7 @@ use tokio::time::Instant;
 
 use super::LeaderTable;
 use super::replaced::Replaced;
+use crate::actors::indexes::upcoming::Announcement;
 use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::leader::Leader;
@@ -31,6 +32,10 @@ pub(super) struct Log {
     pub(super) replaced: Replaced,
     /// Whether an entry is due, but the record that it replaces is still being read.
     pub(super) awaits_disk: bool,
+    /// The upcoming index entries, each until the entry with this index is readable.
+    pub(super) announcements: Vec<(u64, Announcement)>,
+    /// The last entry that has been announced.
+    pub(super) announced: Position,
     pub(super) fetch: Fetch,
     pub(super) feed: Feed,
 }
