@@ -78,6 +78,14 @@ pub struct Status {
     pub warnings: Vec<String>,
 }
 
+impl Status {
+    /// All versions up to 0.3.0 call themselves 0.1.0. They close a connection that sends them a
+    /// newer request.
+    pub(crate) fn is_of_early_version(&self) -> bool {
+        self.version == "0.1.0"
+    }
+}
+
 /// Requests the members and their shares of the ring.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<NodeRow>, AdminError>")]

@@ -53,6 +53,18 @@ pub struct QueryIndex {
     pub r: Option<u8>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
+    /// Asks for [`QueryIndexReply::cost`]. Versions before 0.4.0 do not understand it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reports_cost: bool,
+}
+
+/// The work that one page of an index has taken.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IndexCost {
+    /// A node counts each time that it is asked.
+    pub nodes_asked: u64,
+    pub items_loaded: u64,
 }
 
 /// A page of an index. It has only items with a visible version.
@@ -62,6 +74,8 @@ pub struct QueryIndexReply {
     pub items: Vec<IndexedItem>,
     /// The position to pass to [`KeyRange::after`] for the next page. `None` on the last page.
     pub next: Option<Bytes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<IndexCost>,
 }
 
 /// An item that was found through an index.

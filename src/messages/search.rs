@@ -120,7 +120,17 @@ impl Search {
             }
             Access::Index(index, condition) => {
                 let (index, range, partitions) = (index.clone(), self.range(condition), None);
-                Slice::Index(QueryIndex { trace, table, index, partitions, range, limit, r, timeout_ms })
+                Slice::Index(QueryIndex {
+                    trace,
+                    table,
+                    index,
+                    partitions,
+                    range,
+                    limit,
+                    r,
+                    timeout_ms,
+                    reports_cost: false,
+                })
             }
             Access::Scan => {
                 let cursor = match &self.place {

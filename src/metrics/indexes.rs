@@ -14,6 +14,9 @@ pub struct IndexMetrics {
     pub records_built: Counter,
     /// Entries that a check has found wrong.
     pub wrong_entries: Counter,
+    pub(crate) pages: Counter,
+    pub(crate) nodes_asked: Counter,
+    pub(crate) items_loaded: Counter,
     lags: Family<IndexLabels, Gauge>,
 }
 
@@ -31,6 +34,15 @@ impl IndexMetrics {
         registry.register("index_records_built", built, metrics.records_built.clone());
         let wrong = "Incorrect index entries that `index verify` or `index repair` found on this node";
         registry.register("index_wrong_entries", wrong, metrics.wrong_entries.clone());
+        registry.register(
+            "index_pages",
+            "Pages of index queries and scans that this node has coordinated",
+            metrics.pages.clone(),
+        );
+        let asked = "Requests to nodes, this one included, for the index pages that this node has coordinated";
+        registry.register("index_nodes_asked", asked, metrics.nodes_asked.clone());
+        let loaded = "Items that nodes have loaded for the index pages that this node has coordinated";
+        registry.register("index_items_loaded", loaded, metrics.items_loaded.clone());
         let lag =
             "How long this node has held writes of the table that other replicas, and so their indexes, are missing";
         registry.register_with_unit("index_lag", lag, Unit::Seconds, metrics.lags.clone());

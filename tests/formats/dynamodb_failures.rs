@@ -439,7 +439,7 @@ impl Handler<QueryIndex> for Behind {
     type Result = Result<QueryIndexReply, QueryIndexError>;
 
     fn handle(&mut self, _: QueryIndex, _: &mut Context<Self>) -> Self::Result {
-        Ok(self.read(|_| QueryIndexReply { items: Vec::new(), next: None })?)
+        Ok(self.read(|_| QueryIndexReply { items: Vec::new(), next: None, cost: None })?)
     }
 }
 

@@ -136,7 +136,17 @@ fn a_query_by_index_asks_another_replica_if_it_meets_a_damaged_record() {
         scene.settle().await;
         assert_eq!(scene.damage_records(0), 1);
         let range = KeyRange::default();
-        let query = QueryIndex { trace, table, index, partitions: None, range, limit: 10, r: None, timeout_ms: None };
+        let query = QueryIndex {
+            trace,
+            table,
+            index,
+            partitions: None,
+            range,
+            limit: 10,
+            r: None,
+            timeout_ms: None,
+            reports_cost: false,
+        };
         assert_eq!(client.request(&query).await.expect("it is read").items.len(), 1);
     });
 }

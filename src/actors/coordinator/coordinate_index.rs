@@ -9,6 +9,7 @@
 //! An entry only says that the record had this value when the entry was written. So each item is
 //! checked again before it is returned.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,10 +22,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::coordinate_get::{coordinate_get, newest};
 use super::coordination::{Coordination, Terms, any_shard, ask};
-use super::replicas::{KeyRead, nearest, nearest_first, resolved};
+use super::covers::choose;
+use super::replicas::{KeyRead, nearest_first, resolved};
 use super::settle_intents::{holds_intent, settle};
-use crate::dynamo::indexes::cover::cover;
 use crate::dynamo::indexes::entry::EntryPlace;
+use crate::dynamo::indexes::merge::{Cover, Merge, Wanted};
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
@@ -36,7 +38,7 @@ use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{Conflict, IndexKeys};
 use crate::messages::client::{FailureReason, GetError, ReplicaFailure};
 use crate::messages::index::{
-    IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
+    IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
 };
 use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::messages::{LinkError, TraceId};
@@ -59,8 +61,11 @@ struct Search {
     table: String,
     index: String,
     keys: IndexKeys,
-    /// The range of partitions: start (inclusive) and end (exclusive).
-    partitions: [PartitionId; 2],
+    /// The partitions in which the items may lie.
+    partitions: PartitionSet,
+    /// Set if the client names one partition, of which R replicas are read.
+    named_partition: Option<PartitionId>,
+    cost: Cell<IndexCost>,
     terms: Terms,
     conflict: Conflict,
 }
@@ -76,10 +81,14 @@ pub(crate) async fn coordinate_index(
     let search = Search::new(&cx, &query)?;
     let now = Instant::now();
     let half_time = now + cx.deadline.saturating_duration_since(now) / 2;
-    let (mut items, mut range) = (Vec::<IndexedItem>::new(), query.range);
+    let mut items = Vec::<IndexedItem>::new();
+    let mut range = query.range;
+    let mut merge = Merge::new();
+    let reply = |items, next| QueryIndexReply { items, next, cost: query.reports_cost.then(|| search.cost.get()) };
+    cx.metrics.indexes.pages.inc();
     loop {
         let room = query.limit.max(1).saturating_sub(u32::try_from(items.len()).unwrap_or(u32::MAX)).min(SLICE_MAX);
-        let (found, covers_up_to) = search.next(&mut cx, &range, room).await?;
+        let (found, covers_up_to) = search.next(&mut cx, &mut merge, &range, room).await?;
         let now_ms = (cx.wall)();
         for (place, siblings) in found {
             let versions = search.shown(&cx, &place, &siblings, now_ms).await?;
@@ -88,16 +97,16 @@ pub(crate) async fn coordinate_index(
             }
             if !budget.admit_record(place.as_bytes(), &siblings) {
                 let next = items.last().map(|item| item.place.as_bytes().clone());
-                return Ok(QueryIndexReply { items, next });
+                return Ok(reply(items, next));
             }
             items.push(IndexedItem { place, versions });
         }
-        let Some(last) = covers_up_to else { return Ok(QueryIndexReply { items, next: None }) };
+        let Some(last) = covers_up_to else { return Ok(reply(items, None)) };
         let is_enough = items.len() >= query.limit.max(1) as usize || budget.is_mostly_used();
         // Skipping many entries of other partitions is slow. Return a partial page well before the
         // deadline, and let the client continue from it.
         if is_enough || Instant::now() >= half_time {
-            return Ok(QueryIndexReply { items, next: Some(last) });
+            return Ok(reply(items, Some(last)));
         }
         range = range.after(last);
     }
@@ -111,25 +120,38 @@ impl Search {
             let (table, index) = (query.table.clone(), query.index.clone());
             QueryIndexError::NoSuchIndex { table, index }
         })?;
-        let all = [PartitionId(0), PartitionId(cx.view.ring().partitions())];
+        let ring = cx.view.ring();
+        let [first, end] = query.partitions.unwrap_or([PartitionId(0), PartitionId(ring.partitions())]);
+        // All items with the same value of the table's partition key lie in one partition.
+        let only =
+            keys.fixed_value(&table.partition_key.name, &query.range.prefix).map(|value| ring.partition_of(&value));
+        let is_wanted =
+            |partition: &PartitionId| (first..end).contains(partition) && only.is_none_or(|only| only == *partition);
         Ok(Self {
             trace: query.trace,
             table: table.storage_name().into_owned(),
             index: query.index.clone(),
             keys,
-            partitions: query.partitions.unwrap_or(all),
+            partitions: ring.partition_ids().filter(is_wanted).collect(),
+            named_partition: (first.0.checked_add(1) == Some(end.0)).then_some(first),
+            cost: Cell::default(),
             terms: cx.terms(table, query.r, None)?,
             conflict: table.conflict,
         })
     }
 
-    async fn next(&self, cx: &mut Rc<Coordination>, range: &KeyRange, limit: u32) -> Result<Found, QueryIndexError> {
-        let [first, end] = self.partitions;
+    async fn next(
+        &self,
+        cx: &mut Rc<Coordination>,
+        merge: &mut Merge<Siblings>,
+        range: &KeyRange,
+        limit: u32,
+    ) -> Result<Found, QueryIndexError> {
         let patience = Instant::now() + INDEX_BUILD_TIMEOUT;
         loop {
-            let read = match end.0 == first.0 + 1 {
-                true => self.of_replicas(cx, first, range, limit).await,
-                false => self.of_nodes(cx, range, limit).await,
+            let read = match self.named_partition {
+                Some(partition) => self.of_replicas(cx, partition, range, limit).await,
+                None => self.of_nodes(cx, merge, range, limit).await,
             };
             match read {
                 Err(QueryIndexError::Building { .. }) if Instant::now() < patience.min(cx.deadline) => {
@@ -140,35 +162,40 @@ impl Search {
         }
     }
 
-    /// Reads one replica of each partition. If a node fails, other replicas replace it.
+    /// Reads one replica of each partition. If a node fails, other replicas read its partitions.
     async fn of_nodes(
         &self,
         cx: &mut Rc<Coordination>,
+        merge: &mut Merge<Siblings>,
         range: &KeyRange,
         limit: u32,
     ) -> Result<Found, QueryIndexError> {
         let mut failed: BTreeMap<NodeId, ReadIndexError> = BTreeMap::new();
         loop {
-            let asked = self.cover(cx, &failed).map_err(|_| self.not_read(1, failed.clone().into_iter()))?;
-            let answers = join_all(asked.iter().map(|(node, partitions)| {
-                let message = self.message(cx, partitions.clone(), range, limit);
-                self.ask(cx, node, message)
+            let uncovered = merge.uncovered(&self.partitions);
+            if !uncovered.is_empty() {
+                let cover = self.cover(cx, &uncovered, &failed);
+                merge.add_sources(cover.ok_or_else(|| self.not_read(1, failed.clone().into_iter()))?);
+            }
+            let wanted = merge.wanted(limit);
+            if wanted.is_empty() {
+                return Ok(merge.take(range, limit));
+            }
+            let answers = join_all(wanted.iter().map(|Wanted { node, partitions, limit }| {
+                self.ask(cx, node, self.message(cx, partitions.clone(), range, *limit))
             }));
-            let (mut slices, mut stale) = (Vec::new(), None);
-            for ((node, _), answer) in asked.iter().zip(answers.await) {
+            let mut stale = None;
+            for (answer, wanted) in answers.await.into_iter().zip(wanted) {
                 match answer {
-                    Ok(slice) => slices.push(slice),
-                    Err(ReadIndexError::Read(ReadReplicaError::Stale(newer))) => {
-                        stale = stale.max(Some(newer.epoch));
-                    }
-                    Err(error) => drop(failed.insert(node.clone(), error)),
+                    Ok(slice) => merge.answered(wanted, slice.found, slice.covers_up_to),
+                    Err(ReadIndexError::Read(ReadReplicaError::Stale(newer))) => stale = stale.max(Some(newer.epoch)),
+                    Err(error) => drop(failed.insert(wanted.node, error)),
                 }
             }
             if let Some(epoch) = stale {
+                *merge = Merge::new();
                 let caught_up = cx.caught_up(StaleEpoch { epoch }).await;
                 *cx = caught_up.ok_or_else(|| self.not_read(1, failed.clone().into_iter()))?;
-            } else if slices.len() == asked.len() {
-                return Ok(merged(slices, range));
             }
         }
     }
@@ -176,28 +203,14 @@ impl Search {
     fn cover(
         &self,
         cx: &Coordination,
+        wanted: &PartitionSet,
         failed: &BTreeMap<NodeId, ReadIndexError>,
-    ) -> Result<Vec<(NodeId, PartitionSet)>, PartitionId> {
-        let [first, end] = self.partitions;
-        if failed.is_empty() && first < end && self.is_all_here(cx) {
-            return Ok(vec![(cx.view.local.clone(), (first.0..end.0).map(PartitionId).collect())]);
-        }
-        let primaries = |partition| {
-            let (list, _) = cx.replicas_of(&self.table, partition, self.terms);
-            let primaries = nearest(cx, &list).filter(|replica| replica.role == Role::Primary);
-            primaries.map(|replica| replica.node.clone()).filter(|node| !failed.contains_key(node)).collect()
-        };
-        cover((first.0..end.0).map(PartitionId), &cx.view.local, primaries)
-    }
-
-    /// Whether this node holds every partition, as in a cluster of N nodes. That saves looking up
-    /// the replicas of each, which costs more than a small query.
-    fn is_all_here(&self, cx: &Coordination) -> bool {
-        let (view, n) = (&cx.view, self.terms.quorum.n());
-        let is_settled = !cx.is_newer && view.topology.transition().is_none();
-        is_settled
-            && view.ring().owners() <= n
-            && view.ring().primaries(PartitionId(0), n).any(|node| *node == view.local)
+    ) -> Option<Cover> {
+        let replicas = |partition| cx.replicas_of(&self.table, partition, self.terms).0;
+        // During a move, tables with the same N may have different replicas.
+        let is_usual = failed.is_empty() && !cx.is_newer && cx.view.topology.transition().is_none();
+        let usual = is_usual.then(|| cx.covers.get(&cx.view, self.terms.quorum.n(), wanted, replicas)).flatten();
+        usual.or_else(|| choose(&cx.view, wanted, replicas, |node| !failed.contains_key(node)))
     }
 
     /// Reads R replicas of one partition.
@@ -295,7 +308,13 @@ impl Search {
 
     async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
         let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
-        timeout_at(patience(cx), ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()))
+        let slice = timeout_at(patience(cx), ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()));
+        let items = slice.as_ref().map_or(0, |slice| slice.found.len() as u64);
+        self.cost
+            .update(|cost| IndexCost { nodes_asked: cost.nodes_asked + 1, items_loaded: cost.items_loaded + items });
+        cx.metrics.indexes.nodes_asked.inc();
+        cx.metrics.indexes.items_loaded.inc_by(items);
+        slice
     }
 
     /// Like [`ask`](Self::ask), but a consistent read takes no slice that may lack a write.

@@ -11,6 +11,7 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
 use tokio::time::{Instant, timeout_at};
 
+use super::covers::Covers;
 use super::follower_reads::FollowerReads;
 use super::read_routing::{PeerReads, ReadRouting};
 use super::write_gate::WriteGate;
@@ -181,6 +182,8 @@ pub struct Coordination {
     pub permit: Rc<Permit>,
     /// Knows which replicas are fresh in the view with which the request arrived.
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
+    /// The nodes that index queries ask in that view.
+    pub(crate) covers: Rc<Covers>,
     /// Takes the writes of leader tables.
     pub(crate) sequencer: Option<Recipient<Modify>>,
 }

@@ -7,6 +7,7 @@ pub(super) mod coordinate_put;
 pub(super) mod coordinate_scan;
 pub(super) mod coordinate_where;
 pub mod coordination;
+mod covers;
 mod follower_reads;
 mod leader_tables;
 pub mod read_routing;

@@ -24,6 +24,7 @@ use super::coordinate_put::{
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
+use super::covers::Covers;
 use super::follower_reads::FollowerReads;
 use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
@@ -126,6 +127,7 @@ pub struct ReplicationCoordinator {
     unfilled: Arc<Unfilled>,
     sequencer: Option<Recipient<Modify>>,
     follower_reads: Option<Rc<FollowerReads>>,
+    covers: Rc<Covers>,
     started: Instant,
     metrics: Metrics,
 }
@@ -151,6 +153,7 @@ impl ReplicationCoordinator {
             unfilled: Arc::default(),
             sequencer: None,
             follower_reads: None,
+            covers: Rc::default(),
             started: Instant::now(),
             metrics: parts.metrics,
         }
@@ -202,6 +205,7 @@ impl ReplicationCoordinator {
             permit: Rc::new(permit),
             sequencer: self.sequencer.clone(),
             follower_reads: self.follower_reads.clone(),
+            covers: Rc::clone(&self.covers),
         }))
     }
 
@@ -688,6 +692,7 @@ impl Handler<ViewChanged> for ReplicationCoordinator {
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.routing.view_changed(&view);
         self.follower_reads = self.follower_reads.as_deref().map(FollowerReads::for_next_view);
+        self.covers = Rc::default();
         self.views.replace(Arc::clone(&view));
         self.told.send_replace(Arc::clone(&view));
         self.view = view;

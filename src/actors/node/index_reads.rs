@@ -24,7 +24,7 @@ use crate::messages::together::{ReplyTo, Together};
 use crate::storage::{ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 
-/// How many entries are scanned at once. Each costs one read of a record.
+/// The most entries that are scanned at once. A slice ends after such a scan.
 const ENTRIES_MAX: usize = 256;
 
 /// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
@@ -128,28 +128,37 @@ fn read_slice(
     let range = if read.range.descends { up.descending() } else { up };
     // Otherwise an item whose index key changes meanwhile would be under neither key.
     let view = storage.view();
-    let page = view.scan(Space::Indexes, range, ENTRIES_MAX).map_err(unreadable)?;
-    let mut slice =
-        IndexSlice { found: Vec::new(), covers_up_to: page.resume_after.as_ref().map(place_bytes), is_behind: false };
-    for (entry, _) in page.entries {
-        if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
-            return Ok(ended_early(slice));
+    let mut slice = IndexSlice::default();
+    let mut last = None::<Bytes>;
+    // One entry more than the limit shows whether the range ends there.
+    let mut count = ENTRIES_MAX.min(read.limit as usize + 1);
+    loop {
+        let rest = last.as_deref().map_or(range, |last| range.after(last));
+        let page = view.scan(Space::Indexes, rest, count).map_err(unreadable)?;
+        for (entry, _) in page.entries {
+            if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
+                return Ok(ended_early(slice));
+            }
+            let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))
+            else {
+                continue;
+            };
+            let stored = match decode_record(view.get(Space::Records, place.record(&read.table).as_bytes())) {
+                Err(ReadReplicaError::Corrupt) => return Ok(Sliced::Damaged(place.partition())),
+                loaded => loaded?,
+            };
+            let Some(stored) = stored.filter(|stored| belongs_at(&place, &index.keys, stored)) else { continue };
+            if !budget.admit_record(place.as_bytes(), &stored.siblings) {
+                return Ok(ended_early(slice));
+            }
+            slice.found.push((place, stored.siblings));
         }
-        let Some(place) = EntryPlace::of_entry(&entry).filter(|place| read.partitions.contains(place.partition()))
-        else {
-            continue;
-        };
-        let stored = match decode_record(view.get(Space::Records, place.record(&read.table).as_bytes())) {
-            Err(ReadReplicaError::Corrupt) => return Ok(Sliced::Damaged(place.partition())),
-            loaded => loaded?,
-        };
-        let Some(stored) = stored.filter(|stored| belongs_at(&place, &index.keys, stored)) else { continue };
-        if !budget.admit_record(place.as_bytes(), &stored.siblings) {
-            return Ok(ended_early(slice));
+        last = page.resume_after;
+        if last.is_none() || count == ENTRIES_MAX || slice.found.len() >= read.limit as usize {
+            return Ok(Sliced::Whole(IndexSlice { covers_up_to: last.as_ref().map(place_bytes), ..slice }));
         }
-        slice.found.push((place, stored.siblings));
+        count = ENTRIES_MAX.min(count * 2);
     }
-    Ok(Sliced::Whole(slice))
 }
 
 /// A write that was refused may have left an entry behind.

@@ -17,8 +17,9 @@ use crate::dynamo::indexes::entry::EntryPlace;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{Access, Condition, Considered};
 use crate::item::{TableSchema, item_to_json};
-use crate::messages::index::QueryIndexError;
-use crate::messages::search::{Found, Search, Slice};
+use crate::messages::admin::DescribeStatus;
+use crate::messages::index::{IndexCost, QueryIndex, QueryIndexError};
+use crate::messages::search::{Found, Search, SearchPlace, Slice};
 
 /// How many items one request reads.
 pub(crate) const SLICE: u32 = 300;
@@ -63,6 +64,9 @@ pub struct ExplainView {
     /// Whether there may be more.
     pub more: bool,
     pub took_ms: u64,
+    /// The cost of the first page, if an index was read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_page: Option<IndexCost>,
 }
 
 /// A possible access path.
@@ -108,7 +112,13 @@ impl View for ExplainView {
         let considered: String =
             self.considered.iter().map(|considered| considered.line((self.by, self.index.as_ref()))).collect();
         let end = if self.more { ", and stopped at --limit" } else { "" };
-        format!("{by}\n{considered}read {} items, returned {}{end}, in {} ms\n", self.read, self.returned, self.took_ms)
+        let cost = self.first_page.map_or_else(String::new, |IndexCost { nodes_asked, items_loaded }| {
+            format!("the first page asked {nodes_asked} node(s), which loaded {items_loaded} items\n")
+        });
+        format!(
+            "{by}\n{considered}{cost}read {} items, returned {}{end}, in {} ms\n",
+            self.read, self.returned, self.took_ms
+        )
     }
 }
 
@@ -141,8 +151,20 @@ pub(crate) async fn explain(session: &Session, arguments: &QueryArguments, forma
         returned: search.items.len() as u64,
         more: search.more,
         took_ms: millis(began.elapsed()),
+        first_page: first_page_cost(session, search.search, search.read).await?,
     };
     Ok(Answer::of(&view, format))
+}
+
+/// Reads the beginning of an index again, of which a search has `read` this many items.
+async fn first_page_cost(session: &Session, mut search: Search, read: u64) -> Result<Option<IndexCost>, Failure> {
+    search.go_on(SearchPlace::Begin);
+    let limit = u32::try_from(read).unwrap_or(SLICE).clamp(1, SLICE);
+    let Slice::Index(query) = search.slice(session.trace(), limit, session.timeout_ms) else { return Ok(None) };
+    if session.link.ask(&DescribeStatus).await?.is_of_early_version() {
+        return Ok(None);
+    }
+    Ok(session.link.ask(&QueryIndex { reports_cost: true, ..query }).await?.cost)
 }
 
 async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Searched, Vec<Considered>), Failure> {

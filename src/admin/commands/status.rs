@@ -21,7 +21,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
 /// no field for them.
 pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let status = session.link.ask(&DescribeStatus).await?;
-    let health = if knows_codes(&status) { session.link.ask_if_known(&DescribeHealth).await? } else { None };
+    let health = if status.is_of_early_version() { None } else { session.link.ask_if_known(&DescribeHealth).await? };
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
     let memory = health.as_ref().map(|health| health.memory.clone());
@@ -48,11 +48,6 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     Ok(StatusView { clocks: clocks(&metrics), disks, advice, warnings, problems, memory, ..status.into() })
 }
 
-/// All versions up to 0.3.0 call themselves 0.1.0. They would close the connection if asked.
-fn knows_codes(status: &Status) -> bool {
-    status.version != "0.1.0"
-}
-
 fn warnings(status: &Status, health: Option<HealthReport>) -> Vec<Warning> {
     match health {
         Some(health) => health.warnings,
@@ -65,7 +60,7 @@ async fn of_member(session: &Session, row: &NodeRow) -> (Option<DiskRow>, Vec<Wa
         let refusal = session.tls_warning(row).await;
         return (None, Vec::from_iter(refusal.map(|message| WarningCode::Certificate.says(message))));
     };
-    let health = if knows_codes(&status) { session.ask_member(row, &DescribeHealth).await } else { None };
+    let health = if status.is_of_early_version() { None } else { session.ask_member(row, &DescribeHealth).await };
     (Some(disk(&status)), warnings(&status, health))
 }
 

@@ -2,4 +2,5 @@
 
 pub mod cover;
 pub mod entry;
+pub(crate) mod merge;
 pub mod partition_set;

@@ -130,6 +130,7 @@ async fn query(stage: &Stage, node: usize, rng: &mut StdRng, shelf: &str) -> Opt
             limit: rng.random_range(1..5),
             r: None,
             timeout_ms: None,
+            reports_cost: false,
         };
         let reply = match stage.ask("librarian", node, rng.random(), &query).await? {
             Ok(reply) => reply,

@@ -37,6 +37,7 @@ pub fn index_operations(records: &mut Records) {
         limit: 20,
         r: Some(2),
         timeout_ms: Some(900),
+        reports_cost: false,
     };
     let items = vec![IndexedItem { place: place.clone(), versions: Vec::new() }];
     let errors = [
@@ -44,7 +45,7 @@ pub fn index_operations(records: &mut Records) {
         QueryIndexError::Building { index: name.clone() },
         QueryIndexError::Read(GetError::Damaged),
     ];
-    records.operation(&query, &QueryIndexReply { items, next: Some(place.as_bytes().clone()) }, &errors);
+    records.operation(&query, &QueryIndexReply { items, next: Some(place.as_bytes().clone()), cost: None }, &errors);
     let (id, partitions) = (IndexId(0xFEED), [3, 77].map(PartitionId).into_iter().collect());
     let read = ReadIndex { trace, epoch: 41, table: "orders#3".to_owned(), index: id, partitions, range, limit: 256 };
     let covers_up_to = Some(place.as_bytes().clone());

@@ -228,6 +228,7 @@ fn of_bridge(operation: Native, stored: &Stored) -> Case {
                 limit,
                 r,
                 timeout_ms,
+                reports_cost: false,
             })
         }
         Native::Modify => framed(&Modify { trace, table, key, step: Step::Change(put(0)), timeout_ms }),

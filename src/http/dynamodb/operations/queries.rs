@@ -197,6 +197,7 @@ impl Store {
                 limit: page.room(),
                 r,
                 timeout_ms: None,
+                reports_cost: false,
             };
             let reply = self.query_index.send(message).await?.map_err(failures::of_index_query)?;
             match page.take(reply.items.into_iter().map(|item| item.versions), reply.next)? {

@@ -1,0 +1,218 @@
+//! Merges the slices that several nodes return for one index query, and says whom to ask next.
+//!
+//! At first, each node is asked for a little more than its share of the page. Its slice is kept
+//! until the merge has passed it. If the page runs short, only the node whose slice ended first is
+//! asked again. So the merge holds at most one slice for each source.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::entry::EntryPlace;
+use super::partition_set::PartitionSet;
+use crate::dynamo::key_range::KeyRange;
+use crate::dynamo::node_id::NodeId;
+
+/// The nodes that a query asks, each with its partitions.
+pub(crate) type Cover = Vec<(NodeId, PartitionSet)>;
+
+/// A merge of entries, each with its record `R`.
+pub(crate) struct Merge<R> {
+    sources: Vec<Source<R>>,
+    /// All entries up to this position have been taken.
+    taken: Option<Bytes>,
+}
+
+struct Source<R> {
+    node: NodeId,
+    partitions: PartitionSet,
+    found: VecDeque<(EntryPlace, R)>,
+    reach: Reach,
+}
+
+/// How far a source has been read.
+enum Reach {
+    Nowhere,
+    UpTo(Bytes),
+    End,
+}
+
+/// A slice that the merge needs. It begins after the last position that was taken.
+pub(crate) struct Wanted {
+    pub(crate) node: NodeId,
+    pub(crate) partitions: PartitionSet,
+    pub(crate) limit: u32,
+}
+
+impl<R> Merge<R> {
+    pub(crate) fn new() -> Self {
+        Self { sources: Vec::new(), taken: None }
+    }
+
+    /// Returns those of the query's partitions that have no source.
+    pub(crate) fn uncovered(&self, all: &PartitionSet) -> PartitionSet {
+        self.sources.iter().fold(all.clone(), |left, source| left.without(&source.partitions))
+    }
+
+    pub(crate) fn add_sources(&mut self, cover: Cover) {
+        for (node, partitions) in cover {
+            self.sources.push(Source { node, partitions, found: VecDeque::new(), reach: Reach::Nowhere });
+        }
+    }
+
+    /// Removes the sources that hold the merge up, when `missing` entries are still needed. Each
+    /// comes back with [`answered`](Self::answered), or else its partitions are uncovered.
+    pub(crate) fn wanted(&mut self, missing: u32) -> Vec<Wanted> {
+        let all: u32 = self.sources.iter().map(|source| source.partitions.len()).sum();
+        let holds_up = |source: &mut Source<R>| match &source.reach {
+            Reach::Nowhere => true,
+            Reach::UpTo(last) => self.taken.as_ref() == Some(last),
+            Reach::End => false,
+        };
+        let wanted = self.sources.extract_if(.., holds_up).map(|Source { node, partitions, reach, .. }| {
+            let limit = if matches!(reach, Reach::Nowhere) { share(missing, partitions.len(), all) } else { missing };
+            Wanted { node, partitions, limit }
+        });
+        wanted.collect()
+    }
+
+    pub(crate) fn answered(
+        &mut self,
+        Wanted { node, partitions, .. }: Wanted,
+        found: Vec<(EntryPlace, R)>,
+        covers_up_to: Option<Bytes>,
+    ) {
+        let reach = covers_up_to.map_or(Reach::End, Reach::UpTo);
+        self.sources.push(Source { node, partitions, found: found.into(), reach });
+    }
+
+    /// Returns the next entries that all sources cover, and the position up to which they are
+    /// complete. That is `None` at the end of the range.
+    pub(crate) fn take(&mut self, range: &KeyRange, limit: u32) -> (Vec<(EntryPlace, R)>, Option<Bytes>) {
+        let reaches = self.sources.iter().filter_map(|source| match &source.reach {
+            Reach::Nowhere => unreachable!("every wanted slice is answered first"),
+            Reach::UpTo(last) => Some(last),
+            Reach::End => None,
+        });
+        let mut end = reaches.reduce(|one, other| range.nearer(one, other)).cloned();
+        let mut taken: Vec<(EntryPlace, R)> = Vec::new();
+        while let Some((next, source)) = self.next_entry(range) {
+            if end.as_ref().is_some_and(|end| !range.reaches(next, end)) {
+                break;
+            }
+            if let Some((last, _)) = taken.last()
+                && taken.len() >= limit as usize
+            {
+                end = Some(last.as_bytes().clone());
+                break;
+            }
+            taken.extend(self.sources[source].found.pop_front());
+        }
+        self.taken.clone_from(&end);
+        (taken, end)
+    }
+
+    /// Returns the first position that any source holds, and the number of that source.
+    fn next_entry(&self, range: &KeyRange) -> Option<(&Bytes, usize)> {
+        let firsts =
+            self.sources.iter().enumerate().filter_map(|(at, source)| Some((source.found.front()?.0.as_bytes(), at)));
+        firsts.reduce(|one, other| range.nearer(one, other))
+    }
+}
+
+/// Returns the entries that these partitions are expected to have among the first `limit`, plus two
+/// standard deviations.
+fn share(limit: u32, partitions: u32, all: u32) -> u32 {
+    let expected = f64::from(limit) * f64::from(partitions) / f64::from(all);
+    limit.min((expected + 2.0 * expected.sqrt()).ceil() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+    use crate::dynamo::record_key::RecordKey;
+    use crate::dynamo::ring::PartitionId;
+
+    const PARTITIONS: u32 = 256;
+
+    fn place(index_key: u8, partition: u32) -> EntryPlace {
+        EntryPlace::new(&[index_key], &RecordKey::new(PartitionId(partition), "table", b"key"))
+    }
+
+    /// Reads one page of `sorted` from this many nodes. Returns it, and how many entries were
+    /// loaded. Each request fails, or ends early, if the next of the `faults` says so.
+    fn page(
+        sorted: &[EntryPlace],
+        descends: bool,
+        nodes: u32,
+        limit: u32,
+        mut faults: Vec<Option<usize>>,
+    ) -> (Vec<EntryPlace>, usize) {
+        let all = (0..PARTITIONS).map(PartitionId).collect();
+        let mut range = KeyRange { descends, ..KeyRange::default() };
+        let mut merge = Merge::new();
+        let mut page = Vec::new();
+        let mut loaded = 0;
+        while page.len() < limit as usize {
+            let uncovered = merge.uncovered(&all);
+            let shares = (0..nodes)
+                .map(|node| uncovered.iter().filter(|partition| partition.0 % nodes == node).collect::<PartitionSet>());
+            merge.add_sources(
+                shares.filter(|share| !share.is_empty()).map(|share| (NodeId::new("n").unwrap(), share)).collect(),
+            );
+            let missing = limit - page.len() as u32;
+            for wanted in merge.wanted(missing) {
+                let Some(scanned_max) = faults.pop().unwrap_or(Some(usize::MAX)) else { continue };
+                let mut found = Vec::new();
+                let mut covers_up_to = None;
+                for (scanned, place) in sorted.iter().filter(|place| range.contains(place.as_bytes())).enumerate() {
+                    found.extend(wanted.partitions.contains(place.partition()).then(|| (place.clone(), ())));
+                    if found.len() == wanted.limit as usize || scanned == scanned_max {
+                        covers_up_to = Some(place.as_bytes().clone());
+                        break;
+                    }
+                }
+                loaded += found.len();
+                merge.answered(wanted, found, covers_up_to);
+            }
+            if merge.uncovered(&all).is_empty() {
+                let (taken, end) = merge.take(&range, missing);
+                page.extend(taken.into_iter().map(|(place, ())| place));
+                let Some(end) = end else { break };
+                range = range.after(end);
+            }
+        }
+        (page, loaded)
+    }
+
+    proptest! {
+        #[test]
+        fn a_page_equals_a_sorted_scan_despite_failures_and_short_slices(
+            entries in prop::collection::btree_set((0..6_u8, prop_oneof![0..3_u32, 0..PARTITIONS]), 0..120),
+            descends: bool,
+            nodes in 1..20_u32,
+            limit in 1..150_u32,
+            faults in prop::collection::vec(prop::option::of(0..9_usize), 0..40),
+        ) {
+            let mut sorted: Vec<_> = entries.into_iter().map(|(key, partition)| place(key, partition)).collect();
+            if descends {
+                sorted.reverse();
+            }
+            let (page, _) = page(&sorted, descends, nodes, limit, faults);
+            sorted.truncate(limit as usize);
+            prop_assert_eq!(page, sorted);
+        }
+    }
+
+    #[test]
+    fn a_page_of_20_loads_fewer_than_100_items_from_19_nodes() {
+        let loaded = (0..50_u8).map(|query| {
+            let sorted: Vec<_> = (0..=255).map(|key| place(key, xxh3_64(&[query, key]) as u32 % PARTITIONS)).collect();
+            page(&sorted, false, 19, 20, Vec::new()).1
+        });
+        assert!(loaded.sum::<usize>() < 50 * 100);
+    }
+}
