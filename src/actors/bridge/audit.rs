@@ -1,7 +1,6 @@
 //! Logs the administrative actions that arrive over the bridge.
 
-use std::fmt::Debug;
-
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::info;
 
@@ -32,10 +31,10 @@ pub(super) fn log_action(operation: Operation, frame: &Frame, address: &str) {
         Operation::StartBackupTask => parameters::<StartBackupTask>(frame),
         _ => return,
     };
-    info!(target: AUDIT, action = ?operation, parameters, address, "an administrative action was requested");
+    info!(target: AUDIT, action = ?operation, parameters = parameters.map(display), address, "an administrative action was requested");
 }
 
-fn parameters<M: DeserializeOwned + Debug>(frame: &Frame) -> Option<String> {
+fn parameters<M: DeserializeOwned + Serialize>(frame: &Frame) -> Option<String> {
     let request: M = frame.decode().ok()?;
-    Some(format!("{request:?}").chars().take(PARAMETERS_CHARS_MAX).collect())
+    Some(serde_json::to_string(&request).ok()?.chars().take(PARAMETERS_CHARS_MAX).collect())
 }

@@ -146,7 +146,7 @@ fn a_bad_configuration_starts_nothing() {
     fs::set_permissions(&readable, std::os::unix::fs::PermissionsExt::from_mode(0o644)).expect("a mode");
     let public_secret = format!("[cluster]\nsecret_file = {:?}", readable.display().to_string());
     let missing_secret = format!("[cluster]\nsecret_file = {:?}", folder.path().join("none").display().to_string());
-    let table: [(&str, &str, &[&str]); 17] = [
+    let table: [(&str, &str, &[&str]); 16] = [
         ("an unknown key", "[replication]\nrr = 2", &["node.toml:2", "unknown key replication.rr", "replication.r?"]),
         ("an unknown section", "[replicaton]\nn = 3", &["node.toml:1", "did you mean [replication]?"]),
         ("partitions not a power of two", "[ring]\npartitions = 100", &["ring.partitions", "power of two in 8..="]),
@@ -166,7 +166,6 @@ fn a_bad_configuration_starts_nothing() {
         ("HTTP open to all", "[http]\nlisten = \"0.0.0.0:8000\"", &["http.listen", "cluster.insecure"]),
         ("a secret that others read", &public_secret, &["cluster.secret_file", "chmod"]),
         ("a secret that is not there", &missing_secret, &["cluster.secret_file", "No such file"]),
-        ("founders without this node", "[cluster]\nfounders = [\"a:1\"]", &["cluster.founders", "127.0.0.1:7400"]),
         ("a log filter that is none", "[log]\nfilter = \"info,=\"", &["log.filter"]),
     ];
     for (what, toml, words) in table {

@@ -121,7 +121,7 @@ fn the_leader_is_killed_and_tables_are_changed_all_the_same() {
     assert!(exit == 5 || exit == 6, "{exit}: {said}");
     ask(&cluster.nodes[last], &["put", "kv", "a", "{}", "--w", "1"]);
     let warnings = ask(&cluster.nodes[last], &["status"])["warnings"].to_string();
-    assert!(warnings.contains("nobody is known to decide"), "{warnings}");
+    assert!(warnings.contains("the metadata log has no leader"), "{warnings}");
     cluster.start_all();
     let known = |name: &&str| cluster.nodes.iter().all(|node| names(node).iter().any(|table| table == name));
     for name in ["before", "meanwhile"] {

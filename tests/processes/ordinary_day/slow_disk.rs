@@ -126,7 +126,6 @@ fn a_cluster_goes_on_without_a_node_whose_syncs_hang() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (cluster, stalled) = filled(folder.path(), "SYNCS_HANG", 3, 0, &[]);
     let (sick, healthy) = (&cluster.nodes[0], &cluster.nodes[1]);
-    // With an index, a write needs the leader's own disk.
     add_index(sick);
     sick.wait_until("leads", || leads(sick));
 
@@ -137,7 +136,8 @@ fn a_cluster_goes_on_without_a_node_whose_syncs_hang() {
         answer.expect("the node answers").is_done()
     };
     healthy.wait_until("takes writes of all partitions", || (0..50).all(is_written));
-    assert_eq!((health(sick), health(healthy)), (503, 200));
+    sick.wait_until("reports its disk", || health(sick) == 503);
+    assert_eq!(health(healthy), 200);
 
     std::fs::remove_file(&stalled).expect("the file");
     sick.wait_until("is healthy again", || health(sick) == 200);

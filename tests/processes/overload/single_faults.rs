@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{SMALL_NODE, call, insist, maps, peak_mib, text, together};
+use super::{MEMORY_MIB, SMALL_NODE, call, insist, maps, peak_mib, text, together};
 use crate::cluster::{Cluster, ask, http_get};
 use crate::dynamodb::{self, create_table};
-use crate::http_client::Connection;
+use crate::http_client::{self, Connection};
 use crate::machine;
 use crate::security::roles;
 
@@ -150,4 +150,22 @@ fn a_client_that_does_not_read_blocks_neither_other_tables_nor_its_own_for_long(
     let status = ask(node, &["status"]);
     assert_eq!(status["memory"]["budget_bytes"], 512 << 20);
     node.wait_until("warns", || node.metric_sum(r#"slipring_warnings{code="throttling"}"#) > 0.0);
+}
+
+#[test]
+fn a_restore_of_wide_items_and_many_siblings_stays_within_the_budget() {
+    let _alone = machine::alone();
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let directory = format!("{:?}", folder.path());
+    let settings = [SMALL_NODE[0], SMALL_NODE[1], ("ring.partitions", "8"), ("backup.directory", &directory)];
+    let cluster = filled(3, &settings, 16, &maps(300_000));
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "forks", "--key", "id"]);
+    for _ in 0..60 {
+        let put = http_client::ask(&node.http, "PUT /kv/forks/one", "", &text(100_000).to_string());
+        assert_eq!(put.status, 200);
+    }
+    ask(node, &["backup", "create", "all"]);
+    ask(node, &["backup", "restore", "all", "--table", "items=items-again", "--table", "forks=forks-again"]);
+    assert_below(&cluster, MEMORY_MIB);
 }

@@ -101,8 +101,10 @@ impl<'a> Call<'a> {
             self.new_table = short_text(json, "TargetTableName");
         }
         let Some(key) = self.key else { return Ok(()) };
+        let ignores_table =
+            matches!(operation, Operation::ListTables | Operation::DescribeLimits | Operation::DescribeEndpoints);
         let tables = match json.get("TableName") {
-            Some(Json::Text(name)) if !name.starts_with("arn:") => vec![name.as_ref()],
+            Some(Json::Text(name)) if !ignores_table && !name.starts_with("arn:") => vec![name.as_ref()],
             _ => Vec::new(),
         };
         operation.check_rights(key, operation.role(), &Scope::Tables(tables))
