@@ -13,6 +13,7 @@ mod deleted_stays_deleted;
 mod experiments;
 mod failure_detection;
 mod hint_bounds;
+mod index_queries;
 mod items_expire;
 mod kv679;
 mod last_write_wins;

@@ -57,3 +57,44 @@ pub(super) fn choose(
     };
     within(zone_of(&view.local)).or_else(|| within(None))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::dynamo::quorum::Quorum;
+    use crate::dynamo::ring::Member;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::preference_list::replicas_of;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::messages::cluster::MemberAddress;
+
+    #[test]
+    fn three_equal_zones_are_covered_by_the_coordinators_own() {
+        for nodes in [3, 6, 12, 30] {
+            let member = |at: usize| Member {
+                id: NodeId::new(&format!("n{at:02}")).unwrap(),
+                zone: Some((at % 3).to_string()),
+                weight: 1,
+            };
+            let members: Vec<Member> = (0..nodes).map(member).collect();
+            let view = View {
+                local: members[0].id.clone(),
+                topology: Arc::new(Topology::settled(claim(None, &members, 256, 3).unwrap())),
+                members: Arc::new(
+                    members.iter().cloned().map(|member| MemberAddress { member, address: String::new() }).collect(),
+                ),
+                quorum: Quorum::new(3, 2, 2).unwrap(),
+                sloppy: false,
+                reachable: members.iter().map(|member| member.id.clone()).collect(),
+                tables: Arc::default(),
+            };
+            let replicas = |partition| replicas_of(&view.topology, partition, view.quorum, false, |_| true).0;
+            let cover = Covers::default().get(&view, 3, &view.ring().partition_ids().collect(), replicas).unwrap();
+            let mut asked: Vec<NodeId> = cover.into_iter().map(|(node, _)| node).collect();
+            asked.sort();
+            assert_eq!(asked, Vec::from_iter(members.into_iter().step_by(3).map(|member| member.id)));
+        }
+    }
+}
