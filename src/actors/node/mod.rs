@@ -72,6 +72,7 @@ pub use crate::messages::cluster::WallClock;
 pub(crate) use disk_reads::ShardReaders;
 pub(crate) use indexes::built_on;
 pub(crate) use log_driver::AttachLogs;
+pub use logs::regroup_logs;
 pub(crate) use node_parts::hint_key;
 
 /// The configured limits of a [`Node`].

@@ -31,11 +31,30 @@ use crate::storage::{Batch, CommitOutcome, Committer, MemoryStorage, Persist, Pr
 
 const PARTITION: PartitionId = PartitionId(0);
 
+pub(super) const LIMITS: NodeLimits = NodeLimits {
+    logs_bytes: usize::MAX,
+    siblings_warn: 25,
+    siblings_max: 100,
+    siblings_max_bytes: 8 << 20,
+    max_clock_skew_ms: 500,
+    hints: HintBounds { max_bytes: 1 << 20, max_age_ms: 1_000 },
+    cache_bytes: 0,
+    expired_min_age_ms: 0,
+    keeps_trees: true,
+    change_log_bytes: 1 << 20,
+};
+
 /// Reads at once and delivers late, so that results are as old as they can be.
-struct HeldDisk {
-    storage: MemoryStorage,
+pub(super) struct HeldDisk {
+    pub(super) storage: MemoryStorage,
     results: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
-    batches: Mutex<Vec<(u64, Batch)>>,
+    pub(super) batches: Mutex<Vec<(u64, Batch)>>,
+}
+
+impl HeldDisk {
+    pub(super) fn new() -> Arc<Self> {
+        Arc::new(Self { storage: MemoryStorage::new(), results: Mutex::default(), batches: Mutex::default() })
+    }
 }
 
 impl Readers for HeldDisk {
@@ -79,8 +98,7 @@ impl Shard {
     }
 
     fn with_timeout(cache_bytes: u64, request_timeout: Duration) -> Self {
-        let disk =
-            Arc::new(HeldDisk { storage: MemoryStorage::new(), results: Mutex::default(), batches: Mutex::default() });
+        let disk = HeldDisk::new();
         let node = Node::open(NodeParts {
             local: NodeId::new("a").unwrap(),
             shard: 0,
@@ -89,18 +107,7 @@ impl Shard {
             wall: Arc::new(|| 1_000_000),
             storage: Arc::new(disk.storage.clone()),
             committer: Box::new(Arc::clone(&disk)),
-            limits: NodeLimits {
-                logs_bytes: usize::MAX,
-                siblings_warn: 25,
-                siblings_max: 100,
-                siblings_max_bytes: 8 << 20,
-                max_clock_skew_ms: 500,
-                hints: HintBounds { max_bytes: 1 << 20, max_age_ms: 1_000 },
-                cache_bytes,
-                expired_min_age_ms: 0,
-                keeps_trees: true,
-                change_log_bytes: 0,
-            },
+            limits: NodeLimits { cache_bytes, ..LIMITS },
             indexes: Arc::default(),
             metrics: Metrics::new(),
             storage_failed: NoFailure.start().recipient(),

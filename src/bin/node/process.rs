@@ -23,6 +23,7 @@ use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connec
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
+use slipring::actors::node::regroup_logs;
 use slipring::actors::rollback_guard::{RollbackError, RollbackGuard};
 use slipring::config::{Config, Durability};
 use slipring::console::playground::Playground;
@@ -167,6 +168,7 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
     } else {
         Home::on_disk(&config, files.engine, options.is_restored)?
     };
+    regroup_logs(storage.as_ref(), config.node.workers)?;
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage), durability(&config))?);
     let readers = (!options.in_memory).then(|| ReaderPool::start(Arc::clone(&storage), config.storage.reader_threads));
     let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);

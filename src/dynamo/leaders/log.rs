@@ -189,12 +189,14 @@ impl Default for Head {
 }
 
 /// What must be written, in one batch, for the disk to equal the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
     pub(crate) promised: Option<Ballot>,
     pub(crate) head: Option<Head>,
     pub(crate) added: Vec<(u64, Entry)>,
     pub(crate) removed: Vec<u64>,
+    /// Before these changes, the disk held no entry after this index.
+    pub(crate) previous_last: u64,
 }
 
 /// The state of the disk once all [`Changes`] so far are written.
@@ -501,6 +503,7 @@ impl PartitionLog {
             head: Some(head).filter(|head| *head != self.saved.head),
             added: self.after(self.saved.intact).map(|(index, entry)| (index, entry.clone())).collect(),
             removed: self.saved_indexes().filter(|index| *index <= head.base.index || *index > last).collect(),
+            previous_last: self.saved.last,
         };
         self.saved = Saved { promised, head, last, intact: last };
         changes

@@ -56,7 +56,9 @@ fn keys(cluster: &Cluster, at: usize, space: Space, range: ScanRange<'_>) -> Vec
 fn left_entries(cluster: &Cluster) -> BTreeSet<String> {
     let mut left = BTreeSet::new();
     for at in cluster.roster().serving() {
-        let keys = keys(cluster, at, Space::Meta, ScanRange::prefix(log_keys::PREFIX));
+        let keys = [log_keys::PREFIX, log_keys::SEGMENT_PREFIX]
+            .map(|prefix| keys(cluster, at, Space::Meta, ScanRange::prefix(prefix)))
+            .concat();
         let entries = keys.iter().filter(|key| log_keys::is_of_an_entry(key));
         left.extend(entries.map(|key| format!("n{at} still keeps the log entry {}", key.escape_ascii())));
     }

@@ -1,14 +1,17 @@
 //! Recognizes the keys of the logs of leader tables in the keyspace `meta`.
 
-/// The prefix of all these keys.
+/// The prefix of the segments, which hold the latest changes of many logs.
+pub(crate) const SEGMENT_PREFIX: &[u8] = b"log_segment/";
+
+/// The prefix of the keys of single logs.
 pub(crate) const PREFIX: &[u8] = b"partition_log/";
 
 /// The partition and the table follow the prefix.
 const LOG_ID_BYTES: usize = 8;
 
-/// Whether this is the key of an entry.
+/// Whether this is the key of an entry, or of a segment with entries.
 pub(crate) fn is_of_an_entry(key: &[u8]) -> bool {
-    kind(key) == Some(b'e')
+    kind(key) == Some(b'e') || key.starts_with(SEGMENT_PREFIX)
 }
 
 /// Whether this is the key of a promised ballot.

@@ -38,12 +38,15 @@ fn writes_that_full_followers_refuse_block_no_read() {
     cluster.kill(&[3, 4]);
     let node = &cluster.nodes[0];
     assert_all_are(node, "before");
-    thread::scope(|scope| {
-        for key in 0..KEYS {
-            scope.spawn(move || try_put(node, key, "refused"));
-        }
+    // A write that waits too long for a new leader is refused before it enters the log.
+    node.wait_until("leaves a write undecided", || {
+        thread::scope(|scope| {
+            for key in 0..KEYS {
+                scope.spawn(move || try_put(node, key, "refused"));
+            }
+        });
+        cluster.metric_sum("slipring_leader_undecided_writes_total") > 0.0
     });
-    assert!(cluster.metric_sum("slipring_leader_undecided_writes_total") > 0.0);
     node.wait_until("answers a scan", || call(node, "Scan", json!({"ConsistentRead": true})).json()["Count"] == KEYS);
 }
 
@@ -117,4 +120,25 @@ fn a_move_ends_although_the_only_replica_of_a_log_is_lost() {
     cluster.nodes[joiner].unset("anti_entropy.records_per_s");
     cluster.nodes[joiner].restart();
     cluster.nodes[0].wait_until("ends the move", || ask(&cluster.nodes[0], &["tasks"]) == serde_json::json!([]));
+}
+
+#[test]
+fn writes_that_are_only_in_the_logs_survive_a_crash_and_another_number_of_workers() {
+    let mut cluster = Cluster::start_with(3, &[FEW_PARTITIONS, ("node.workers", "1")]);
+    create_table(&cluster.nodes[0].http, TABLE);
+    for workers in ["3", "2", "2"] {
+        let node = &cluster.nodes[0];
+        put_all(node, "before");
+        thread::scope(|scope| {
+            for key in 0..KEYS {
+                scope.spawn(move || node.wait_until("takes a write", || try_put(node, key, "after")));
+            }
+        });
+        cluster.kill(&[0, 1, 2]);
+        for node in &mut cluster.nodes {
+            node.set("node.workers", workers);
+        }
+        cluster.start_all();
+        assert_all_are(&cluster.nodes[0], "after");
+    }
 }

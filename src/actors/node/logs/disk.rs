@@ -1,4 +1,4 @@
-//! How logs are stored in the keyspace `meta`.
+//! The keys of each log in the keyspace `meta`. Its latest changes may be in `segments` instead.
 //!
 //! ```text
 //!   partition_log/ · partition · table · `e` · index    an entry
@@ -39,7 +39,7 @@ fn split(key: &[u8]) -> Option<(LogId, &[u8])> {
     Some((LogId { partition, table }, rest))
 }
 
-fn encode(value: &impl Serialize, capacity: usize) -> Vec<u8> {
+pub(super) fn encode(value: &impl Serialize, capacity: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(capacity);
     rmp_serde::encode::write(&mut bytes, value).expect("a log is plain data");
     bytes
@@ -74,29 +74,40 @@ pub(super) fn delete_damaged(storage: &dyn Storage, id: LogId, log: &PartitionLo
     delete(id, log.saved_indexes(), batch);
 }
 
-/// Loads the logs of the partitions for which `owns` holds. A damaged log is `None`.
+/// Reads the keys of the logs of the partitions for which `owns` holds.
 pub(super) fn load_all(
     storage: &dyn Storage,
     owns: impl Fn(PartitionId) -> bool,
-) -> Result<impl Iterator<Item = (LogId, Option<PartitionLog>)>, ReadError> {
+) -> Result<BTreeMap<LogId, Parts>, ReadError> {
     let mut logs: BTreeMap<LogId, Parts> = BTreeMap::new();
     visit(storage, PREFIX, |key, value| {
         if let Some((id, rest)) = split(&key).filter(|(id, _)| owns(id.partition)) {
             logs.entry(id).or_default().add(rest, value);
         }
     })?;
-    Ok(logs.into_iter().map(|(id, parts)| (id, parts.join())))
+    Ok(logs)
 }
 
-/// Loads one log. Returns `None` if it is damaged.
-pub(super) fn load(storage: &dyn Storage, id: LogId) -> Option<PartitionLog> {
-    let (prefix, mut parts) = (key(id, &[]), Parts::default());
-    visit(storage, &prefix, |key, value| parts.add(&key[prefix.len()..], value)).ok()?;
-    parts.join()
+/// Reads the keys of one log.
+pub(super) fn load(storage: &dyn Storage, id: LogId) -> Parts {
+    let prefix = key(id, &[]);
+    let mut parts = Parts::default();
+    let read = visit(storage, &prefix, |key, value| parts.add(&key[prefix.len()..], value));
+    parts.is_damaged |= read.is_err();
+    parts
+}
+
+/// Makes a log load as damaged until it is written anew.
+pub(super) fn mark_damaged(id: LogId, batch: &mut Batch) {
+    batch.put(Space::Meta, key(id, &[HEAD]), Bytes::new());
 }
 
 /// Visits all keys with this prefix. The value of a damaged one is `None`.
-fn visit(storage: &dyn Storage, prefix: &[u8], mut take: impl FnMut(Bytes, Option<Bytes>)) -> Result<(), ReadError> {
+pub(super) fn visit(
+    storage: &dyn Storage,
+    prefix: &[u8],
+    mut take: impl FnMut(Bytes, Option<Bytes>),
+) -> Result<(), ReadError> {
     let (all, mut after) = (ScanRange::prefix(prefix), None::<Bytes>);
     loop {
         let page = storage.scan(Space::Meta, after.as_deref().map_or(all, |last| all.after(last)), usize::MAX)?;
@@ -111,10 +122,10 @@ fn visit(storage: &dyn Storage, prefix: &[u8], mut take: impl FnMut(Bytes, Optio
 
 /// The stored parts of one log.
 #[derive(Default)]
-struct Parts {
+pub(super) struct Parts {
     promised: Ballot,
     head: Head,
-    entries: Vec<(u64, Entry)>,
+    entries: BTreeMap<u64, Entry>,
     is_damaged: bool,
 }
 
@@ -128,15 +139,25 @@ impl Parts {
             [PROMISE] => self.promised = rmp_serde::from_slice(value).ok()?,
             [HEAD] => self.head = rmp_serde::from_slice(value).ok()?,
             [ENTRY, index @ ..] => {
-                self.entries.push((u64::from_be_bytes(index.try_into().ok()?), rmp_serde::from_slice(value).ok()?));
+                self.entries.insert(u64::from_be_bytes(index.try_into().ok()?), rmp_serde::from_slice(value).ok()?);
             }
             _ => return None,
         }
         Some(())
     }
 
-    fn join(self) -> Option<PartitionLog> {
-        PartitionLog::load(self.promised, self.head, self.entries).filter(|_| !self.is_damaged)
+    /// Applies changes that have not been written to the log's keys.
+    pub(super) fn update(&mut self, changes: Changes) {
+        self.head = changes.head.unwrap_or(self.head);
+        self.entries.extend(changes.added);
+        for index in changes.removed {
+            self.entries.remove(&index);
+        }
+    }
+
+    /// Returns `None` if the log is damaged.
+    pub(super) fn join(self) -> Option<PartitionLog> {
+        PartitionLog::load(self.promised, self.head, Vec::from_iter(self.entries)).filter(|_| !self.is_damaged)
     }
 }
 
@@ -185,18 +206,18 @@ mod tests {
     fn a_log_is_loaded_as_it_was_saved() {
         let (storage, mut log) = stored();
         let state = |log: &PartitionLog| (log.promised(), log.tail(), log.applied(), log.complete_through());
-        assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
+        assert_eq!(state(&load(&storage, ID).join().unwrap()), state(&log));
         append(&mut log, 2, 3, 1);
         log.release(2);
         assert_eq!((log.trim().len(), log.last().index), (1, 4), "it has lost entries at both ends");
         save(&storage, ID, &mut log);
-        assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
+        assert_eq!(state(&load(&storage, ID).join().unwrap()), state(&log));
         let before_skip = log.base();
         log.adopt(Tail { base: Position { index: 9, ..log.last() }, entries: Vec::new() });
         log.fetched(before_skip);
         assert_eq!(log.complete_through(), None, "a fetch from before the skip completes nothing");
         save(&storage, ID, &mut log);
-        assert_eq!(state(&load(&storage, ID).unwrap()), state(&log));
+        assert_eq!(state(&load(&storage, ID).join().unwrap()), state(&log));
     }
 
     #[test]
@@ -213,7 +234,8 @@ mod tests {
         for part in [key(ID, &[PROMISE]), key(ID, &[HEAD]), entry_key(ID, 5)] {
             let (storage, _) = stored();
             assert!(storage.corrupt(Space::Meta, &part));
-            let loaded: Vec<_> = load_all(&storage, |_| true).unwrap().map(|(id, log)| (id, log.is_some())).collect();
+            let loaded: Vec<_> =
+                load_all(&storage, |_| true).unwrap().into_iter().map(|(id, log)| (id, log.join().is_some())).collect();
             assert_eq!(loaded, [(ID, false), (OTHER, true)]);
         }
     }
@@ -223,7 +245,7 @@ mod tests {
         let ((storage, _), mut batch) = (stored(), Batch::default());
         batch.delete(Space::Meta, entry_key(ID, 3));
         storage.commit(&batch, Persist::Sync).unwrap();
-        assert!(load(&storage, ID).is_none());
+        assert!(load(&storage, ID).join().is_none());
     }
 
     #[test]
@@ -232,13 +254,13 @@ mod tests {
         assert!(storage.corrupt(Space::Meta, &entry_key(ID, 3)));
         delete_damaged(&storage, ID, &PartitionLog::default(), &mut batch);
         storage.commit(&batch, Persist::Sync).unwrap();
-        assert_eq!(load_all(&storage, |_| true).unwrap().map(|(id, _)| id).collect::<Vec<_>>(), [OTHER]);
+        assert_eq!(load_all(&storage, |_| true).unwrap().into_keys().collect::<Vec<_>>(), [OTHER]);
     }
 
     #[test]
     fn a_shard_loads_only_the_logs_of_its_partitions() {
         let (storage, _) = stored();
         let loaded = load_all(&storage, |partition| partition == ID.partition).unwrap();
-        assert_eq!(loaded.map(|(id, _)| id).collect::<Vec<_>>(), [ID]);
+        assert_eq!(loaded.into_keys().collect::<Vec<_>>(), [ID]);
     }
 }

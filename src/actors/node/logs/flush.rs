@@ -8,10 +8,12 @@ use tokio::time::Instant;
 use super::effect::Effect;
 use super::replica::{Log, Reply, Role};
 use super::reserve::may_use_reserve;
+use super::segments::Unsettled;
 use super::{Logs, disk};
 use crate::actors::node::node_parts::Found;
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::leaders::log::{Ballot, Entry, LogId, Position};
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::leaders::log::{Ballot, Changes, Entry, LogId, Position};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::leaders::LeadError;
@@ -25,6 +27,7 @@ const FULL_DISK_PAUSE: Duration = Duration::from_millis(500);
 /// A batch of logs that the disk is writing.
 pub(super) struct Flush {
     ticket: u64,
+    written: Unsettled,
     logs: Vec<Flushed>,
     deletions: Vec<(LogId, Batch)>,
 }
@@ -87,21 +90,30 @@ impl Logs {
 
     /// Opens a batch with the unsaved and the deleted logs, unless one is still being written.
     pub(super) fn flush(&mut self, records: &mut RecordStore) {
-        let deletes = !self.deletions.is_empty() && self.check_room().is_ok();
-        if self.flush.is_some() || (self.unsaved.is_empty() && !deletes) {
+        let tidies = (self.is_checkpoint_due || !self.deletions.is_empty()) && self.check_room().is_ok();
+        if self.flush.is_some() || (self.unsaved.is_empty() && !tidies) {
             return;
         }
         // Earlier writes must not get into the reserve with this batch.
         records.submit();
-        let mut writes = Batch::default();
+        let mut deletes = Batch::default();
         let deletions = std::mem::take(&mut self.deletions);
         for (_, deletion) in &deletions {
-            writes.append(deletion.clone());
+            deletes.append(deletion.clone());
         }
         let mut logs = Vec::with_capacity(self.unsaved.len());
+        let mut updates = Vec::with_capacity(self.unsaved.len());
         for id in std::mem::take(&mut self.unsaved) {
-            logs.extend(self.gather_log(id, &mut writes, records));
+            if let Some((flushed, changes)) = self.gather_log(id, &mut deletes, records) {
+                logs.push(flushed);
+                updates.push((id, changes));
+            }
         }
+        let is_checkpoint_due = std::mem::take(&mut self.is_checkpoint_due);
+        // Version 0.3.0 knows no segments, and a node may go back to it until the level is raised.
+        let may_combine =
+            self.feature_level >= FeatureLevel::FAILURE_RECOVERY && !is_checkpoint_due && self.check_room().is_ok();
+        let (writes, written) = self.segments.write(deletes, updates, may_combine);
         if writes.is_empty() {
             for flushed in logs {
                 self.log_written(flushed);
@@ -111,11 +123,11 @@ impl Logs {
         if logs.iter().all(|flushed| flushed.may_use_reserve) {
             records.allow_reserve();
         }
-        self.flush = Some(Flush { ticket: records.append(writes), logs, deletions });
+        self.flush = Some(Flush { ticket: records.append(writes), written, logs, deletions });
     }
 
-    /// Applies and trims a log, and adds its changes to `writes`.
-    fn gather_log(&mut self, id: LogId, writes: &mut Batch, records: &mut RecordStore) -> Option<Flushed> {
+    /// Applies and trims a log, and returns its changes. The keys of a damaged one go to `deletes`.
+    fn gather_log(&mut self, id: LogId, deletes: &mut Batch, records: &mut RecordStore) -> Option<(Flushed, Changes)> {
         let crowded_bytes = self.log_max_bytes / 2;
         let Log { state, role, replies, is_damaged, feed, replaced, awaits_disk, .. } = self.all.get_mut(&id)?;
         let is_alone = matches!(role, Role::Leader(leader) if leader.is_alone());
@@ -125,7 +137,7 @@ impl Logs {
             return None;
         }
         if *is_damaged {
-            disk::delete_damaged(records.storage(), id, state, writes);
+            disk::delete_damaged(records.storage(), id, state, deletes);
         }
         let stores_stream = self.streams.contains_key(&id.table);
         let may_use_reserve = state.unsaved().all(|entry| may_use_reserve(entry, state.promised(), stores_stream));
@@ -151,20 +163,19 @@ impl Logs {
         *awaits_disk = applied.index < state.committed();
         // The last reply waits for the rest, because it tells the leader how far they are applied.
         let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk))).collect();
-        disk::write(id, &changes, writes);
         let flushed = Flushed {
             id,
             promised: state.promised(),
             last: state.last(),
             applied,
             replies,
-            removed: changes.removed,
+            removed: changes.removed.clone(),
             may_use_reserve,
         };
         for (follower, stored) in followers {
             self.keep_hints(&follower, stored, &trimmed);
         }
-        Some(flushed)
+        Some((flushed, changes))
     }
 
     /// Turns the trimmed entries that a follower has not stored into hints.
@@ -185,6 +196,8 @@ impl Logs {
             // A new log in a refused batch goes back to what the disk holds, which is the old one.
             let stays_deleted = |(id, _): &(LogId, Batch)| flush.logs.iter().all(|flushed| flushed.id != *id);
             self.deletions.extend(flush.deletions.into_iter().filter(stays_deleted));
+        } else {
+            self.segments.committed(flush.written);
         }
         for flushed in flush.logs {
             match refused {
@@ -215,7 +228,7 @@ impl Logs {
     /// Goes back to what the disk holds. No reply has depended on anything newer.
     fn log_refused(&mut self, Flushed { id, replies, .. }: Flushed, refusal: &StorageRefusal, records: &RecordStore) {
         let Some(log) = self.all.get_mut(&id) else { return };
-        let refused = std::mem::replace(log, Log::loaded(disk::load(records.storage(), id)));
+        let refused = std::mem::replace(log, Log::loaded(self.segments.reload(records.storage(), id)));
         for reply in replies.into_iter().chain(refused.replies) {
             reply.send(Err(refusal.clone()));
         }

@@ -22,6 +22,9 @@ mod reads;
 mod replaced;
 mod replica;
 mod reserve;
+mod segments;
+#[cfg(test)]
+mod tests;
 mod unapplied;
 mod waiting;
 
@@ -33,6 +36,7 @@ use std::time::Duration;
 use flush::Flush;
 use reads::WaitingRead;
 use replica::{Log, Role};
+use segments::Segments;
 use tokio::time::Instant;
 use tracing::error;
 
@@ -58,6 +62,7 @@ use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
 pub(super) use reads::BRIEF_WAIT;
+pub use segments::regroup_logs;
 
 /// The pace of retries and of news that no request waits for.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -91,6 +96,9 @@ pub(super) struct Logs {
     /// The batch that the disk is writing. There is only one at a time, so that a refused batch
     /// leaves no hole in a log.
     flush: Option<Flush>,
+    segments: Segments,
+    /// Whether the next batch makes a checkpoint, because all logs are idle.
+    is_checkpoint_due: bool,
     /// The last refusal of a full disk, and until when new writes are turned away because of it.
     full_disk: Option<(StorageRefusal, Instant)>,
     /// Numbers the reads that wait for a log.
@@ -152,7 +160,8 @@ impl Logs {
         metrics: Metrics,
     ) -> Result<Self, ReadError> {
         let mut all = BTreeMap::new();
-        for (id, stored) in disk::load_all(records.storage(), |partition| records.owns(partition))? {
+        let (segments, loaded) = Segments::load(records.storage(), records.shard(), records.shards())?;
+        for (id, stored) in loaded {
             if stored.is_none() {
                 error!(partition = %id.partition, table = id.table.0, "a log is damaged: fetching its partition from the other replicas");
                 records.votes().withhold_partition(id.partition);
@@ -175,6 +184,8 @@ impl Logs {
             unsaved: BTreeSet::new(),
             deletions: Vec::new(),
             flush: None,
+            segments,
+            is_checkpoint_due: false,
             full_disk: None,
             last_read: 0,
             reads: BTreeMap::new(),
@@ -207,7 +218,7 @@ impl Logs {
 
     /// The ticks stop when all logs are empty.
     pub(super) fn needs_tick(&self) -> bool {
-        !self.active.is_empty() || !self.deletions.is_empty()
+        !self.active.is_empty() || !self.deletions.is_empty() || !self.segments.is_empty()
     }
 
     /// Begins an advance: ends the waits that are over. Returns the logs that have changed.
@@ -235,10 +246,11 @@ impl Logs {
     }
 
     pub(super) fn tick(&mut self) {
+        self.is_checkpoint_due = self.active.is_empty() && !self.segments.is_empty();
         for id in std::mem::take(&mut self.active) {
             self.tick_log(id);
         }
-        self.is_due |= !self.deletions.is_empty();
+        self.is_due |= self.is_checkpoint_due || !self.deletions.is_empty();
     }
 
     fn follow_tables(&mut self, metadata: &Metadata) {

@@ -38,7 +38,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    fn write(&mut self, Changes { promised, head, added, removed }: Changes) {
+    fn write(&mut self, Changes { promised, head, added, removed, .. }: Changes) {
         self.promised = promised.unwrap_or(self.promised);
         self.head = head.unwrap_or(self.head);
         self.entries.extend(added);

@@ -1,0 +1,284 @@
+//! Drives the logs of three replicas without an actor. The test decides when each disk answers.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+use super::Logs;
+use super::effect::{Effect, Sent};
+use crate::actors::node::lookups::load;
+use crate::actors::node::node_parts::{Found, StorageKey};
+use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
+use crate::actors::node::tests::{HeldDisk, LIMITS};
+use crate::actors::node::votes::Votes;
+use crate::backup::archive::log_entry::LOG_PREFIX;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::ring::claim::claim;
+use crate::dynamo::ring::{Member, PartitionId};
+use crate::dynamo::versions::siblings::Change;
+use crate::dynamo::versions::version::ReplicaId;
+use crate::item::{Archiving, Billing, IndexSchema, Projected, TableName, TableSchema};
+use crate::messages::cluster::MemberAddress;
+use crate::messages::leaders::{
+    LeadError, LeaderRead, LogError, LogReply, Proposal, ProposeWrite, ReadAsLeader, TakeTurn,
+};
+use crate::messages::replica::Slot;
+use crate::messages::together::Answers;
+use crate::metadata::{Command, Enrolled, Metadata, TableChange};
+use crate::metrics::Metrics;
+use crate::storage::{CommitError, CommitOutcome, Persist, ScanRange, Space, Storage as _};
+
+const PARTITION: PartitionId = PartitionId(0);
+const LEADER: usize = 0;
+
+/// A reply to a step, for the replica with this number.
+type Returned = (usize, Sent, Result<LogReply, LogError>);
+
+struct Replica {
+    logs: Logs,
+    records: RecordStore,
+    disk: Arc<HeldDisk>,
+}
+
+struct Replicas {
+    /// The leader comes first.
+    all: Vec<Replica>,
+    metadata: Metadata,
+    key: RecordKey,
+    replies: (Sender<Returned>, Receiver<Returned>),
+}
+
+fn table() -> TableSchema {
+    TableSchema { name: TableName::new("orders").unwrap(), ..TableSchema::kv() }.with_leader()
+}
+
+fn archived_table() -> TableSchema {
+    let mut table = table();
+    table.settings.later.archive = Some(Archiving { id: 1, days: 1 });
+    table
+}
+
+impl Replica {
+    fn open(name: &NodeId, directory: u64, metadata: &Metadata) -> Self {
+        let disk = HeldDisk::new();
+        let parts = StoreParts {
+            shard: 0,
+            shards: 1,
+            replica: ReplicaId { directory, epoch: 1 << 32 },
+            wall: Arc::new(|| 1_000_000),
+            storage: Arc::new(disk.storage.clone()),
+            committer: Box::new(Arc::clone(&disk)),
+            limits: LIMITS,
+            indexes: Arc::default(),
+            votes: Votes::default(),
+            metrics: Metrics::new(),
+        };
+        let mut records = RecordStore::open(parts).unwrap();
+        let mut logs = Logs::load(name.clone(), &records, LIMITS, Metrics::new()).unwrap();
+        records.follow(metadata);
+        logs.follow(metadata, Some(Arc::clone(metadata.topology())), &records);
+        logs.allow_leading();
+        Self { logs, records, disk }
+    }
+
+    fn stored(&self, key: &RecordKey) -> Found {
+        load(&self.disk.storage, &StorageKey::of(key, &Slot::Own)).map(|record| record.map(Rc::new))
+    }
+
+    /// Commits or refuses the batches that have been submitted.
+    fn report(&mut self, result: &Result<(), CommitError>) {
+        for (ticket, batch) in std::mem::take(&mut *self.disk.batches.lock().unwrap()) {
+            if result.is_ok() {
+                self.disk.storage.commit(&batch, Persist::Sync).unwrap();
+            }
+            let outcome = CommitOutcome { first: ticket, last: ticket, result: result.clone() };
+            self.records.settle(&outcome);
+            self.logs.settle(ticket, refusal_of(&outcome).as_ref(), &self.records);
+        }
+    }
+}
+
+impl Replicas {
+    fn new(table: TableSchema) -> Self {
+        let members = ["a", "b", "c"].map(|name| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 });
+        let enrolled = members.iter().zip(1..).map(|(member, log_id)| Enrolled {
+            known: MemberAddress { member: member.clone(), address: member.id.to_string() },
+            log_id,
+        });
+        let mut metadata =
+            Metadata::founded(enrolled.collect(), claim(None, &members, 8, 3).unwrap(), Quorum::new(3, 2, 2).unwrap());
+        let members = members.map(|member| member.id).to_vec();
+        metadata.apply(1, &Command::RaiseFeatureLevel { level: FeatureLevel::CURRENT, members }).unwrap();
+        metadata.apply(2, &Command::ChangeTables(TableChange::Create(table.clone()))).unwrap();
+        let created = metadata.tables().iter().find(|created| created.name == table.name).unwrap();
+        let key = RecordKey::new(PARTITION, &created.storage_name(), b"key");
+        let names = metadata.topology().ring().primaries(PARTITION, 3);
+        let all = names.zip(1..).map(|(name, directory)| Replica::open(name, directory, &metadata)).collect();
+        Self { all, metadata, key, replies: channel() }
+    }
+
+    fn led(table: TableSchema) -> Self {
+        let mut replicas = Self::new(table);
+        replicas.write("first");
+        replicas.sync_until_idle();
+        replicas
+    }
+
+    fn write(&mut self, value: &'static str) -> Receiver<Result<(), LeadError>> {
+        let (outcomes, outcome) = channel();
+        let key = self.key.clone();
+        let log = LogId::of(&key).unwrap();
+        let timeout = Duration::from_secs(600);
+        let read = ReadAsLeader { log, key: key.clone(), timeout };
+        let decide = Box::new(move |read: Result<LeaderRead, LeadError>| {
+            let LeaderRead { ballot, latest, .. } = read.unwrap();
+            let seen = latest.unwrap().context().clone();
+            let change = Some(Change { value: Some(value.into()), expires_at_ms: None, tenure: 0 });
+            let write =
+                ProposeWrite { log, key, ballot, seen, change, changes: None, may_be_asynchronous: false, timeout };
+            Some(Proposal { write, reply: Box::new(move |outcome| drop(outcomes.send(outcome))) })
+        });
+        if let Some(turn) = self.all[LEADER].logs.admit(TakeTurn { read, decide }) {
+            self.carry_out(LEADER, Effect::Lead(turn));
+        }
+        self.run();
+        outcome
+    }
+
+    /// Does all that needs no answer of a disk.
+    fn run(&mut self) {
+        loop {
+            for (at, sent, reply) in self.replies.1.try_iter() {
+                self.all[at].logs.replied(sent, reply);
+            }
+            let Some(at) = self.all.iter().position(|replica| replica.logs.needs_advance()) else { return };
+            let touched = self.all[at].logs.wake_touched();
+            self.carry_out_all(at);
+            self.all[at].logs.prepare();
+            self.carry_out_all(at);
+            let Replica { logs, records, .. } = &mut self.all[at];
+            logs.advance(&touched, records);
+            records.submit();
+            self.carry_out_all(at);
+        }
+    }
+
+    fn carry_out_all(&mut self, at: usize) {
+        while let Some(effect) = self.all[at].logs.next_effect() {
+            self.carry_out(at, effect);
+        }
+    }
+
+    fn carry_out(&mut self, at: usize, effect: Effect) {
+        let stored = self.all[at].stored(&self.key);
+        let Replica { logs, records, .. } = &mut self.all[at];
+        match effect {
+            Effect::LookUp { id, key, .. } => logs.found(id, key, stored, records),
+            Effect::Lead(TakeTurn { read, decide }) => {
+                let proposal = decide(logs.read_as_leader(read.log, &read.key, stored.clone()));
+                logs.propose(proposal.unwrap(), Some(stored), records);
+            }
+            Effect::Send { peer, receipts, steps } => {
+                let replies = self.replies.0.clone();
+                let answers = Answers::new(move |step: usize, reply| drop(replies.send((at, receipts[step], reply))));
+                let peer = self.all.iter_mut().find(|replica| replica.logs.local == peer).unwrap();
+                for (number, step) in steps.into_iter().enumerate() {
+                    peer.logs.step(step, answers.to(number), false);
+                }
+            }
+            _ => panic!("these tests cause no other effect"),
+        }
+    }
+
+    /// One round of syncs on these replicas.
+    fn sync(&mut self, replicas: &[usize]) {
+        for &at in replicas {
+            self.all[at].report(&Ok(()));
+        }
+        self.run();
+    }
+
+    fn sync_until_idle(&mut self) {
+        for _ in 0..100 {
+            for replica in &mut self.all {
+                replica.logs.tick();
+            }
+            self.run();
+            self.sync(&[0, 1, 2]);
+        }
+        assert!(self.all.iter().all(|replica| !replica.logs.needs_tick()));
+    }
+
+    fn assert_all_hold(&self, value: &'static str) {
+        for replica in &self.all {
+            let record = replica.stored(&self.key).unwrap().unwrap();
+            assert_eq!(record.siblings.versions()[0].value, Some(value.into()));
+        }
+    }
+}
+
+#[test]
+fn the_first_write_waits_for_a_takeover_by_a_majority() {
+    let mut replicas = Replicas::new(table());
+    let outcome = replicas.write("first");
+    replicas.sync(&[LEADER]);
+    assert!(replicas.all[LEADER].logs.survey(true).is_empty(), "one promise is no majority");
+    replicas.sync(&[1]);
+    assert_eq!(replicas.all[LEADER].logs.survey(true).len(), 1);
+    assert!(outcome.try_recv().is_err());
+    replicas.sync_until_idle();
+    assert_eq!(outcome.try_recv(), Ok(Ok(())));
+    replicas.assert_all_hold("first");
+}
+
+#[test]
+fn a_leader_whose_batch_is_refused_takes_the_write_back_from_its_followers() {
+    let mut replicas = Replicas::led(table());
+    let outcome = replicas.write("second");
+    replicas.all[LEADER].report(&Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 1 }));
+    replicas.sync(&[1]);
+    assert!(outcome.try_recv().is_err(), "only one disk has the write");
+    assert!(!replicas.all[LEADER].logs.mentions(&replicas.key), "the log is what the disk holds");
+    replicas.sync_until_idle();
+    assert_eq!(outcome.try_recv(), Ok(Ok(())));
+    replicas.assert_all_hold("second");
+}
+
+#[test]
+fn a_table_with_an_index_or_an_archive_acknowledges_after_one_round_of_syncs() {
+    let mut indexed = table();
+    indexed.settings.global_indexes.push(IndexSchema {
+        name: "by-key".to_owned(),
+        partition_key: indexed.partition_key.name.clone(),
+        sort_key: None,
+        projection: Projected::All,
+        billing: Billing::PayPerRequest,
+    });
+    for table in [indexed, archived_table()] {
+        let mut replicas = Replicas::led(table);
+        let outcome = replicas.write("second");
+        replicas.sync(&[LEADER, 1]);
+        assert_eq!(outcome.try_recv(), Ok(Ok(())));
+    }
+}
+
+#[test]
+fn every_replica_archives_the_last_write_of_a_dropped_table() {
+    let mut replicas = Replicas::led(archived_table());
+    replicas.write("second");
+    replicas.sync(&[0, 1, 2]);
+    replicas.metadata.apply(3, &Command::ChangeTables(TableChange::Drop { table: table().name })).unwrap();
+    for replica in &mut replicas.all {
+        assert!(replica.records.changes().ends_with(&replicas.metadata));
+        replica.logs.archive_unapplied(&replicas.metadata, &mut replica.records);
+        replica.records.submit();
+        replica.report(&Ok(()));
+        let logged = replica.disk.storage.scan(Space::Meta, ScanRange::prefix(LOG_PREFIX), 9).unwrap();
+        assert_eq!(logged.entries.len(), 2);
+    }
+}
