@@ -23,12 +23,14 @@ fn holds(nodes: usize, script: impl AsyncFnOnce(&mut Scene)) {
         n: 3,
         r: 2,
         w: 2,
-        delay: Delay { min_ms: 1, max_ms: 1 },
+        // Only syncs take time, so all replicas hold a write when it is acknowledged.
+        delay: Delay { min_ms: 0, max_ms: 0 },
         read_latency: None,
         clock_error_max_ms: 0,
         faults: Vec::new(),
         ..Plan::drawn_from(0).without_moves()
     };
+    plan.disk.latency_min_ms = 1;
     plan.disk.latency_max_ms = 1;
     let mut schema = TableSchema { name: TableName::new(TABLE).expect("a name"), ..TableSchema::kv() }.with_leader();
     schema.settings.attributes.push(KeyAttribute { name: "shelf".to_owned(), kind: KeyKind::S });

@@ -17,14 +17,14 @@ fn likely_seed(defect: Defect) -> u64 {
     match defect {
         Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::PromiseNotDurable => 1,
         Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
+        Defect::SurvivorDoesNotCopy | Defect::PlainPutBypassesSequencer => 2,
         Defect::ClockNotPersisted => 3,
         Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch => 4,
-        Defect::OldBallotCounted => 6,
-        Defect::OutrankedIsAcknowledged => 10,
-        Defect::HintGoneBeforeItsAcknowledgement => 11,
+        Defect::HintGoneBeforeItsAcknowledgement | Defect::OutrankedIsAcknowledged | Defect::CutOffLeaderStays => 11,
         Defect::EpochNotDurable => 12,
         Defect::IndexOutsideTheBatch => 17,
         Defect::AcknowledgedBeforeSync => 18,
+        Defect::OldBallotCounted => 24,
         _ => 0,
     }
 }
