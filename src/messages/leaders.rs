@@ -223,15 +223,15 @@ pub struct DrainLogs {
     pub(crate) patience: Duration,
 }
 
-/// The entries that a [`DrainLogs`] waits for.
+/// The entries that a [`DrainLogs`] waits for, by their reader.
 #[derive(Clone, Debug)]
 pub(crate) enum Drained {
     /// All of them, even those that cannot be committed now.
-    ForSnapshot,
+    Snapshot,
     /// Those of this table, and the decisions of transactions.
-    ForArchive(TableId),
+    Archive(TableId),
     /// Those of these logs whose keys begin with `prefix`.
-    ForIndex { logs: Vec<LogId>, prefix: Bytes },
+    Index { logs: Vec<LogId>, prefix: Bytes },
 }
 
 /// Fetches the records of some tables that other replicas of a partition hold and this node lacks.

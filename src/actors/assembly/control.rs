@@ -181,10 +181,7 @@ pub fn start_control(
         aside: blueprint.aside,
         cluster_name: blueprint.founded.identity.name.clone(),
         cluster_uuid: blueprint.founded.identity.uuid,
-        durability: match blueprint.config.storage.durability {
-            Durability::Always => "always".to_owned(),
-            Durability::Interval => format!("interval ({} ms)", blueprint.config.storage.sync_interval_ms),
-        },
+        durability: describe_durability(blueprint),
         metrics,
     });
     Ok(Control {
@@ -467,4 +464,11 @@ fn start_belonging(
         log: log.clone().recipient(),
     });
     watch.start()
+}
+
+fn describe_durability(blueprint: &Blueprint) -> String {
+    match blueprint.config.storage.durability {
+        Durability::Always => "always".to_owned(),
+        Durability::Interval => format!("interval ({} ms)", blueprint.config.storage.sync_interval_ms),
+    }
 }

@@ -41,7 +41,7 @@ fn failed(reason: impl ToString) -> ChangeLogError {
 /// Also serves the log of a dropped table, because no write is missing from it.
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
     // A leader acknowledges a write before it is applied, and only that logs it for the archive.
-    let is_drained = asked.after.is_some() || backups.snapshots.drain_logs(Drained::ForArchive(asked.table)).await;
+    let is_drained = asked.after.is_some() || backups.snapshots.drain_logs(Drained::Archive(asked.table)).await;
     if !is_drained || backups.parts.unfilled.has_skipped() {
         return Err(failed("a write of a leader table is still undecided"));
     }

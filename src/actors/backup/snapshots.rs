@@ -126,7 +126,7 @@ impl Snapshots {
     /// were abandoned by dead nodes. The least recently read one is evicted.
     pub(super) async fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
         // An acknowledged write of a leader table may still be only in the logs.
-        if !self.drain_logs(Drained::ForSnapshot).await {
+        if !self.drain_logs(Drained::Snapshot).await {
             return Err(HeldError::Unreadable { reason: "a write of a leader table is still undecided".to_owned() });
         }
         if self.paused_for.get() != Some(number) {

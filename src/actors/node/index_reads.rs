@@ -65,7 +65,7 @@ impl Node {
         Some(
             by_shard
                 .into_iter()
-                .map(|(shard, logs)| (shard, Drained::ForIndex { logs, prefix: prefix.clone() }))
+                .map(|(shard, logs)| (shard, Drained::Index { logs, prefix: prefix.clone() }))
                 .collect(),
         )
     }

@@ -30,7 +30,7 @@ impl Node {
             Read::Comparison(read, reply) => self.compare(read, reply),
             Read::Scan(scan, reply) => self.scan(scan, reply),
             // The last changes of a dropped table may still be on their way to the disk.
-            Read::Drain(DrainLogs { entries: Drained::ForArchive(_), .. }, reply) => {
+            Read::Drain(DrainLogs { entries: Drained::Archive(_), .. }, reply) => {
                 self.records.when_durable(move |_| reply.give(0, true))
             }
             Read::Drain(_, reply) => reply.give(0, true),

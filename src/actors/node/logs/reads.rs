@@ -78,7 +78,7 @@ impl Logs {
         if awaited.is_empty() {
             return Some(read);
         }
-        let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::ForSnapshot, .. }, _));
+        let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::Snapshot, .. }, _));
         self.metrics.leaders.waiting_reads.inc_by(u64::from(!is_for_snapshot));
         self.last_read += 1;
         let number = self.last_read;
@@ -126,12 +126,12 @@ impl Logs {
     fn awaited_by_drain(&self, entries: &Drained) -> Vec<Awaited> {
         let whole = |id: &LogId| self.awaited(*id, |_| true);
         match entries {
-            Drained::ForSnapshot => self.all.keys().filter_map(whole).collect(),
-            Drained::ForArchive(table) => {
+            Drained::Snapshot => self.all.keys().filter_map(whole).collect(),
+            Drained::Archive(table) => {
                 let decides = |id: &LogId| self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
                 self.all.keys().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
             }
-            Drained::ForIndex { logs, prefix } => {
+            Drained::Index { logs, prefix } => {
                 logs.iter().filter_map(|id| self.awaited(*id, |key| key.key().starts_with(prefix))).collect()
             }
         }
