@@ -152,7 +152,8 @@ fn an_iterator_begins_at_a_time() {
 
 #[test]
 fn the_largest_items_pass_the_smallest_frames_in_pages_of_one_megabyte() {
-    let (cluster, arn) = started(3, &[("bridge.frame_max_bytes", "1048576")]);
+    // A write is throttled once it has spent half of its time behind others.
+    let (cluster, arn) = started(3, &[("bridge.frame_max_bytes", "1048576"), ("limits.request_timeout_ms", "20000")]);
     let write = |count: u64| {
         let mut large = item("a", count);
         large["text"] = json!({"S": "x".repeat(409_000)});
