@@ -123,6 +123,6 @@ mod tests {
         process.stopping.set(1);
         let told = process.warnings();
         assert!(told.len() == 4 && told[1].contains("1024 files open, 1458 too few"), "{told:?}");
-        assert!(told[2].starts_with("922 of 1024 files"), "{told:?}");
+        assert!(told[2].starts_with("922 of 1024 allowed files"), "{told:?}");
     }
 }
