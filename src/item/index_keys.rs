@@ -130,7 +130,7 @@ impl IndexKeys {
         }
     }
 
-    fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
+    pub(crate) fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
         self.encode(|part, max_bytes| Some(clipped(value_in_encoded(item, part)?, max_bytes)))
     }
 }

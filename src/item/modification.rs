@@ -61,17 +61,25 @@ impl Modification {
     /// [`Refused`] if the condition fails or the result is invalid. The item must then stay
     /// unchanged.
     pub fn decide(&self, present: Option<&Item>, key: &Item) -> Result<Option<Item>, Refused> {
-        let nothing = Item::new();
+        self.decide_in_place(present.cloned(), key)
+    }
+
+    /// Whether the outcome depends on the current item.
+    pub(super) fn reads_the_item(&self) -> bool {
+        self.condition.is_some() || matches!(self.action, Action::Update(_) | Action::Keep)
+    }
+
+    fn decide_in_place(&self, present: Option<Item>, key: &Item) -> Result<Option<Item>, Refused> {
         if let Some(condition) = &self.condition
-            && !condition.holds(present.unwrap_or(&nothing))
+            && !condition.holds(&present.clone().unwrap_or_default())
         {
             return Err(Refused::ConditionFailed);
         }
         let next = match &self.action {
             Action::Put(item) => Some(item.clone()),
             Action::Delete => None,
-            Action::Update(update) => update.apply(present, key)?,
-            Action::Keep => return Ok(present.cloned()),
+            Action::Update(update) => update.apply_in_place(present, key)?,
+            Action::Keep => return Ok(present),
         };
         next.as_ref().map_or(Ok(()), Item::validate)?;
         Ok(next)
@@ -81,16 +89,17 @@ impl Modification {
     pub(super) fn decide_under(
         &self,
         rules: &IndexKeyRules,
-        present: Option<&Item>,
+        present: Option<Item>,
         key: &Item,
     ) -> Result<Option<Item>, Refused> {
         // An invalid put is refused whether or not its condition holds.
         if let Action::Put(item) = &self.action {
             rules.check(item)?;
         }
-        let next = self.decide(present, key)?;
+        let index_keys_before = present.as_ref().map(|item| item.select(rules.attributes().map(|key| &key.name)));
+        let next = self.decide_in_place(present, key)?;
         if let (Action::Update(_), Some(next)) = (&self.action, &next) {
-            rules.check_update(present, next)?;
+            rules.check_update(index_keys_before.as_ref(), next)?;
         }
         Ok(next)
     }

@@ -121,7 +121,7 @@ impl Held {
 #[derive(Clone, Debug)]
 pub struct Turn {
     held: Held,
-    /// The item of `held`, decoded, unless the turn has been [packed](Self::pack).
+    /// The item of `held`, if the last step has left it decoded.
     item: Option<Item>,
     outcomes_bytes: usize,
     /// The key attributes.
@@ -153,13 +153,12 @@ impl Turn {
     /// [`CodecError`] if the stored value is damaged.
     pub fn new(stored: Option<Bytes>, key: Item, now_ms: u64) -> Result<Self, CodecError> {
         let held = Held::of(stored)?;
-        let item = match &held {
-            Held::Item(item) => item.as_deref().map(Item::from_bytes).transpose()?,
-            Held::Intent(_) => None,
-        };
+        if let Held::Item(Some(item)) = &held {
+            Item::check_encoded(item)?;
+        }
         Ok(Self {
             held,
-            item,
+            item: None,
             outcomes_bytes: 0,
             key,
             index_keys: IndexKeyRules::default(),
@@ -207,7 +206,7 @@ impl Turn {
             || self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
     }
 
-    /// Frees the decoded item while the result is being written. No step may follow.
+    /// Frees the decoded item while the result is being written.
     pub(crate) fn pack(&mut self) {
         self.item = None;
     }
@@ -218,7 +217,7 @@ impl Turn {
     /// from a TTL attribute is not kept, because the attribute may change.
     #[must_use]
     pub fn hidden_from(self, at_ms: Option<u64>) -> Self {
-        let is_own = |at_ms: &u64| self.item.as_ref().is_some_and(|item| !follows_from_an_attribute(item, *at_ms));
+        let is_own = |at_ms: &u64| self.decode().is_some_and(|item| !follows_from_an_attribute(&item, *at_ms));
         Self { expires_at_ms: at_ms.filter(is_own), ..self }
     }
 
@@ -250,7 +249,9 @@ impl Turn {
     pub fn settle(&mut self, decision: Decision) -> Result<(), CodecError> {
         if let Held::Intent(intent) = &self.held {
             let (before, settled) = (intent.before.clone(), intent.clone().settled(decision));
-            self.item = settled.as_deref().map(Item::from_bytes).transpose()?;
+            if let Some(item) = &settled {
+                Item::check_encoded(item)?;
+            }
             self.note(before.as_ref(), settled.as_ref());
             self.held = Held::Item(settled);
             self.changed = Changed::Yes;
@@ -277,7 +278,7 @@ impl Turn {
                 let (was_changed, noted) = (self.is_changed(), self.changes.len());
                 let outcome = self.change(modification);
                 self.mark_as_expiry(noted);
-                if !was_changed && self.is_changed() && self.item.is_none() {
+                if !was_changed && self.is_changed() && self.held == Held::Item(None) {
                     self.changed = Changed::OnlyByExpiry;
                 }
                 outcome
@@ -294,11 +295,25 @@ impl Turn {
         })
     }
 
+    fn decode(&self) -> Option<Item> {
+        let Held::Item(Some(bytes)) = &self.held else { return None };
+        Some(Item::from_bytes(bytes).expect("the item was checked"))
+    }
+
+    /// Gives the decoded item away, so that an update need not copy it.
+    fn decide(&mut self, modification: &Modification) -> Result<Option<Item>, Refused> {
+        let mut present = self.item.take();
+        if present.is_none() && modification.reads_the_item() {
+            present = self.decode();
+        }
+        modification.decide_under(&self.index_keys, present, &self.key)
+    }
+
     fn change(&mut self, modification: &Modification) -> StepOutcome {
         let Held::Item(present) = &self.held else { return StepOutcome::Waits };
         let old = present.clone();
         self.outcomes_bytes += old.as_ref().map_or(0, Bytes::len);
-        match modification.decide_under(&self.index_keys, self.item.as_ref(), &self.key) {
+        match self.decide(modification) {
             Ok(next) => {
                 let new = next.as_ref().map(Item::to_bytes);
                 // A delete leaves a tombstone even where the read found no item. The read may have
@@ -336,7 +351,7 @@ impl Turn {
         if self.now_ms >= deadline_ms {
             return StepOutcome::TooLate;
         }
-        match modification.decide_under(&self.index_keys, self.item.as_ref(), &self.key) {
+        match self.decide(modification) {
             Ok(next) => {
                 let after = next.as_ref().map(Item::to_bytes);
                 self.held =

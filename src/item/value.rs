@@ -155,6 +155,11 @@ impl Item {
         self.0.get(name)
     }
 
+    /// Copies the attributes with these names.
+    pub(super) fn select<'a>(&self, names: impl Iterator<Item = &'a String>) -> Self {
+        names.filter_map(|name| Some((name.clone(), self.get(name)?.clone()))).collect()
+    }
+
     pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut AttributeValue> {
         Arc::make_mut(&mut self.0).get_mut(name)
     }

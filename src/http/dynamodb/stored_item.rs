@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 
-use super::JsonWriter;
-use crate::item::expression::Projection;
-use crate::item::{CodecError, Compound, Item, Listener, Scalar, walk};
+use super::json_out::JsonWriter;
+use crate::item::expression::{Projection, Update};
+use crate::item::{CodecError, Item};
 
 /// The bytes of an item, which are known to be valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,8 +13,16 @@ pub struct StoredItem(Bytes);
 
 impl StoredItem {
     pub(super) fn new(bytes: Bytes) -> Result<Self, CodecError> {
-        walk(&bytes, &mut Ignored)?;
+        Item::check_encoded(&bytes)?;
         Ok(Self(bytes))
+    }
+
+    pub(super) fn optional(bytes: Option<Bytes>) -> Result<Option<Self>, CodecError> {
+        bytes.map(Self::new).transpose()
+    }
+
+    pub(super) fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 
     pub(super) fn into_bytes(self) -> Bytes {
@@ -30,9 +38,26 @@ impl StoredItem {
         Item::from_bytes(&self.0).expect("the bytes are valid")
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.size() == 0
+    }
+
+    pub(super) fn select(&self, is_wanted: impl Fn(&str) -> bool) -> Self {
+        Self(Item::select_encoded(&self.0, is_wanted).expect("the bytes are valid"))
+    }
+
+    pub(super) fn project(&self, projection: &Projection) -> Self {
+        Self(projection.apply_to_encoded(&self.0).expect("the bytes are valid"))
+    }
+
+    /// Returns the parts at the paths that an update changes.
+    pub(super) fn touched_by(&self, update: &Update) -> Self {
+        self.project(&Projection::new(update.paths().cloned().collect()))
+    }
+
     pub(super) fn write(&self, out: &mut JsonWriter, projection: Option<&Projection>) {
         match projection {
-            Some(projection) => out.item(&projection.apply(&self.decode())),
+            Some(projection) => self.project(projection).write(out, None),
             None => out.stored_item(&self.0).expect("the bytes are valid"),
         }
     }
@@ -42,14 +67,4 @@ impl From<Item> for StoredItem {
     fn from(item: Item) -> Self {
         Self(item.to_bytes())
     }
-}
-
-struct Ignored;
-
-impl Listener for Ignored {
-    fn name(&mut self, _: &str) {}
-    fn scalar(&mut self, _: Scalar<'_>) {}
-    fn member(&mut self, _: Scalar<'_>) {}
-    fn begin(&mut self, _: Compound) {}
-    fn end(&mut self, _: Compound) {}
 }

@@ -10,7 +10,7 @@ use super::failure::KvError;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
 use crate::http::dynamodb::JsonWriter;
-use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_json};
+use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json};
 use crate::record_reader::has_too_many_values;
 
 /// A dialect of JSON for items.
@@ -66,7 +66,7 @@ impl Form {
     /// Each item becomes text at once, because its tree can be a hundred times as large.
     fn write(self, stored: &[u8]) -> Result<String, KvError> {
         match self {
-            Self::Plain => Ok(item_to_json(&Item::from_bytes(stored)?).to_string()),
+            Self::Plain => Ok(Item::from_bytes(stored)?.to_plain_json()),
             Self::Dynamodb => {
                 let mut out = JsonWriter::with_capacity(stored.len());
                 out.stored_item(stored)?;

@@ -21,6 +21,10 @@ impl<'a> Reader<'a> {
         }
     }
 
+    pub(super) fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
     pub(super) fn remaining(&self) -> usize {
         self.rest.len()
     }

@@ -1,11 +1,14 @@
-//! Finds one attribute of an encoded item, or its size, without decoding the rest.
+//! Finds attributes of an encoded item, or its size, without decoding the rest.
 //!
 //! Queries do this for every item. So the parts that are skipped are checked only for their
 //! lengths, and not for UTF-8 or for their order.
 
+use bytes::Bytes;
+
 use super::reader::Reader;
 use super::{
-    CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, take_value,
+    CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, VERSION,
+    put_varint, take_value,
 };
 use crate::item::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
 use crate::item::value::{AttributeValue, Item, MAX_DEPTH};
@@ -26,6 +29,26 @@ impl Item {
             skip_value(&mut reader, 1)?;
         }
         Ok(None)
+    }
+
+    /// Returns an encoded item with only the attributes whose names are wanted.
+    pub(crate) fn select_encoded(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<Bytes, CodecError> {
+        let mut reader = Reader::open(bytes)?;
+        let mut entries = Vec::new();
+        for _ in 0..reader.count()? {
+            let start = reader.rest();
+            let name = reader.str()?;
+            skip_value(&mut reader, 1)?;
+            if is_wanted(name) {
+                entries.push(&start[..start.len() - reader.remaining()]);
+            }
+        }
+        let mut selected = vec![VERSION];
+        put_varint(entries.len(), &mut selected);
+        for entry in entries {
+            selected.extend_from_slice(entry);
+        }
+        Ok(selected.into())
     }
 }
 
@@ -75,6 +98,13 @@ mod tests {
             for name in item.iter().map(|(name, _)| name).chain([&other]) {
                 prop_assert_eq!(Item::attribute_of_encoded(&bytes, name), Ok(item.get(name).cloned()));
             }
+        }
+
+        #[test]
+        fn a_selection_is_encoded_like_an_item_of_those_attributes(item in arbitrary::item(), from in "[a-z]") {
+            let is_wanted = |name: &str| name >= from.as_str();
+            let wanted: Item = item.clone().into_iter().filter(|(name, _)| is_wanted(name)).collect();
+            prop_assert_eq!(Item::select_encoded(&item.to_bytes(), is_wanted), Ok(wanted.to_bytes()));
         }
 
         #[test]

@@ -6,11 +6,12 @@
 //!   name a, begin list, scalar x, end list, name b, begin texts, member y, end texts
 //! ```
 //!
-//! The walk refuses the same input as [`Item::from_bytes`](crate::item::Item::from_bytes), but may
+//! The walk refuses the same input as [`Item::from_bytes`], but may
 //! have emitted some events before it finds the error.
 
 use super::reader::Reader;
 use super::{CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE};
+use crate::item::Item;
 use crate::item::number::Number;
 use crate::item::value::MAX_DEPTH;
 
@@ -146,4 +147,21 @@ fn walk_set<'a, T: Copy + Ord>(
 /// Like [`walk`], for a value that is encoded without an item.
 pub(in crate::item) fn walk_alone(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
     walk_value(&mut Reader::open(bytes)?, 1, listener)
+}
+
+impl Item {
+    /// Fails like [`from_bytes`](Self::from_bytes), but builds nothing.
+    pub(crate) fn check_encoded(bytes: &[u8]) -> Result<(), CodecError> {
+        walk(bytes, &mut Ignored)
+    }
+}
+
+struct Ignored;
+
+impl Listener for Ignored {
+    fn name(&mut self, _: &str) {}
+    fn scalar(&mut self, _: Scalar<'_>) {}
+    fn member(&mut self, _: Scalar<'_>) {}
+    fn begin(&mut self, _: Compound) {}
+    fn end(&mut self, _: Compound) {}
 }

@@ -12,9 +12,11 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::document_path::{DocumentPath, PathStep};
+use crate::item::CodecError;
 use crate::item::value::{AttributeValue, Item};
 
 /// Which parts of items to return.
@@ -54,6 +56,16 @@ impl Projection {
     #[must_use]
     pub fn apply(&self, item: &Item) -> Item {
         self.tree.pick(item)
+    }
+
+    /// Like [`apply`](Self::apply), from and to encoded items. Nothing is decoded unless a path is
+    /// nested.
+    pub(crate) fn apply_to_encoded(&self, item: &[u8]) -> Result<Bytes, CodecError> {
+        let named = Item::select_encoded(item, |name| self.tree.0.contains_key(name))?;
+        if self.paths.iter().all(|path| path.steps().is_empty()) {
+            return Ok(named);
+        }
+        Ok(self.apply(&Item::from_bytes(&named)?).to_bytes())
     }
 }
 
@@ -227,6 +239,7 @@ mod tests {
         #[test]
         fn picks_what_each_path_finds_and_nothing_else(projection in arbitrary::projection(), item in arbitrary::item()) {
             let picked = projection.apply(&item);
+            prop_assert_eq!(projection.apply_to_encoded(&item.to_bytes()), Ok(picked.to_bytes()));
             let mut expected = 0;
             for path in projection.paths() {
                 let found = path.find(&item);

@@ -9,6 +9,7 @@
 //! the element that was originally second. Elements that are set beyond the end of a list are
 //! appended, lowest index first. The gaps of removed elements are closed last.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ast::{Addend, Members, SetOperand, SetValue, Source, Update, UpdateStyle};
@@ -133,14 +134,21 @@ impl Update {
     /// [`UpdateError`] if an operand or a path is missing or has the wrong type, or if the new item
     /// breaks a limit.
     pub fn apply(&self, old: Option<&Item>, key: &Item) -> Result<Option<Item>, UpdateError> {
-        let base = old.unwrap_or(key);
-        let changes = self.changes(base)?;
+        self.apply_in_place(old.cloned(), key)
+    }
+
+    /// Like [`apply`](Self::apply), but does not copy an item that has no other owner.
+    pub(crate) fn apply_in_place(&self, old: Option<Item>, key: &Item) -> Result<Option<Item>, UpdateError> {
+        let changes = self.changes(old.as_ref().unwrap_or(key))?;
         if old.is_none() && self.only_takes_away() {
             return Ok(None);
         }
-        let mut item = base.clone();
-        changes.into_iter().try_for_each(|(attribute, change)| change.apply_to(&mut item, attribute))?;
-        self.check_index_keys(base, &item)?;
+        let mut item = old.unwrap_or_else(|| key.clone());
+        let index_keys_before = item.select(self.index_keys.keys());
+        for (attribute, change) in changes {
+            change.apply_to(&mut item, attribute)?;
+        }
+        self.check_index_keys(&index_keys_before, &item)?;
         item.validate().map_err(UpdateError::of_item)?;
         Ok(Some(item))
     }
@@ -185,7 +193,8 @@ impl Update {
             changes.place(path, Change::Remove)?;
         }
         for (path, addend) in &self.adds {
-            changes.set(path, addend.added_to(path.find(base)).map_err(|error| self.worded(error))?)?;
+            let sum = addend.added_to(path.find(base)).map_err(|error| self.worded(error))?;
+            changes.set(path, Cow::Owned(sum))?;
         }
         for (path, members) in &self.deletes {
             changes.place(path, members.taken_from(path.find(base)).map_err(|error| self.worded(error))?)?;
@@ -210,9 +219,9 @@ impl SetValue {
         }
     }
 
-    fn of(&self, item: &Item) -> Result<AttributeValue, UpdateError> {
-        match self {
-            Self::Of(operand) => operand.of(item).cloned(),
+    fn of<'a>(&'a self, item: &'a Item) -> Result<Cow<'a, AttributeValue>, UpdateError> {
+        let computed = match self {
+            Self::Of(operand) => return operand.of(item).map(Cow::Borrowed),
             Self::Sum(left, right) => {
                 let (left, right) = (number(left.of(item)?)?, number(right.of(item)?)?);
                 left.checked_add(&right).map(AttributeValue::N).map_err(UpdateError::of_number)
@@ -223,11 +232,15 @@ impl SetValue {
             }
             Self::Appended(first, second) => match (first.of(item)?, second.of(item)?) {
                 (AttributeValue::L(first), AttributeValue::L(second)) => {
+                    if first.iter().chain(second).map(AttributeValue::size).sum::<usize>() > MAX_ITEM_BYTES {
+                        return Err(UpdateError::ItemTooLarge);
+                    }
                     Ok(AttributeValue::L(first.iter().chain(second).cloned().collect()))
                 }
                 _ => Err(UpdateError::OperandType),
             },
-        }
+        };
+        computed.map(Cow::Owned)
     }
 }
 
@@ -313,11 +326,11 @@ struct Changes {
 impl Changes {
     /// Sets a value, and fails early if the values exceed the item size. Otherwise
     /// `SET a1 = l, a2 = l, …` would make a thousand copies of a list before the item is measured.
-    fn set(&mut self, path: &DocumentPath, value: AttributeValue) -> Result<(), UpdateError> {
+    fn set(&mut self, path: &DocumentPath, value: Cow<'_, AttributeValue>) -> Result<(), UpdateError> {
         self.set_bytes = self.set_bytes.saturating_add(value.size());
         match self.set_bytes > MAX_ITEM_BYTES {
             true => Err(UpdateError::ItemTooLarge),
-            false => self.place(path, Change::Set(value)),
+            false => self.place(path, Change::Set(value.into_owned())),
         }
     }
 

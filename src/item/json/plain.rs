@@ -1,6 +1,9 @@
 //! Plain JSON, which uses native JSON types where they exist and tags for the others. The parent
 //! module describes the dialect.
 
+use std::collections::btree_map;
+
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::{JsonError, parts};
@@ -110,5 +113,36 @@ fn number_to_json(number: &Number) -> Value {
         Ok(number) => Value::Number(number),
         // Plain decimal notation always is a JSON number, so this does not happen.
         Err(_) => Value::String(text),
+    }
+}
+
+impl Item {
+    /// Returns the text of [`item_to_json`] without building its tree, which is as large as the
+    /// decoded item.
+    pub(crate) fn to_plain_json(&self) -> String {
+        serde_json::to_string(&PlainEntries(self.iter())).expect("all names are strings")
+    }
+}
+
+struct PlainEntries<'a>(btree_map::Iter<'a, String, AttributeValue>);
+
+impl Serialize for PlainEntries<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.clone().map(|(name, value)| (name, PlainValue(value))))
+    }
+}
+
+struct PlainValue<'a>(&'a AttributeValue);
+
+impl Serialize for PlainValue<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            AttributeValue::L(values) => serializer.collect_seq(values.iter().map(PlainValue)),
+            AttributeValue::M(entries) if looks_tagged(entries.keys()) => {
+                serializer.collect_map([(MAP, PlainEntries(entries.iter()))])
+            }
+            AttributeValue::M(entries) => PlainEntries(entries.iter()).serialize(serializer),
+            flat => value_to_json(flat).serialize(serializer),
+        }
     }
 }

@@ -8,7 +8,7 @@ use super::index_view::IndexView;
 use super::table::Table;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
-use crate::item::Item;
+use crate::http::dynamodb::stored_item::StoredItem;
 
 /// The bytes that one write unit covers.
 const WRITE_UNIT_BYTES: usize = 1024;
@@ -36,16 +36,18 @@ impl Cost {
 
     /// Returns the cost of changing an item. Each index is charged for what changes in it. An entry
     /// whose index key changes is charged for both its removal and its insertion.
-    pub(super) fn of_write(table: &Table, old: Option<&Item>, new: Option<&Item>) -> Self {
-        let size = |item: Option<&Item>| item.map_or(0, Item::size);
+    pub(super) fn of_write(table: &Table, old: Option<&StoredItem>, new: Option<&StoredItem>) -> Self {
+        let size = |item: Option<&StoredItem>| item.map_or(0, StoredItem::size);
         let mut cost = Self::from(units_of_write(size(old).max(size(new))));
         for index in table.settings.local_indexes.iter().chain(&table.settings.global_indexes) {
             let Ok(view) = IndexView::find(table, &index.name, None, None) else { continue };
-            let is_indexed = |item: &&Item| view.keys.of_item(item).is_some();
-            let [before, after] = [old, new].map(|item| item.filter(is_indexed).map(|item| view.projected(item)));
+            let is_indexed = |item: &&StoredItem| view.keys.has_valid_key(item.as_bytes());
+            let entry = |item: &StoredItem| item.select(|name| view.projects(name));
+            let key = |item: &StoredItem| view.keys.of_encoded(item.as_bytes());
+            let [before, after] = [old, new].map(|item| item.filter(is_indexed).map(entry));
             let units = match (&before, &after) {
                 (before, after) if before == after => continue,
-                (Some(before), Some(after)) if view.keys.of_item(before) != view.keys.of_item(after) => {
+                (Some(before), Some(after)) if key(before) != key(after) => {
                     units_of_write(before.size()) + units_of_write(after.size())
                 }
                 (before, after) => units_of_write(size(before.as_ref()).max(size(after.as_ref()))),

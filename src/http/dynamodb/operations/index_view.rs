@@ -52,13 +52,7 @@ impl<'a> IndexView<'a> {
         self.keys.attributes().map(|part| part.name.as_str())
     }
 
-    /// Returns the projected attributes of an item.
-    pub(super) fn projected(&self, item: &Item) -> Item {
-        let kept = item.iter().filter(|(name, _)| self.projects(name));
-        kept.map(|(name, value)| (name.clone(), value.clone())).collect()
-    }
-
-    fn projects(&self, attribute: &str) -> bool {
+    pub(super) fn projects(&self, attribute: &str) -> bool {
         let is_named = match &self.schema.projection {
             Projected::All => true,
             Projected::KeysOnly => false,

@@ -17,23 +17,24 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
-use crate::item::{Action, CodecError, Item, Key, Modification, Step};
+use crate::item::{Action, CodecError, Key, Modification, Step};
 use crate::messages::client::{Get, GetFromPrimaries};
 use crate::messages::modify::{Modified, Modify, ReadSurely};
 
 /// The item before and after a write.
 pub(super) struct Returned {
-    pub(super) old: Option<Item>,
-    pub(super) new: Option<Item>,
+    pub(super) old: Option<StoredItem>,
+    pub(super) new: Option<StoredItem>,
 }
 
 impl Returned {
     pub(super) fn of(Modified { old, new }: Modified) -> Result<Self, ApiError> {
-        let decode = |bytes: Option<Bytes>| bytes.map(|bytes| Item::from_bytes(&bytes)).transpose();
-        Ok(Self { old: decode(old).map_err(failures::damaged)?, new: decode(new).map_err(failures::damaged)? })
+        let old = StoredItem::optional(old).map_err(failures::damaged)?;
+        let new = StoredItem::optional(new).map_err(failures::damaged)?;
+        Ok(Self { old, new })
     }
 
-    /// Decodes the items only where the reply depends on them.
+    /// Checks the items only where the reply depends on them.
     fn if_needed(modified: Modified, is_needed: bool) -> Result<Self, ApiError> {
         if is_needed { Self::of(modified) } else { Ok(Self { old: None, new: None }) }
     }
@@ -62,14 +63,11 @@ impl Store {
         if projection.is_none() && !capacity::is_asked(get.return_consumed_capacity) {
             return whole(stored.as_deref()).map_err(failures::damaged);
         }
-        let found = stored.map(|bytes| Item::from_bytes(&bytes)).transpose().map_err(failures::damaged)?;
-        let cost = capacity::of_read(found.as_ref().map_or(0, Item::size), get.consistent_read).into();
+        let found = StoredItem::optional(stored).map_err(failures::damaged)?;
+        let cost = capacity::of_read(found.as_ref().map_or(0, StoredItem::size), get.consistent_read).into();
         Ok(Reply::object(|out| {
             if let Some(item) = &found {
-                match &projection {
-                    Some(projection) => out.name("Item").item(&projection.apply(item)),
-                    None => out.name("Item").item(item),
-                }
+                item.write(out.name("Item"), projection.as_ref());
             }
             capacity::write(out, get.return_consumed_capacity, &get.table_name, &cost);
         }))
@@ -94,7 +92,7 @@ impl Store {
         let cost = returned.cost(&table, put.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
-                out.name("Attributes").item(&old);
+                old.write(out.name("Attributes"), None);
             }
             capacity::write(out, put.return_consumed_capacity, &put.table_name, &cost);
             collections::write(out, put.return_item_collection_metrics, &table, &key);
@@ -119,7 +117,7 @@ impl Store {
         let cost = returned.cost(&table, delete.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
-                out.name("Attributes").item(&old);
+                old.write(out.name("Attributes"), None);
             }
             capacity::write(out, delete.return_consumed_capacity, &delete.table_name, &cost);
             collections::write(out, delete.return_item_collection_metrics, &table, &key);
@@ -139,7 +137,7 @@ impl Store {
         let attributes = changed(asked.return_values, &update, returned);
         Ok(Reply::object(|out| {
             if let Some(attributes) = attributes {
-                out.name("Attributes").item(&attributes);
+                attributes.write(out.name("Attributes"), None);
             }
             capacity::write(out, asked.return_consumed_capacity, &asked.table_name, &cost);
             collections::write(out, asked.return_item_collection_metrics, &table, &key);
@@ -153,7 +151,7 @@ impl Store {
         consistent: Option<bool>,
     ) -> Result<Option<StoredItem>, ApiError> {
         let stored = self.read_stored(table, key, consistent).await?;
-        stored.map(StoredItem::new).transpose().map_err(failures::damaged)
+        StoredItem::optional(stored).map_err(failures::damaged)
     }
 
     /// Reads the stored bytes of an item.
@@ -266,8 +264,8 @@ pub(super) fn shows_item(asked: Option<ReturnValuesOnConditionCheckFailure>) -> 
 }
 
 /// Returns the attributes that `ReturnValues` selects for an update, if any.
-fn changed(returns: Option<ReturnValues>, update: &Update, returned: Returned) -> Option<Item> {
-    let touched = |item: Option<Item>| item.map(|item| update.touched(&item)).filter(|item| !item.is_empty());
+fn changed(returns: Option<ReturnValues>, update: &Update, returned: Returned) -> Option<StoredItem> {
+    let touched = |item: Option<StoredItem>| item.map(|item| item.touched_by(update)).filter(|item| !item.is_empty());
     match returns {
         None | Some(ReturnValues::None) => None,
         Some(ReturnValues::AllOld) => returned.old,

@@ -1,5 +1,5 @@
 //! Collects the items of a query or scan until the page is full. An item is decoded only if a
-//! filter or a projection needs its attributes.
+//! filter or a nested projection needs its attributes.
 
 use bytes::Bytes;
 
@@ -96,20 +96,23 @@ impl<'a> Page<'a> {
     fn evaluate(&self, stored: &Bytes) -> Result<(usize, Option<Bytes>), CodecError> {
         let PageSpec { index, filter, projection, .. } = &self.wanted;
         let narrow_index = index.filter(|index| index.schema.projection != Projected::All);
-        if narrow_index.is_none() && filter.is_none() && projection.is_none() {
-            return Ok((Item::size_of_encoded(stored)?, Some(stored.clone())));
-        }
-        let item = Item::from_bytes(stored)?;
-        let projected = narrow_index.map(|index| index.projected(&item));
-        let in_index = projected.as_ref().unwrap_or(&item);
+        let projected =
+            narrow_index.map(|index| Item::select_encoded(stored, |name| index.projects(name))).transpose()?;
+        let in_index = projected.as_ref().unwrap_or(stored);
+        let size = Item::size_of_encoded(in_index)?;
         // A local index reads the attributes that it lacks from the table.
-        let seen = if index.is_some_and(|index| index.is_global) { in_index } else { &item };
-        let shown = filter.as_ref().is_none_or(|filter| filter.holds(seen)).then(|| match projection {
-            Some(projection) => projection.apply(seen).to_bytes(),
-            None if narrow_index.is_some_and(|index| !index.wants_all) => in_index.to_bytes(),
+        let seen = if index.is_some_and(|index| index.is_global) { in_index } else { stored };
+        if let Some(filter) = filter
+            && !filter.holds(&Item::from_bytes(seen)?)
+        {
+            return Ok((size, None));
+        }
+        let shown = match projection {
+            Some(projection) => projection.apply_to_encoded(seen)?,
+            None if narrow_index.is_some_and(|index| !index.wants_all) => in_index.clone(),
             None => stored.clone(),
-        });
-        Ok((in_index.size(), shown))
+        };
+        Ok((size, Some(shown)))
     }
 
     pub(super) fn finish(self, consistent: Option<bool>) -> Result<Found, ApiError> {

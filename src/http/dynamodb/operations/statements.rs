@@ -195,16 +195,12 @@ impl Store {
         let returned = match verb {
             Verb::Update(update, Some(returning)) => {
                 let item = if returning.is_new { new } else { old };
-                item.map(|item| if returning.only_modified { update.touched(&item) } else { item })
+                item.map(|item| if returning.only_modified { item.touched_by(update) } else { item })
             }
             Verb::Delete(Some(_)) => old,
             _ => None,
         };
-        Ok(Rows {
-            items: Vec::from_iter(returned.filter(|item| !item.is_empty()).map(StoredItem::from)),
-            cost,
-            ..Rows::default()
-        })
+        Ok(Rows { items: Vec::from_iter(returned.filter(|item| !item.is_empty())), cost, ..Rows::default() })
     }
 }
 

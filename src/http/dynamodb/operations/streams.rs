@@ -12,6 +12,7 @@ use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{
     DescribeStream, GetRecords, GetShardIterator, ListStreams, ShardIteratorType, Timestamp,
 };
+use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::{ChangeKind, Item, Key, Stream, TableId, TableSchema};
 use crate::messages::cluster::View;
 use crate::messages::streams::{
@@ -240,18 +241,19 @@ fn parse_arn(arn: &str) -> Result<(&str, &str), ApiError> {
     names::parse_arn(arn).ok_or_else(|| ApiError::validation("Invalid StreamArn"))
 }
 
-/// A record with its key and its images as items.
+/// A record with its key attributes, and with images that are known to be valid.
 struct Decoded<'a> {
     record: &'a StreamRecord,
     keys: Item,
-    old: Option<Item>,
-    new: Option<Item>,
+    old: Option<StoredItem>,
+    new: Option<StoredItem>,
 }
 
 impl<'a> Decoded<'a> {
     fn of(table: &TableSchema, record: &'a StreamRecord) -> Option<Self> {
         let keys = table.key_attributes(&Key::from_bytes(&record.key).ok()?);
-        let [old, new] = record.change.images().ok()?;
+        let old = StoredItem::optional(record.change.old.clone()).ok()?;
+        let new = StoredItem::optional(record.change.new.clone()).ok()?;
         Some(Self { record, keys, old, new })
     }
 
@@ -267,10 +269,15 @@ impl<'a> Decoded<'a> {
         out.name("dynamodb").object(|out| {
             out.name("ApproximateCreationDateTime").integer(self.record.at_ms / 1_000);
             out.name("Keys").item(&self.keys);
-            self.new.iter().for_each(|image| out.name("NewImage").item(image));
-            self.old.iter().for_each(|image| out.name("OldImage").item(image));
+            let mut size = self.keys.size();
+            for (name, image) in [("NewImage", &self.new), ("OldImage", &self.old)] {
+                if let Some(image) = image {
+                    image.write(out.name(name), None);
+                    size += image.size();
+                }
+            }
             out.name("SequenceNumber").text(&number);
-            out.name("SizeBytes").count(self.old.iter().chain(&self.new).chain([&self.keys]).map(Item::size).sum());
+            out.name("SizeBytes").count(size);
             out.name("StreamViewType").text(&settings.view.to_string());
         });
         if kind == ChangeKind::Expire {

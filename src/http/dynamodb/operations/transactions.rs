@@ -138,9 +138,9 @@ impl Store {
                 for (reading, item) in readings.iter().zip(&items) {
                     out.object(|out| match (item, &reading.projection) {
                         (Some(item), Some(projection)) => {
-                            let shown = projection.apply(&item.decode());
+                            let shown = item.project(projection);
                             if !shown.is_empty() {
-                                out.name("Item").item(&shown);
+                                shown.write(out.name("Item"), None);
                             }
                         }
                         (Some(item), None) => item.write(out.name("Item"), None),
@@ -322,7 +322,7 @@ fn fingerprint(writes: &[TransactedWrite]) -> Bytes {
 }
 
 fn cost_of(table: &Table, (old, new): &(Option<Bytes>, Option<Bytes>)) -> Cost {
-    let [old, new] = [old, new].map(|item| item.as_ref().and_then(|bytes| Item::from_bytes(bytes).ok()));
+    let [old, new] = [old, new].map(|item| StoredItem::new(item.clone()?).ok());
     Cost::of_write(table, old.as_ref(), new.as_ref())
 }
 

@@ -120,6 +120,11 @@ proptest! {
     }
 
     #[test]
+    fn plain_text_is_the_text_of_the_plain_tree(item in arbitrary::item()) {
+        prop_assert_eq!(item.to_plain_json(), item_to_json(&item).to_string());
+    }
+
+    #[test]
     fn item_to_dynamodb_and_back_is_identity(item in arbitrary::item()) {
         prop_assert_eq!(item_from_dynamodb_json(&through_text(&item_to_dynamodb_json(&item))), Ok(item));
     }
