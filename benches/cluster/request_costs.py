@@ -25,6 +25,8 @@ REQUESTS = {
 }
 METRICS = {
     "log messages": "leader_messages_total",
+    "batches": "disk_write_batches_total",
+    "engine writes": "disk_writes_total",
     "engine reads": "disk_reads_total",
 }
 

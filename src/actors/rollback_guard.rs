@@ -11,11 +11,12 @@ use tokio::time::sleep;
 use super::anti_entropy::repair_marks::forget_filled;
 use super::bridge::peer_register::PeerRegister;
 use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
+use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitError, CommitterSource, ReadError, Space, Storage};
 
-const KEY: &[u8] = b"watermarks";
+const KEY: &[u8] = meta_keys::WATERMARKS;
 
 /// How often the watermarks are saved while they change.
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);

@@ -11,11 +11,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use tokio::sync::Notify;
 
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
 /// The key prefix of the marks of unfilled records.
-pub(super) const RECORD_MARK_PREFIX: &[u8] = b"repair/damaged/";
+pub(super) const RECORD_MARK_PREFIX: &[u8] = meta_keys::DAMAGED_RECORDS;
 
 pub(super) fn record_mark(key: &RecordKey) -> Bytes {
     [RECORD_MARK_PREFIX, key.as_bytes()].concat().into()

@@ -10,6 +10,7 @@ pub mod key_range;
 pub mod latency;
 pub mod leaders;
 pub mod load;
+pub(crate) mod meta_keys;
 pub mod node_id;
 pub mod quantile;
 pub mod quorum;

@@ -14,6 +14,8 @@ use tokio::time::timeout;
 use super::gathering::Gathering;
 use super::item_counts::Census;
 use super::large_reads::LargeReads;
+use crate::actors::blueprint::Blueprint;
+use crate::actors::client_recipients::WorkerDoors;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, Scan};
@@ -93,6 +95,36 @@ impl Traces {
 }
 
 impl Store {
+    /// Connects the APIs to the actors of a worker.
+    pub fn new(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64, census: Census) -> Self {
+        let WorkerDoors {
+            clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, ..
+        } = doors;
+        Self {
+            put: Gathering::new(clients.put),
+            get: Gathering::new(clients.get),
+            get_from_primaries: Gathering::new(get_from_primaries),
+            eventual_query,
+            delete: clients.delete,
+            query: clients.query,
+            query_index: clients.query_index,
+            indexes,
+            backups,
+            streams,
+            scan: clients.scan,
+            modify: clients.modify,
+            surely,
+            transact_write: clients.transact_write,
+            transact_get: clients.transact_get,
+            change_tables: clients.change_tables,
+            views,
+            wall: Arc::clone(&blueprint.wall),
+            large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
+            traces: Traces::from(first_trace),
+            census,
+        }
+    }
+
     /// Returns the node's wall-clock time.
     pub(super) fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis((self.wall)())

@@ -322,6 +322,7 @@ impl TableSchema {
     /// # Errors
     ///
     /// [`KeyError`] if a text does not parse as its type.
+    #[deprecated = "Slipring no longer uses it"]
     pub fn type_keys(&self, item: &mut Item) -> Result<(), KeyError> {
         for attribute in std::iter::once(&self.partition_key).chain(&self.sort_key) {
             if let Some(AttributeValue::S(text)) = item.get(&attribute.name) {

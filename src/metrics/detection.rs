@@ -121,6 +121,7 @@ impl DetectionMetrics {
     }
 
     /// How many messages the failure detector has sent, and their bytes.
+    #[deprecated = "Slipring no longer uses it"]
     pub fn gossip_totals(&self) -> (u64, u64) {
         (self.gossip_messages.get(), self.gossip_bytes.get())
     }

@@ -1,4 +1,4 @@
-//! Metrics of the record cache, and of the reads that go past it.
+//! Metrics of the record cache, of the reads that go past it, and of the shards' writes.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -19,6 +19,8 @@ pub(crate) struct ReadMetrics {
     pub(crate) refused: Counter,
     pub(crate) failed: Counter,
     pub(crate) large_queued: Counter,
+    pub(crate) write_batches: Counter,
+    pub(crate) writes: Counter,
     pub(crate) waiting: Gauge,
     pub(crate) stalled_s: Gauge,
 }
@@ -36,6 +38,12 @@ impl ReadMetrics {
             ),
             ("disk_reads_refused", "Reads that were refused because too many were waiting", &metrics.refused),
             ("disk_reads_failed", "Reads for which the device returned an error", &metrics.failed),
+            (
+                "disk_write_batches",
+                "Batches that the workers have submitted to the storage engine",
+                &metrics.write_batches,
+            ),
+            ("disk_writes", "Puts and deletes in the batches for the storage engine", &metrics.writes),
             ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));

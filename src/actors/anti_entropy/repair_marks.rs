@@ -18,15 +18,16 @@ use tokio::sync::oneshot;
 
 use crate::actors::unfilled::{RECORD_MARK_PREFIX, record_mark};
 use crate::dynamo::anti_entropy::exchange::Schedule;
+use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
-const DIRTY_PREFIX: &[u8] = b"repair/dirty/";
-const VERIFIED_PREFIX: &[u8] = b"repair/verified/";
-const FILLED_PREFIX: &[u8] = b"repair/filled/";
-const PAUSED_KEY: &[u8] = b"repair/paused";
+const DIRTY_PREFIX: &[u8] = meta_keys::DIRTY_RANGES;
+const VERIFIED_PREFIX: &[u8] = meta_keys::VERIFIED_RANGES;
+const FILLED_PREFIX: &[u8] = meta_keys::FILLED_PARTITIONS;
+const PAUSED_KEY: &[u8] = meta_keys::REPAIR_PAUSED;
 
 /// Only one in this many calls of `write_verified` writes. The saved times only guide the schedule
 /// after a restart, and prove nothing.

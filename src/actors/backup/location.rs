@@ -10,13 +10,14 @@ use object_store::aws::AwsCredential;
 use super::error::BackupError;
 use crate::backup::{BucketAccess, BucketSettings, Folder, FolderError};
 use crate::config::{BucketKey, Config};
+use crate::dynamo::meta_keys;
 use crate::storage::{Batch, Persist, Space, Storage};
 
 /// A client is waiting for the answer, so a request to a bucket is repeated only for this long.
 const BRIEF_RETRY_TIME: Duration = Duration::from_secs(3);
 
 /// The key prefix under which a node records the folders that its cluster has written to.
-const KNOWN_PREFIX: &[u8] = b"backup-folder/";
+const KNOWN_PREFIX: &[u8] = meta_keys::BACKUP_FOLDERS;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupLocation {

@@ -11,6 +11,7 @@ use tracing::warn;
 use super::context::Backups;
 use super::snapshots::read_records;
 use crate::backup::archive::log_entry::{self, LOG_PREFIX};
+use crate::dynamo::meta_keys;
 use crate::item::TableSchema;
 use crate::messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
 use crate::messages::backup::{HeldSlice, ReadBase, held_prefix};
@@ -24,7 +25,7 @@ pub(super) const PAGE: usize = 1_024;
 const PAGE_BYTES: u64 = 512 * 1024;
 
 /// The key prefix for the last segment that has taken entries from this log, for each archive.
-const SEGMENT_PREFIX: &[u8] = b"archived/";
+const SEGMENT_PREFIX: &[u8] = meta_keys::ARCHIVED_SEGMENTS;
 
 /// The last changes of a dropped table wait this long for its archive, which is the longest time
 /// that the DynamoDB API keeps one.

@@ -17,6 +17,7 @@ use super::intake::Intake;
 use super::link::FramesArrived;
 use super::routes::{Misbehaviour, Requests, Routes, operation_of};
 #[doc(hidden)]
+#[expect(deprecated, reason = "it was released")]
 pub use super::session_recipients::SessionRecipients;
 use crate::actors::cluster_time::ClusterTime;
 use crate::memory::{Grant, Memory, Shortage};

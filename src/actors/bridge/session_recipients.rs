@@ -23,6 +23,7 @@ use crate::messages::transaction::{TransactGet, TransactWrite};
 
 /// The receivers of the operations that version 0.1.0 had. It converts into [`Routes`].
 #[derive(Clone)]
+#[deprecated = "Slipring no longer uses it"]
 pub struct SessionRecipients {
     /// Writes an item.
     pub put: Recipient<Together<Put>>,
@@ -100,6 +101,7 @@ pub struct SessionRecipients {
     pub load: Recipient<Together<ReadLoad>>,
 }
 
+#[expect(deprecated, reason = "it was released")]
 impl From<SessionRecipients> for Routes {
     fn from(to: SessionRecipients) -> Self {
         Self::default()

@@ -16,15 +16,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
+use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::FoundedCluster;
 use crate::metadata::{Enrolled, Metadata};
 use crate::storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
-const ID_KEY: &[u8] = b"log/id";
-const HARD_KEY: &[u8] = b"log/hard";
-const SNAPSHOT_KEY: &[u8] = b"log/snapshot";
-const ENTRY_PREFIX: &[u8] = b"log/entry/";
+const ID_KEY: &[u8] = meta_keys::METADATA_LOG_ID;
+const HARD_KEY: &[u8] = meta_keys::METADATA_HARD_STATE;
+const SNAPSHOT_KEY: &[u8] = meta_keys::METADATA_SNAPSHOT;
+const ENTRY_PREFIX: &[u8] = meta_keys::METADATA_ENTRIES;
 
 /// The commit thread has written or refused a batch of the log.
 #[derive(Clone, Debug, Message)]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::node_parts::{Pending, StorageKey, hint_parts};
 use crate::backup::archive::log_entry;
 use crate::backup::decided;
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
@@ -17,7 +18,7 @@ use crate::storage::{Batch, Space, Storage};
 
 /// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives
 /// the metadata.
-const LOGGED_KEY: &[u8] = b"logged-tables";
+const LOGGED_KEY: &[u8] = meta_keys::LOGGED_TABLES;
 
 /// The tables whose changes are logged.
 #[derive(Default, Serialize, Deserialize)]

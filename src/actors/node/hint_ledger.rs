@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::node_parts::{StorageKey, hint_parts};
 use crate::dynamo::hints::hint::Waiting;
+use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -22,7 +23,7 @@ use crate::storage::{ReadError, ScanRange, Space, Storage};
 const LOAD_SLICE: usize = 1024;
 
 /// The key prefix of dirty ranges. The partition (4 bytes) and the node follow.
-const DIRTY_KEY_PREFIX: &[u8] = b"hints_dirty/";
+const DIRTY_KEY_PREFIX: &[u8] = meta_keys::LOST_HINTS;
 
 /// Which hints a shard keeps, by target. The hints themselves are on disk.
 pub(crate) struct HintLedger {

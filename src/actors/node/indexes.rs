@@ -23,6 +23,7 @@ use super::unreadable;
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
 use crate::actors::indexes::upcoming::{Announcement, UpcomingEntries};
 use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
@@ -33,7 +34,7 @@ use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the build marks. The shard and the index follow.
-const MARK_KEY_PREFIX: &[u8] = b"index/";
+const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;
 
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {

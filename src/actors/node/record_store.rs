@@ -22,6 +22,7 @@ use super::node_trees::{AuditSlice, NodeTrees};
 use super::votes::Votes;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::dynamo::anti_entropy::tree_log::TreeLog;
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::tombstones::garbage_list::GarbageEntry;
@@ -39,7 +40,7 @@ use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the ceilings of the hybrid logical clocks. Each shard has its own.
-pub(super) const CEILING_KEY_PREFIX: &[u8] = b"hlc_ceiling/";
+pub(super) const CEILING_KEY_PREFIX: &[u8] = meta_keys::CLOCK_CEILINGS;
 
 /// What a write is applied to.
 pub(super) struct WriteBase {
@@ -343,6 +344,8 @@ impl RecordStore {
 
     fn commit(&self, mut batch: Batch) {
         self.indexes.delete_stale_marks(&mut batch);
+        self.metrics.reads.write_batches.inc();
+        self.metrics.reads.writes.inc_by(batch.len() as u64);
         self.committer.submit(self.pending.last_ticket(), batch);
     }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
+use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -20,7 +21,7 @@ use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.
-const EPOCH_KEY_PREFIX: &[u8] = b"ring_epoch/";
+const EPOCH_KEY_PREFIX: &[u8] = meta_keys::RING_EPOCHS;
 
 /// The ring, as a shard knows it.
 pub(super) struct KnownRing {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::tombstones::garbage_list::GarbageEntry;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
@@ -18,7 +19,7 @@ use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{ScanRange, Space, Storage};
 
 /// The key prefix of the shards' sweep marks.
-const MARK_KEY_PREFIX: &[u8] = b"swept/";
+const MARK_KEY_PREFIX: &[u8] = meta_keys::SWEEP_MARKS;
 
 /// A running sweep.
 pub(super) struct Sweep {

@@ -29,6 +29,7 @@ pub fn parse(text: &str) -> Result<Value, JsonTextError> {
 }
 
 /// Parses a sequence of JSON values.
+#[deprecated = "Slipring no longer uses it"]
 pub fn parse_all(text: &str) -> Result<Vec<Value>, JsonTextError> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<UniqueJson>();
     let values: Result<Vec<Value>, _> = values.map(|value| value.map(|UniqueJson(value)| value)).collect();

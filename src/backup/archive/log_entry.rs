@@ -8,12 +8,13 @@
 
 use bytes::Bytes;
 
+use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::archive::LoggedChange;
 
 /// The key prefix of all entries.
-pub const LOG_PREFIX: &[u8] = b"changes/";
+pub const LOG_PREFIX: &[u8] = meta_keys::CHANGE_LOG;
 
 /// The approximate size of a key.
 const KEY_BYTES: u64 = 64;

@@ -33,9 +33,7 @@ use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
 use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
-use slipring::http::gathering::Gathering;
-use slipring::http::large_reads::LargeReads;
-use slipring::http::store::{Store, Traces};
+use slipring::http::store::Store;
 use slipring::http::{self, Admission, Health, Hosts, Origins, Worker};
 use slipring::memory::Memory;
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
@@ -567,41 +565,12 @@ async fn start_actors(
         let doors = on_worker(&worker.arbiter, start).await??;
         listeners.push(doors.leave.clone());
         doors.statements.do_send(worker.door.evaluator());
-        stores.push(store(doors, blueprint, &census));
+        stores.push(Store::new(doors, blueprint, rng().random(), census.clone()));
     }
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
     Ok(Started { stores, listeners, hand_over: foundation.control.hand_over(), reporter: foundation.control.health() })
-}
-
-/// Builds the store of a worker's HTTP APIs.
-fn store(doors: WorkerDoors, blueprint: &Blueprint, census: &Census) -> Store {
-    let WorkerDoors { clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, .. } =
-        doors;
-    Store {
-        put: Gathering::new(clients.put),
-        get: Gathering::new(clients.get),
-        get_from_primaries: Gathering::new(get_from_primaries),
-        eventual_query,
-        delete: clients.delete,
-        query: clients.query,
-        query_index: clients.query_index,
-        indexes,
-        backups,
-        streams,
-        scan: clients.scan,
-        modify: clients.modify,
-        surely,
-        transact_write: clients.transact_write,
-        transact_get: clients.transact_get,
-        change_tables: clients.change_tables,
-        views,
-        wall: Arc::clone(&blueprint.wall),
-        large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
-        traces: Traces::from(rng().random()),
-        census: census.clone(),
-    }
 }
 
 async fn on_worker<T: Send + 'static>(

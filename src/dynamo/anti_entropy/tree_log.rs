@@ -26,10 +26,11 @@ use bytes::Bytes;
 
 use super::merkle::{Digest, LEAVES, Tree, leaf_of};
 use super::tree_recovery::{LOG_PREFIX, OFF_KEY, PAGE_PREFIX, Recovered, WHOLE_KEY};
+use crate::dynamo::meta_keys;
 use crate::dynamo::ring::PartitionId;
 
 /// The prefix of all tree keys in the meta keyspace.
-pub const TREE_PREFIX: &[u8] = b"tree/";
+pub const TREE_PREFIX: &[u8] = meta_keys::TREES;
 
 /// The number of slots in the log. It bounds what recovery reads in addition to the pages.
 ///

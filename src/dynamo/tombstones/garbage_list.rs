@@ -13,10 +13,11 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::collection::dead_since_ms;
+use crate::dynamo::meta_keys;
 use crate::dynamo::versions::siblings::Siblings;
 
 /// The prefix of every entry's key.
-pub const GARBAGE_PREFIX: &[u8] = b"garbage/";
+pub const GARBAGE_PREFIX: &[u8] = meta_keys::GARBAGE;
 
 const TIME_BYTES: usize = 8;
 

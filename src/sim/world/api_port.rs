@@ -14,14 +14,10 @@ use tokio::sync::{oneshot, watch};
 use super::defect::Defect;
 use super::delayed_reads::delayed_transact_get;
 use super::swarm::Plan;
-use crate::actors::assembly::WorkerDoors;
 use crate::actors::blueprint::Blueprint;
 use crate::http::dynamodb::requests::PutItem;
 use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
-use crate::http::gathering::Gathering;
-use crate::http::item_counts::Census;
-use crate::http::large_reads::LargeReads;
-use crate::http::store::{Store, Traces};
+use crate::http::store::Store;
 use crate::item::TableId;
 use crate::messages::TraceId;
 use crate::messages::client::Put;
@@ -98,35 +94,6 @@ impl ApiPort {
         let (answer, answered) = oneshot::channel();
         self.calls.send(Call { operation, body, answer }).ok()?;
         answered.await.ok()
-    }
-}
-
-/// Connects the API to the actors of a worker, as `slipring-node` does.
-pub(crate) fn store(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64) -> Store {
-    let WorkerDoors { clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, .. } =
-        doors;
-    Store {
-        put: Gathering::new(clients.put),
-        get: Gathering::new(clients.get),
-        get_from_primaries: Gathering::new(get_from_primaries),
-        eventual_query,
-        delete: clients.delete,
-        query: clients.query,
-        query_index: clients.query_index,
-        indexes,
-        backups,
-        streams,
-        scan: clients.scan,
-        modify: clients.modify,
-        surely,
-        transact_write: clients.transact_write,
-        transact_get: clients.transact_get,
-        change_tables: clients.change_tables,
-        views,
-        wall: Arc::clone(&blueprint.wall),
-        large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
-        traces: Traces::from(first_trace),
-        census: Census::default(),
     }
 }
 

@@ -1,10 +1,12 @@
 //! Recognizes the keys of the logs of leader tables in the keyspace `meta`.
 
+use crate::dynamo::meta_keys;
+
 /// The prefix of the segments, which hold the latest changes of many logs.
-pub(crate) const SEGMENT_PREFIX: &[u8] = b"log_segment/";
+pub(crate) const SEGMENT_PREFIX: &[u8] = meta_keys::LOG_SEGMENTS;
 
 /// The prefix of the keys of single logs.
-pub(crate) const PREFIX: &[u8] = b"partition_log/";
+pub(crate) const PREFIX: &[u8] = meta_keys::PARTITION_LOGS;
 
 /// The partition and the table follow the prefix.
 const LOG_ID_BYTES: usize = 8;

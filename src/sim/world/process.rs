@@ -17,7 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::api_port::{ApiPorts, store};
+use super::api_port::ApiPorts;
 use super::disk::DiskWriter;
 use super::network::Network;
 use super::roster::Roster;
@@ -27,6 +27,8 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use crate::actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
 use crate::actors::rollback_guard::RollbackGuard;
+use crate::http::item_counts::Census;
+use crate::http::store::Store;
 use crate::messages::cluster::{FoundedCluster, LeftCluster};
 use crate::messages::lives::RunsTwice;
 use crate::messages::metadata::MetadataChanged;
@@ -232,7 +234,7 @@ fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualA
         let mut rng = StdRng::from_seed(rng.random());
         let doors = start_worker(&foundation, worker, Box::new(acceptor.clone()), &connector, &mut rng);
         if let Some(ports) = &setup.api_ports {
-            ports.open(setup.at, worker, store(doors, blueprint, rng.random()), blueprint);
+            ports.open(setup.at, worker, Store::new(doors, blueprint, rng.random(), Census::default()), blueprint);
         }
     }
     Ok(())

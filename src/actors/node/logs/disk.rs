@@ -12,11 +12,12 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::dynamo::leaders::log::{Ballot, Changes, Entry, Head, LogId, PartitionLog};
+use crate::dynamo::meta_keys;
 use crate::dynamo::ring::PartitionId;
 use crate::item::TableId;
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
-const PREFIX: &[u8] = b"partition_log/";
+const PREFIX: &[u8] = meta_keys::PARTITION_LOGS;
 const ENTRY: u8 = b'e';
 const HEAD: u8 = b'h';
 const PROMISE: u8 = b'p';

@@ -16,9 +16,10 @@ use bytes::Bytes;
 
 use super::disk;
 use crate::dynamo::leaders::log::{Changes, Entry, Head, LogId, PartitionLog};
+use crate::dynamo::meta_keys;
 use crate::storage::{Batch, Persist, ReadError, ScanRange, Space, Storage};
 
-const PREFIX: &[u8] = b"log_segment/";
+const PREFIX: &[u8] = meta_keys::LOG_SEGMENTS;
 
 /// A checkpoint follows after this many bytes or segments. That bounds its own size, which a full
 /// disk must take, and the work of a start.
