@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use super::coordination::{Coordination, ask};
+use super::hedging::{Hedging, Next};
 use super::leader_tables::await_leader;
 use super::replicas::{KeyRead, nearest_first, resolved, slot};
 use crate::dynamo::quorum::{ReadTally, Verdict};
@@ -51,30 +52,24 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
     let mut tally = Tally::new(quorum.r(), order.len());
     let mut replies = Replies::new();
     let mut hedges = Vec::new();
-    cx.hedges.borrow_mut().earn(1);
-    let mut hedge_at = Instant::now() + cx.hedge_after();
+    let mut hedging = Hedging::begin(&cx, 1);
     while tally.verdict() == Verdict::Pending {
         while let Some(at) = tally.ask() {
             replies.push(ask_replica(&cx, &read, at, &order[at]));
         }
-        match timeout_at(hedge_at.min(cx.deadline), replies.next()).await {
-            Ok(Some((at, outcome))) => {
+        match hedging.next(&mut replies, usize::from(tally.can_ask_another())).await {
+            Next::Record((at, outcome)) => {
                 if tally.record(at, outcome) == Verdict::Reached && hedges.contains(&at) {
                     cx.metrics.hedges_won.inc();
                 }
             }
-            Ok(None) => break,
-            Err(_) if hedge_at >= cx.deadline => break,
-            Err(_) if !tally.can_ask_another() => hedge_at = cx.deadline,
-            Err(_) => {
-                if cx.may_hedge(1)
-                    && let Some(at) = tally.ask_another()
-                {
+            Next::AskAnother => {
+                if let Some(at) = tally.ask_another() {
                     hedges.push(at);
                     replies.push(ask_replica(&cx, &read, at, &order[at]));
                 }
-                hedge_at = Instant::now() + cx.hedge_after();
             }
+            Next::GiveUp => break,
         }
     }
     while tally.verdict() == Verdict::Reached && needs_primary(&tally, &order) {

@@ -14,10 +14,11 @@ use std::rc::Rc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{LocalBoxStream, SelectAll, Stream, unfold};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::coordinate_get::{Tally, coordinate_get, read_order, repair};
 use super::coordination::{Coordination, Group};
+use super::hedging::{Hedging, Next};
 use super::read_routing::PeerReads;
 use super::replicas::{KeyRead, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
@@ -195,23 +196,19 @@ struct QuorumReads {
 impl QuorumReads {
     async fn run(mut self) {
         let (cx, asked_at) = (Rc::clone(&self.cx), Instant::now());
-        cx.hedges.borrow_mut().earn(self.open.len());
+        let mut hedging = Hedging::begin(&cx, self.open.len());
         let mut replies: SelectAll<_> = (usize::from(self.begins_here)..self.needed).map(|at| self.ask(at)).collect();
-        let mut hedge_at = asked_at + cx.hedge_after();
         while self.tallies().any(|tally| tally.verdict() == Verdict::Pending) {
-            let Some(replied) = timeout_at(hedge_at.min(cx.deadline), replies.next()).await.transpose() else { break };
+            let hedgeable = self.tallies().filter(|tally| tally.can_ask_another()).count();
+            let next = hedging.next(&mut replies, hedgeable).await;
             cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
-            match replied {
-                Ok((at, wave)) => self.record(at, wave),
-                Err(_) if hedge_at >= cx.deadline => break,
-                Err(_) if !self.tallies().any(|tally| tally.can_ask_another()) => hedge_at = cx.deadline,
-                Err(_) => {
-                    if cx.may_hedge(self.tallies().count()) {
-                        let another = self.tallies().filter_map(Tally::ask_another).max();
-                        replies.extend(another.map(|at| self.ask(at)));
-                    }
-                    hedge_at = Instant::now() + cx.hedge_after();
+            match next {
+                Next::Record((at, wave)) => self.record(at, wave),
+                Next::AskAnother => {
+                    let another = self.tallies().filter_map(Tally::ask_another).max();
+                    replies.extend(another.map(|at| self.ask(at)));
                 }
+                Next::GiveUp => break,
             }
         }
         for OpenRead { one, .. } in self.open.drain(..).flatten() {

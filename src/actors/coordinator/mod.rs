@@ -9,6 +9,7 @@ pub(super) mod coordinate_where;
 pub mod coordination;
 mod covers;
 mod follower_reads;
+mod hedging;
 mod leader_tables;
 pub mod read_routing;
 pub(super) mod replicas;
