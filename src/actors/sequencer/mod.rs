@@ -27,5 +27,6 @@ pub(super) mod leader_log;
 mod leader_turn;
 pub(super) mod modify_in_turn;
 pub(super) mod pass_on_modify;
+mod quorum_record;
 pub mod sideliner;
 pub mod write_sequencer;

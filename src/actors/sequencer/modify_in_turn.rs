@@ -13,6 +13,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::leader_log::{AttachLeader, Basis, LeaderLog};
+use super::quorum_record::QuorumRecord;
 use crate::calendar::millis_u32;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
@@ -21,11 +22,11 @@ use crate::item::{
     CodecError, Decision, Intent, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema, TransactionId,
     TransactionRecord, Turn,
 };
+use crate::messages::TraceId;
 use crate::messages::client::{GetError, GetReply, TableRefusal};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
 use crate::messages::together::ReplyTo;
-use crate::messages::{LinkError, TraceId};
 
 /// The actors that the turns of one sequencer work with.
 pub(super) struct TurnLinks {
@@ -68,13 +69,10 @@ async fn modify_in_turn(cx: &TurnContext, mut queue: Vec<Queued>) -> Vec<Queued>
     };
     let confirms = subject.decides() || matches!(found, Found::Leader(_));
     let taken = take_all(queue, &mut turn, confirms);
-    let done = match (found, turn.to_write()) {
+    let done = match found {
         _ if !taken.awaits_write(&turn) => Ok(()),
-        (Found::Leader(basis), _) => cx.propose(&subject, basis, &turn, taken.may_be_asynchronous).await,
-        (Found::Quorum { version, context }, Some(stored)) => {
-            cx.write(&subject, (version, context), &turn, stored).await
-        }
-        (Found::Quorum { .. }, None) => cx.put_back(&subject).await,
+        Found::Leader(basis) => cx.propose(&subject, basis, &turn, taken.may_be_asynchronous).await,
+        Found::Quorum { version, context } => cx.quorum(&subject).write(version, context, &turn).await,
     };
     taken.answer(&done)
 }
@@ -105,9 +103,9 @@ pub(super) fn blocking_intent<'a>(turn: &'a Turn, queue: &[Queued]) -> Option<&'
 /// The item that a turn works on, and the turn's time limit.
 pub(super) struct Subject {
     /// Identifies the turn in the logs.
-    trace: TraceId,
-    table: String,
-    key: Bytes,
+    pub(super) trace: TraceId,
+    pub(super) table: String,
+    pub(super) key: Bytes,
     overdue_at: Instant,
 }
 
@@ -126,7 +124,7 @@ impl Subject {
         self.overdue_at.saturating_duration_since(Instant::now())
     }
 
-    fn timeout_ms(&self) -> Option<u32> {
+    pub(super) fn timeout_ms(&self) -> Option<u32> {
         Some(millis_u32(self.time_left()))
     }
 
@@ -235,12 +233,16 @@ impl TurnContext {
         Ok(LeaderLog { node, view: &self.view, table, key: &self.key })
     }
 
+    fn quorum<'a>(&'a self, subject: &'a Subject) -> QuorumRecord<'a> {
+        QuorumRecord { cx: self, subject }
+    }
+
     /// Returns the item's latest version even if it has expired, and what the turn's write builds
     /// on.
     async fn find(&self, subject: &Subject, table: &TableSchema) -> Result<(Option<Version>, Found), ModifyError> {
         let latest = |versions: Versions| versions.into_iter().max_by_key(Version::rank);
         if !table.has_leader() {
-            let GetReply { mut versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+            let GetReply { mut versions, context } = self.quorum(subject).read().await?;
             versions.retain(|version| version.is_visible((self.links.wall)()));
             let version = latest(versions);
             return Ok((version.clone(), Found::Quorum { version, context }));
@@ -249,7 +251,7 @@ impl TurnContext {
         let (seen, versions) = match read.latest {
             Some(siblings) => siblings.into_visible(0),
             None => {
-                let GetReply { versions, context } = self.read(subject, &subject.table, &subject.key).await?;
+                let GetReply { versions, context } = self.quorum(subject).read().await?;
                 // The context is of another key only if the table was replaced meanwhile.
                 (context.for_key(self.key.as_bytes()).map_err(|_| ModifyError::NotFirst)?.clone(), versions)
             }
@@ -317,23 +319,23 @@ impl TurnContext {
             return Ok((id.generation() < tables.current_generation()).then_some(Decision::Aborted));
         };
         let key = TransactionRecord::key(id).to_bytes();
-        let name = table.name.as_str();
-        match standing_in(id, self.read(subject, name, &key).await?.versions) {
+        let record = Subject { table: table.name.as_str().to_owned(), key, ..*subject };
+        match standing_in(id, self.quorum(&record).read().await?.versions) {
             Some(Standing::Decided(decision)) if table.has_leader() => Ok(Some(decision)),
             // The transaction has ended without this item, whose prepare came too late.
             None if table.has_leader() => Ok(Some(Decision::Aborted)),
             // Write the decision back to W replicas. It may be on its sequencer's disk only, and if
             // that disk is lost, another sequencer could decide differently.
             Some(Standing::Decided(_)) => {
-                let stored = self.ask(subject, name, &key, true).await?;
+                let stored = self.quorum(&record).confirm().await?;
                 Ok(standing_in(id, stored.versions).and_then(Standing::decision))
             }
             _ if id.is_overdue(intent.deadline_ms, (self.links.wall)()) => {
                 let step = Step::Change(TransactionRecord::decide(id, Decision::Aborted));
                 let abort = Modify {
                     trace: subject.trace,
-                    table: name.to_owned(),
-                    key,
+                    table: record.table,
+                    key: record.key,
                     step,
                     timeout_ms: subject.timeout_ms(),
                 };
@@ -341,46 +343,6 @@ impl TurnContext {
             }
             _ => Ok(None),
         }
-    }
-
-    /// Reads from enough replicas to see every acknowledged write.
-    async fn read(&self, subject: &Subject, table: &str, key: &Bytes) -> Result<GetReply, ModifyError> {
-        self.ask(subject, table, key, false).await
-    }
-
-    /// Makes sure that W replicas hold the current item, for a turn that has nothing to write.
-    async fn put_back(&self, subject: &Subject) -> Result<(), ModifyError> {
-        self.ask(subject, &subject.table, &subject.key, true).await.map(drop)
-    }
-
-    async fn ask(&self, subject: &Subject, table: &str, key: &Bytes, puts_back: bool) -> Result<GetReply, ModifyError> {
-        let (trace, table, key) = (subject.trace, table.to_owned(), key.clone());
-        let (least_epoch, timeout_ms) = (self.view.topology.epoch(), subject.timeout_ms());
-        let read = ReadSurely { trace, table, key, least_epoch, as_stored: true, puts_back, timeout_ms };
-        let stopped = |_| ModifyError::Link(LinkError::Stopped);
-        self.links.read.send(read).await.map_err(stopped)?.map_err(ModifyError::Read)
-    }
-
-    async fn write(
-        &self,
-        subject: &Subject,
-        (version, seen): (Option<Version>, Context),
-        turn: &Turn,
-        item: Option<Bytes>,
-    ) -> Result<(), ModifyError> {
-        let write = WriteSequenced {
-            trace: subject.trace,
-            epoch: self.view.topology.epoch(),
-            table: subject.table.clone(),
-            key: subject.key.clone(),
-            seen,
-            item,
-            expires_at_ms: turn.expires_at_ms(),
-            expired: version.filter(|_| turn.only_expires()),
-            timeout_ms: subject.timeout_ms(),
-        };
-        let stopped = |_| ModifyError::Link(LinkError::Stopped);
-        self.links.write.send(write).await.map_err(stopped)?.map(drop).map_err(ModifyError::Write)
     }
 }
 
