@@ -1,6 +1,7 @@
 //! The Dynamo paper as pure logic, without actors, I/O, clocks or randomness of its own.
 
 pub mod anti_entropy;
+mod baselines;
 pub mod failure_detection;
 pub(crate) mod fair_share;
 pub mod feature_level;

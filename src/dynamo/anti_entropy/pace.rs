@@ -1,6 +1,7 @@
 //! Rate-limits background work. It has a budget per second, which shrinks while client requests are
 //! slower than usual.
 
+use crate::dynamo::baselines::Baselines;
 use crate::dynamo::latency::Latencies;
 
 /// The minimum share of the budget, so that background work slows down but never stops.
@@ -9,11 +10,6 @@ const LEAST_SHARE: f64 = 1.0 / 16.0;
 /// The maximum share while clients are served. A higher limit would be probed by repeated
 /// overshooting, and each overshoot delays requests.
 const SERVED_SHARE: f64 = 1.0 / 10.0;
-
-/// Background work slows down when requests take this many times their usual latency. The goal is
-/// at most 1.5 times. The margin exists because measurements lag by seconds and the rate is found
-/// by overshooting.
-const TOLERANCE: f64 = 1.25;
 
 /// The weight of a new observation in the usual latency. A higher latency counts only while
 /// background work is idle or at its minimum share.
@@ -32,8 +28,7 @@ pub struct Pace<const K: usize> {
     share: f64,
     /// Whether anything was spent since the last observation.
     worked: bool,
-    /// The usual latencies of reads and writes.
-    usual_s: Latencies,
+    baselines: Baselines,
 }
 
 impl<const K: usize> Pace<K> {
@@ -46,7 +41,7 @@ impl<const K: usize> Pace<K> {
             at_ms: now_ms,
             share: SERVED_SHARE,
             worked: false,
-            usual_s: [None; 2],
+            baselines: Baselines::new(LEARNING),
         }
     }
 
@@ -72,10 +67,8 @@ impl<const K: usize> Pace<K> {
     pub fn observe(&mut self, latencies_s: Latencies) {
         // If background work is nearly idle, slow requests have another cause.
         let undisturbed = !std::mem::take(&mut self.worked) || self.share <= LEAST_SHARE;
-        let both = self.usual_s.iter_mut().zip(latencies_s);
-        let slower = both.fold(false, |slower, (usual_s, latency_s)| {
-            slower | latency_s.is_some_and(|latency_s| is_unusual(usual_s, latency_s, undisturbed))
-        });
+        self.baselines.assume(latencies_s);
+        let slower = self.baselines.observe(latencies_s, undisturbed);
         let most = if latencies_s.iter().any(Option::is_some) { SERVED_SHARE } else { 1.0 };
         self.share = if slower { (self.share / 2.0).max(LEAST_SHARE) } else { (self.share * 1.25).min(most) };
     }
@@ -84,18 +77,6 @@ impl<const K: usize> Pace<K> {
     pub fn share(&self) -> f64 {
         self.share
     }
-}
-
-/// Returns whether the latency is above usual, and updates the usual latency.
-fn is_unusual(usual_s: &mut Option<f64>, latency_s: f64, undisturbed: bool) -> bool {
-    let known_s = *usual_s.get_or_insert(latency_s);
-    let weight = match latency_s < known_s {
-        true => 4.0 * LEARNING,
-        false if undisturbed => LEARNING,
-        false => 0.0,
-    };
-    *usual_s = Some(known_s + weight * (latency_s - known_s));
-    latency_s > known_s * TOLERANCE
 }
 
 #[cfg(test)]

@@ -4,20 +4,17 @@
 //!   p99 of requests   no requests   <= 1.25 x baseline   above, of reads or of writes
 //!   rate              doubles       + cap / 200          halves
 //!
-//!   The rate stays within floor..=cap. Reads and writes have a baseline each, because slow writes
-//!   would hide the effect on quick reads. A baseline is learned while handoff is idle or at the
-//!   floor. At higher rates it can only fall, because handoff inflates the latencies.
+//!   The rate stays within floor..=cap. A baseline is learned while handoff is idle or at the floor.
+//!   At higher rates it can only fall, because handoff inflates the latencies.
 //! ```
 //!
 //! The controller uses additive increase and multiplicative decrease (Chiu and Jain, 1989), once
 //! per tick. The floor guarantees that hints drain even if requests are slow for another reason. At
 //! the floor the baseline adapts, so that the rate recovers.
 
+use crate::dynamo::baselines::Baselines;
+pub use crate::dynamo::baselines::TOLERATED;
 use crate::dynamo::latency::Latencies;
-
-/// Handoff slows down when requests take this many times their baseline. The goal is at most 1.5
-/// times. The margin exists because measurements lag and the rate is found by overshooting.
-pub const TOLERATED: f64 = 1.25;
 
 /// One increase, as a share of the cap. Larger steps overshoot, because the measuring window of a
 /// few seconds shows their effect late.
@@ -25,10 +22,6 @@ const STEP_SHARE: f64 = 1.0 / 200.0;
 
 /// The weight of a higher measurement in the baseline.
 const RISING_SHARE: f64 = 1.0 / 8.0;
-
-/// The weight of a lower measurement. It is larger, so that a busy period before the handoff is
-/// soon forgotten.
-const FALLING_SHARE: f64 = 1.0 / 2.0;
 
 /// A batch holds this many seconds' worth of hints at the current rate.
 const BATCH_S: f64 = 0.05;
@@ -59,8 +52,7 @@ pub struct HandoffRate {
     bounds: RateBounds,
     /// Hints per second, always within the bounds.
     rate: f64,
-    /// The p99 of reads and of writes without hints being handed over, in seconds; positive.
-    baselines_s: Latencies,
+    baselines: Baselines,
     /// Whether there were requests recently.
     serving: bool,
     throttled: bool,
@@ -69,21 +61,15 @@ pub struct HandoffRate {
 impl HandoffRate {
     /// Starts at the floor, without baselines.
     pub fn new(bounds: RateBounds) -> Self {
-        Self { bounds, rate: bounds.floor, baselines_s: [None; 2], serving: false, throttled: false }
+        Self { bounds, rate: bounds.floor, baselines: Baselines::new(RISING_SHARE), serving: false, throttled: false }
     }
 
     /// Adjusts the rate to the p99 latencies since about the last tick.
     pub fn observe(&mut self, p99s_s: Latencies, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;
-        for (baseline_s, p99_s) in self.baselines_s.iter_mut().zip(p99s_s) {
-            *baseline_s = p99_s.map_or(*baseline_s, |measured| learned(*baseline_s, measured, undisturbed));
-        }
-        let mut both = p99s_s.into_iter().zip(self.baselines_s);
-        let is_above = |(p99_s, baseline_s): (Option<f64>, Option<f64>)| {
-            p99_s.zip(baseline_s).is_some_and(|(p99, base)| p99 > base * TOLERATED)
-        };
-        self.throttled = handing_over && both.any(is_above);
+        let is_slower = self.baselines.observe(p99s_s, undisturbed);
+        self.throttled = handing_over && is_slower;
         self.serving = p99s_s.iter().any(Option::is_some);
         let next = if !handing_over {
             self.bounds.floor
@@ -109,22 +95,13 @@ impl HandoffRate {
 
     /// Returns the p99 of reads and writes without handoff, in seconds, if known.
     pub fn baselines_s(&self) -> Latencies {
-        self.baselines_s
+        self.baselines.seconds()
     }
 
     /// Returns the batch size, at most `max`.
     pub fn batch(&self, max: usize) -> usize {
         let max = if self.serving { max.min(SERVED_BATCH_MAX) } else { max };
         ((self.rate * BATCH_S) as usize).clamp(1, max.max(1))
-    }
-}
-
-fn learned(known: Option<f64>, measured: f64, undisturbed: bool) -> Option<f64> {
-    match known {
-        None if undisturbed => Some(measured),
-        Some(known) if measured < known => Some(known + (measured - known) * FALLING_SHARE),
-        Some(known) if undisturbed => Some(known + (measured - known) * RISING_SHARE),
-        known => known,
     }
 }
 

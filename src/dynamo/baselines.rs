@@ -1,0 +1,56 @@
+//! Learns how long requests usually take, and tells background work when it is slowing them down.
+//!
+//! Reads and writes have a baseline each, because slow writes would hide the effect on quick reads.
+
+use crate::dynamo::latency::Latencies;
+
+/// Background work slows down when requests take this many times their baseline. The goal is at
+/// most 1.5 times. The margin exists because measurements lag and a rate is found by overshooting.
+pub const TOLERATED: f64 = 1.25;
+
+/// A lower measurement weighs this many times as much as a higher one, so that a busy period is
+/// soon forgotten.
+const FALLING_FACTOR: f64 = 4.0;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Baselines {
+    usual_s: Latencies,
+    /// The weight of a higher measurement.
+    weight: f64,
+}
+
+impl Baselines {
+    pub(crate) fn new(weight: f64) -> Self {
+        Self { usual_s: [None; 2], weight }
+    }
+
+    pub(crate) fn seconds(&self) -> Latencies {
+        self.usual_s
+    }
+
+    /// Takes these latencies as usual where none are known yet.
+    pub(crate) fn assume(&mut self, latencies_s: Latencies) {
+        for (usual_s, latency_s) in self.usual_s.iter_mut().zip(latencies_s) {
+            *usual_s = usual_s.or(latency_s);
+        }
+    }
+
+    /// Returns whether requests are slower than is tolerated. A baseline only rises while they are
+    /// `undisturbed` by the background work.
+    pub(crate) fn observe(&mut self, latencies_s: Latencies, undisturbed: bool) -> bool {
+        if undisturbed {
+            self.assume(latencies_s);
+        }
+        let mut is_slower = false;
+        for pair in self.usual_s.iter_mut().zip(latencies_s) {
+            let (Some(usual_s), Some(latency_s)) = pair else { continue };
+            if latency_s < *usual_s {
+                *usual_s += (latency_s - *usual_s) * self.weight * FALLING_FACTOR;
+            } else if undisturbed {
+                *usual_s += (latency_s - *usual_s) * self.weight;
+            }
+            is_slower |= latency_s > *usual_s * TOLERATED;
+        }
+        is_slower
+    }
+}
