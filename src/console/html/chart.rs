@@ -1,22 +1,20 @@
-//! A line chart of the recent traffic. The lines are SVG that stretches, and the labels are HTML.
+//! A line chart of the recent traffic.
 
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
 use tokio::time::Instant;
 
+use super::drawing::{SIZE, drawing, round_up};
 use crate::admin::view::units::grouped;
 use crate::console::traffic::{GAP, Point, WINDOW};
-
-/// The width and the height of the drawing.
-const SIZE: f64 = 1000.0;
 
 /// The label of a line, and its value at a point.
 pub(crate) type Series = (&'static str, fn(&Point) -> Option<f64>);
 
 pub(crate) fn chart(title: &str, series: [Series; 2], points: &[Point], now: Instant) -> Markup {
     let values = points.iter().flat_map(|point| series.iter().filter_map(|(_, value)| value(point)));
-    let top = round_up(values.fold(0.0, f64::max));
+    let top = round_up(values.fold(1.0, f64::max));
     let x = |point: &Point| SIZE * (1.0 - (now - point.at).as_secs_f64() / WINDOW.as_secs_f64());
     let latest = points.last().filter(|point| now - point.at <= GAP);
     html! {
@@ -30,8 +28,7 @@ pub(crate) fn chart(title: &str, series: [Series; 2], points: &[Point], now: Ins
             div.plot {
                 span.scale { (figure(Some(top))) }
                 @if points.is_empty() { span.waiting { "Measuring…" } }
-                svg viewBox="0 0 1000 1000" preserveAspectRatio="none" role="img"
-                    aria-label={ (title) ", last two minutes" } {
+                (drawing(&format!("{title}, last two minutes"), &html! {
                     path.rule d="M0 0H1000M0 500H1000M0 1000H1000" {}
                     path.second d=(line(points, series[1], x, top)) {}
                     path.first d=(line(points, series[0], x, top)) {}
@@ -43,7 +40,7 @@ pub(crate) fn chart(title: &str, series: [Series; 2], points: &[Point], now: Ins
                             }
                         }
                     }
-                }
+                }))
             }
             p.axis { span { "2 min ago" } span { "now" } }
         }
@@ -69,12 +66,6 @@ fn line(points: &[Point], (_, value): Series, x: impl Fn(&Point) -> f64, top: f6
         );
     }
     path
-}
-
-/// Returns the next of 1, 2, 5, 10, 20 and so on.
-fn round_up(value: f64) -> f64 {
-    let power = 10_f64.powf(value.max(1.0).log10().floor());
-    [1.0, 2.0, 5.0].map(|step| step * power).into_iter().find(|top| *top >= value).unwrap_or(10.0 * power)
 }
 
 fn figure(value: Option<f64>) -> String {

@@ -14,6 +14,7 @@
 
 pub(super) mod blocks;
 pub(super) mod chart;
+pub(crate) mod drawing;
 pub(super) mod forms;
 pub(super) mod layout;
 pub(super) mod outcome;
