@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""Measures the CPU time of a query by a global index on 3 nodes, and on 12 nodes with and without zones.
+
+It needs Linux. Everything listens on 127.0.0.1 only.
+"""
+
+import argparse
+import json
+import statistics
+import sys
+import tempfile
+from pathlib import Path
+
+from cluster import Cluster
+from leader_tables import BASE_PORT, spread
+from workloads import SMALL_VALUE_BYTES, Target
+
+# The number of nodes, and whether they are in three zones.
+SHAPES = {"3 nodes": (3, False), "12 nodes": (12, False), "12 nodes in three zones": (12, True)}
+FIRST_HTTP_PORT = BASE_PORT + 20
+ITEMS = 10_000
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path, help="a folder with the programs")
+    parser.add_argument("--duration", type=float, default=3, help="seconds per measurement")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--connections", type=int, default=32)
+    parser.set_defaults(warmup=0.5, consistent=False)
+    options = parser.parse_args()
+    rounds = [{name: cpu_us(options, *shape) for name, shape in SHAPES.items()} for _ in range(options.rounds)]
+    print("| cluster | CPU time of all nodes | ratio to 3 nodes | range |\n|---|--:|--:|--:|")
+    for name in SHAPES:
+        median = statistics.median(one[name] for one in rounds)
+        print(spread(f"{name} | {median:,.0f} µs", [one[name] / one["3 nodes"] for one in rounds]))
+
+
+def cpu_us(options: argparse.Namespace, count: int, has_zones: bool) -> float:
+    ports = range(FIRST_HTTP_PORT, FIRST_HTTP_PORT + count)
+    with tempfile.TemporaryDirectory() as work, LargeCluster(Path(work), options.programs, BASE_PORT) as cluster:
+        cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in range(count)])
+        for n in range(count):
+            if has_zones:
+                cluster.settings["NODE__ZONE"] = f"zone-{n % 3}"
+            cluster.start(n)
+        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == count**2)
+        cluster.wait_for("the nodes are ready", lambda: all(map(cluster.is_healthy, range(count))))
+        nodes = Target(options, cluster, ports, ITEMS, SMALL_VALUE_BYTES)
+        nodes.load()
+        figures = nodes.workload("index-query")
+        if figures["failed"]:
+            sys.exit("some queries have failed")
+        return figures["cpu_us"]
+
+
+class LargeCluster(Cluster):
+    def http(self, n: int) -> str:
+        return f"127.0.0.1:{FIRST_HTTP_PORT + n}"
+
+
+if __name__ == "__main__":
+    main()
