@@ -1,40 +1,21 @@
-//! The mode of a table, which `create` and `alter` take, and `tables` and `describe` show.
-
-use std::fmt;
+//! The mode of a table as an argument of `create` and `alter`.
 
 use clap::ValueEnum;
-use serde::Serialize;
+use clap::builder::PossibleValue;
 
-use crate::item::{Conflict, TableSchema};
+pub use crate::item::Mode;
 
-/// How a table orders its writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub enum Mode {
-    /// Each partition's leader orders the writes, and reads are linearizable
-    Leader,
-    /// Any replica takes writes, and the latest write wins
-    Lww,
-    /// Any replica takes writes, and concurrent ones are all kept
-    Siblings,
-}
-
-impl Mode {
-    pub(crate) fn of(table: &TableSchema) -> Self {
-        match table.conflict {
-            _ if table.has_leader() => Self::Leader,
-            Conflict::Lww => Self::Lww,
-            Conflict::Siblings => Self::Siblings,
-        }
+impl ValueEnum for Mode {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[Self::Leader, Self::Lww, Self::Siblings]
     }
-}
 
-impl fmt::Display for Mode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Leader => "leader",
-            Self::Lww => "lww",
-            Self::Siblings => "siblings",
-        })
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        let (name, help) = match self {
+            Self::Leader => ("leader", "Each partition's leader orders the writes, and reads are linearizable"),
+            Self::Lww => ("lww", "Any replica takes writes, and the latest write wins"),
+            Self::Siblings => ("siblings", "Any replica takes writes, and concurrent ones are all kept"),
+        };
+        Some(PossibleValue::new(name).help(help))
     }
 }

@@ -13,7 +13,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::replicas_of;
-use crate::item::{Conflict, TableName, TableSchema};
+use crate::item::{Mode, TableName, TableSchema};
 use crate::messages::cluster::View;
 
 /// The replicas that a backup of some tables needs, in one state of the cluster.
@@ -36,7 +36,7 @@ impl Coverage {
         let transactions = view.transaction_tables();
         for table in tables {
             // The items of such a table may depend on the decisions of transactions.
-            let decisions = transactions.all().filter(|_| table.conflict == Conflict::Lww);
+            let decisions = transactions.all().filter(|_| table.mode() != Mode::Siblings);
             for stored in [table].into_iter().chain(decisions) {
                 let needed = view.quorums(&stored.storage_name(), None, None);
                 if quorums.iter().all(|(_, known)| *known != needed) {

@@ -53,6 +53,7 @@ mod key;
 mod key_attribute;
 mod key_bytes;
 mod leadership;
+mod mode;
 mod modification;
 mod number;
 pub(crate) mod partiql;
@@ -81,6 +82,7 @@ pub use key::{Key, KeyError, KeyKind, KeyPart, KeyValue, MAX_PARTITION_KEY_BYTES
 pub use key_attribute::{KeyAttribute, OtherKey};
 pub use key_bytes::KeyBytesError;
 pub use leadership::{Conversion, ConversionStage, Leadership};
+pub use mode::Mode;
 pub use modification::{Action, Modification, Refused};
 pub use number::{MAX_DIGITS, Number, NumberBytesError, NumberError};
 pub use restore::{Restore, RestoreOrigin, RestoreSource};

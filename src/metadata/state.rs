@@ -15,7 +15,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
 use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::{Conflict, Leadership, SettingChange, TableBinding, TableId, TableName, TableSchema};
+use crate::item::{Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema};
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -624,7 +624,7 @@ impl Metadata {
         }
         let refused = |reason: String| Err(CommandError::NotConvertible { table: name.clone(), reason });
         let ([n, _, w], owners) = (self.numbers(table), self.topology.ring().owners());
-        if table.conflict != Conflict::Lww {
+        if table.mode() == Mode::Siblings {
             return refused("it keeps siblings; export it, and import the file into a new table".to_owned());
         }
         if table.settings.later.is_restoring {

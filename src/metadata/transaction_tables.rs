@@ -4,13 +4,13 @@
 use super::state::Metadata;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::ring::Ring;
-use crate::item::{Conflict, TableId, TableSchema, TransactionId, TransactionTables};
+use crate::item::{Mode, TableId, TableSchema, TransactionId, TransactionTables};
 
 /// Narrowing stops here, so that enough generations remain to widen the table to any N.
 const NARROWED_GENERATION_MAX: u16 = TransactionId::GENERATION_MAX - u8::MAX as u16;
 
 fn takes_transactions(table: &TableSchema) -> bool {
-    table.conflict == Conflict::Lww && !table.is_hidden()
+    table.mode() != Mode::Siblings && !table.is_hidden()
 }
 
 /// Whether generation 0 is replicated exactly like this table.

@@ -19,7 +19,7 @@ use crate::backup::{FolderError, decided};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{Archiving, Conflict, TableSchema};
+use crate::item::{Archiving, Mode, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::archive::{ChangeLogError, ChangePage, ForgetChanges, LoggedChange, ReadChanges};
 use crate::messages::backup::{HeldSlice, ReadBase};
@@ -141,7 +141,7 @@ impl ArchiveMembers<'_> {
     async fn read_logs(&self, head: &Head) -> Logs<'_> {
         let view = self.backups.view();
         let mut w = view.quorum_for(Some(self.table)).w();
-        if self.table.conflict == Conflict::Lww {
+        if self.table.mode() != Mode::Siblings {
             w = view.transaction_tables().all().map(|table| view.quorum_for(Some(table)).w()).fold(w, usize::min);
         }
         let began_ms = self.backups.now_ms();
@@ -220,7 +220,7 @@ impl ArchiveMembers<'_> {
     /// Decisions come first, because a decision is forgotten once no item has its intent any more.
     async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round) -> Result<(), ArchiveError> {
         let (partitions, began, mut bytes) = (self.backups.view().ring().partitions(), Instant::now(), 0);
-        if self.table.conflict != Conflict::Lww {
+        if self.table.mode() == Mode::Siblings {
             cursor.step = cursor.step.max(partitions);
         }
         let mut throttle = self.backups.throttle();

@@ -11,7 +11,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
-use crate::item::{Conflict, Key, TableSchema};
+use crate::item::{Key, Mode, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::client::PutError;
 use crate::messages::cluster::View;
@@ -132,7 +132,7 @@ impl SequencerPaths {
 /// Validates a change's table and key, and returns the key of its record.
 pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, ModifyError> {
     let table = table(view, modify)?;
-    if table.conflict != Conflict::Lww {
+    if table.mode() == Mode::Siblings {
         return Err(ModifyError::KeepsSiblings { table: modify.table.clone() });
     }
     let invalid = |reason: String| ModifyError::InvalidKey { reason };

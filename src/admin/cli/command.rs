@@ -17,8 +17,7 @@ use super::stream_command::{StreamArguments, StreamChoice};
 pub use super::task_name::TaskName;
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::encoding;
-use crate::admin::mode::Mode;
-use crate::item::KeyKind;
+use crate::item::{KeyKind, Mode};
 
 /// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
 ///

@@ -11,11 +11,10 @@ use super::json_text::JsonTextError;
 use super::statement_text::MalformedStatement;
 use crate::admin::exit::Exit;
 use crate::admin::files::encoding::NotText;
-use crate::admin::mode::Mode;
 use crate::dynamo::node_id::NodeIdError;
 use crate::dynamo::versions::context::ContextError;
 use crate::item::expression::PlainTextError;
-use crate::item::{ItemError, JsonError, KeyError, OtherKey, TableNameError};
+use crate::item::{ItemError, JsonError, KeyError, Mode, OtherKey, TableNameError};
 
 /// Why a command line, an item or a key cannot be used. Nothing was sent.
 #[derive(Debug, PartialEq, Eq, Error)]

@@ -5,9 +5,8 @@ use futures_util::future::join_all;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::admin::mode::Mode;
 use crate::admin::view::leaders::LeadersView;
-use crate::item::TableSchema;
+use crate::item::{Mode, TableSchema};
 use crate::messages::admin::{DescribeHints, DescribeNodes};
 use crate::messages::hints::HintsPending;
 use crate::messages::leaders::{DescribeLeaders, LeaderRow};
@@ -36,7 +35,7 @@ async fn why_no_leaders(session: &Session, table: Option<&str>) -> Result<Option
                       converts an `lww` table";
         return Ok((!session.tables().await?.iter().any(TableSchema::has_leader)).then(|| advice.to_owned()));
     };
-    Ok(match Mode::of(&session.table(name).await?) {
+    Ok(match session.table(name).await?.mode() {
         Mode::Leader => None,
         Mode::Lww => Some(format!("`{name}` is an `lww` table: `alter {name} --mode leader` converts it")),
         Mode::Siblings => Some(format!("`{name}` keeps siblings, so any replica takes its writes")),

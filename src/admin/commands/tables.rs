@@ -11,12 +11,11 @@ use crate::admin::cli::command::{
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
-use crate::admin::mode::Mode;
 use crate::admin::view::metadata::MetadataView;
 use crate::admin::view::table::{TableView, TablesView};
 use crate::client::CallError;
 use crate::item::{
-    Conflict, KeyAttribute, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
+    Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
 };
 use crate::messages::admin::{DescribeStatus, Status};
 use crate::messages::index::DescribeIndexes;
@@ -82,7 +81,7 @@ pub fn new_table(arguments: &CreateArguments) -> Result<TableSchema, UsageError>
         },
         settings: TableSettings::default(),
     };
-    match (arguments.mode, Mode::of(&schema)) {
+    match (arguments.mode, schema.mode()) {
         (Some(Mode::Leader), Mode::Lww) => Ok(schema.with_leader()),
         (Some(mode), conflict) if mode != conflict => Err(UsageError::ModeAndConflict { mode, conflict }),
         _ => Ok(schema),
@@ -176,7 +175,7 @@ fn hides_expired(table: &TableSchema) -> Option<&str> {
 
 /// Whether the table has to be converted to get the mode that is asked for.
 fn needs_conversion(table: &TableSchema, arguments: &AlterArguments) -> Result<bool, Failure> {
-    let present = Mode::of(table);
+    let present = table.mode();
     let Some(asked) = arguments.mode.filter(|asked| *asked != present) else { return Ok(false) };
     if (present, asked) != (Mode::Lww, Mode::Leader) {
         return Err(UsageError::OtherMode { table: table.name.to_string(), present, asked }.into());

@@ -8,8 +8,7 @@ use super::metrics::MetricsView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
-use crate::admin::mode::Mode;
-use crate::item::TableSchema;
+use crate::item::{Mode, TableSchema};
 use crate::messages::admin::Status;
 use crate::messages::health::{MemoryReport, Warning};
 use crate::messages::hints::HintsPending;
@@ -70,7 +69,7 @@ pub struct StatusView {
 #[must_use]
 pub fn conversion_advice(tables: &[TableSchema]) -> Option<String> {
     let is_advised = |table: &&TableSchema| {
-        Mode::of(table) == Mode::Lww && table.settings.created_ms > 0 && !table.settings.later.is_restoring
+        table.mode() == Mode::Lww && table.settings.created_ms > 0 && !table.settings.later.is_restoring
     };
     let advised: Vec<&TableSchema> = tables.iter().filter(is_advised).collect();
     let (first, listed) = (&advised.first()?.name, TableSchema::list_briefly(&advised));

@@ -11,8 +11,7 @@ use super::tasks::stage_of;
 use super::units::duration;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Grid};
-use crate::admin::mode::Mode;
-use crate::item::{Conflict, KeyAttribute, TableSchema};
+use crate::item::{Conflict, KeyAttribute, Mode, TableSchema};
 use crate::messages::index::IndexRow;
 use crate::messages::leaders::LeaderRow;
 
@@ -86,7 +85,7 @@ impl TableView {
             partition_key: (&table.partition_key).into(),
             sort_key: table.sort_key.as_ref().map(KeyView::from),
             conflict: table.conflict,
-            mode: Mode::of(table),
+            mode: table.mode(),
             followers: table.has_leader().then_some(followers),
             conversion: conversion.map(|conversion| stage_of(conversion).0),
             leaders: BTreeMap::new(),

@@ -12,7 +12,7 @@ use crate::console::visit::Problem;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{DocumentPath, Test};
-use crate::item::{Action, Conflict, Item, Key, Modification, Step, TableBinding, TableSchema};
+use crate::item::{Action, Item, Key, Mode, Modification, Step, TableBinding, TableSchema};
 use crate::messages::client::{Delete, Get, Put};
 use crate::messages::modify::{Modify, ModifyError};
 
@@ -57,7 +57,7 @@ impl<'a> Stored<'a> {
 
     /// Returns the `--context` with which a `put` replaces the siblings. Empty if it needs none.
     pub(crate) fn context_option(&self) -> String {
-        let is_needed = self.table.conflict != Conflict::Lww && !self.siblings.is_empty();
+        let is_needed = self.table.mode() == Mode::Siblings && !self.siblings.is_empty();
         if is_needed { self.context.to_string() } else { String::new() }
     }
 
@@ -73,7 +73,7 @@ impl<'a> Stored<'a> {
 
     /// Replaces the siblings. Without a new `ttl_ms`, the item keeps its time to live.
     pub(crate) async fn replace(&self, item: Item, ttl_ms: Option<u64>, now_ms: u64) -> Result<Written, Problem> {
-        if self.table.conflict == Conflict::Lww {
+        if self.table.mode() != Mode::Siblings {
             let modification = self.if_unchanged(Action::Put(item));
             let step = match ttl_ms {
                 Some(ttl_ms) => Step::ChangeWithTtl { modification, ttl_ms },
@@ -94,7 +94,7 @@ impl<'a> Stored<'a> {
     }
 
     pub(crate) async fn delete(&self) -> Result<Written, Problem> {
-        if self.table.conflict == Conflict::Lww {
+        if self.table.mode() != Mode::Siblings {
             return self.modify(Step::Change(self.if_unchanged(Action::Delete))).await;
         }
         let (trace, context) = (self.session.trace(), Some(self.context.clone()));

@@ -3,7 +3,6 @@
 use maud::{Markup, html};
 
 use crate::admin::commands::streams;
-use crate::admin::mode::Mode;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::forms::{Dialog, field, opener, select, subject};
@@ -11,7 +10,7 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::sentence;
 use crate::console::visit::{Problem, Visit};
-use crate::item::TableSchema;
+use crate::item::{Mode, TableSchema};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let name = visit.table();
@@ -29,7 +28,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
 /// Returns the panel for the table's own page, with its dialogs.
 pub(super) async fn panel(visit: &Visit, table: &TableSchema, is_admin: bool) -> Markup {
     let name = table.name.as_str();
-    if Mode::of(table) != Mode::Leader {
+    if table.mode() != Mode::Leader {
         return Panel::new("Stream").around(&html! { p { (sentence("only a leader table can have a stream")) } });
     }
     let newest = streams::of_table(&visit.session(), table).await.ok().and_then(|mut all| all.pop());

@@ -4,7 +4,6 @@ use maud::{Markup, html};
 
 use super::stream;
 use crate::admin::blocks::Cell;
-use crate::admin::mode::Mode;
 use crate::config::Role;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -14,7 +13,7 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::sentence;
 use crate::console::visit::{Problem, Visit};
-use crate::item::TableSchema;
+use crate::item::{Mode, TableSchema};
 
 pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
     let is_admin = visit.is_on(Role::Admin, &[]);
@@ -63,7 +62,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         a.button href=(address("items", &[("table", name)])) { "Items" }
         @if is_admin {
             (opener("Change replication", "alter", name))
-            @if Mode::of(&table) == Mode::Lww { (opener("Convert to leader", "convert", name)) }
+            @if table.mode() == Mode::Lww { (opener("Convert to leader", "convert", name)) }
             @if table != TableSchema::kv() { (opener("Drop", "drop", name)) }
         }
     };
@@ -92,7 +91,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
 
 fn expiry(table: &TableSchema, is_admin: bool) -> Markup {
     let (name, attribute) = (table.name.as_str(), table.settings.ttl_attribute.as_ref());
-    let text = match (attribute, Mode::of(table)) {
+    let text = match (attribute, table.mode()) {
         (Some(attribute), _) => format!("items expire at the time in `{attribute}`, in seconds since 1970"),
         (None, Mode::Siblings) => {
             "items of this table expire only by the time to live that a write gives them".to_owned()
@@ -104,7 +103,7 @@ fn expiry(table: &TableSchema, is_admin: bool) -> Markup {
         @if attribute.is_some() { (button("Turn off", "alter --no-ttl-attribute", &[name])) }
     };
     Panel::new("Expiry")
-        .tools(is_admin && Mode::of(table) != Mode::Siblings, tools)
+        .tools(is_admin && table.mode() != Mode::Siblings, tools)
         .around(&html! { p { (sentence(&text)) } })
 }
 

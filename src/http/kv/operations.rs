@@ -31,7 +31,7 @@ use super::{cursor, failure, search};
 use crate::dynamo::versions::context::Context;
 use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
-use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Modification, Step, TableSchema};
+use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
 use crate::memory::{ITEM_RESERVE, PAGE_RESERVE};
 use crate::messages::TraceId;
 use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
@@ -112,7 +112,7 @@ impl KvRequest<'_> {
             self.modify(table, &key, step, asked.basics).await?;
             return Ok(KvReply::Body { body: document::of_change(1), context: None, tag: Some(tag) });
         }
-        let tag = (table.conflict == Conflict::Lww).then(|| entity_tag(&item));
+        let tag = (table.mode() != Mode::Siblings).then(|| entity_tag(&item));
         let put = Put {
             trace: self.trace,
             table: address.table,

@@ -7,7 +7,7 @@ use actix_web::http::header::{HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 
 use super::failure::KvError;
 use crate::item::expression::{Condition, DocumentPath, Test};
-use crate::item::{Conflict, Fingerprint, Item, TableSchema};
+use crate::item::{Fingerprint, Item, Mode, TableSchema};
 
 /// The condition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Precondition {
     /// Converts the precondition to a condition that the sequencer evaluates. Fails if the table
     /// keeps siblings.
     pub(super) fn in_table(self, table: &TableSchema) -> Result<Condition, KvError> {
-        if table.conflict != Conflict::Lww {
+        if table.mode() == Mode::Siblings {
             let reason =
                 "the table keeps siblings: a write replaces what its X-Slipring-Context has seen, and nothing else";
             return Err(KvError::parameter("If-Match, If-None-Match", reason));

@@ -11,7 +11,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::store::Store;
-use crate::item::{Archiving, Conflict, TableSchema};
+use crate::item::{Archiving, Mode, TableSchema};
 use crate::messages::archive::{ArchiveSummary, ListArchives};
 use crate::messages::backup::BackupTask;
 
@@ -157,7 +157,7 @@ impl Store {
     async fn archives(&self, name: &str, up_to_ms: Option<u64>) -> Result<Vec<ArchiveSummary>, ApiError> {
         let listed = self.backups.archives.send(ListArchives { table: Some(name.to_owned()), up_to_ms }).await?;
         let mut archives = from_backup_location(listed)?;
-        archives.retain(|archive| archive.table.conflict == Conflict::Lww);
+        archives.retain(|archive| archive.table.mode() != Mode::Siblings);
         Ok(archives)
     }
 }

@@ -13,8 +13,8 @@ use crate::http::dynamodb::requests::{
     CreateTable, DeleteTable, DescribeTable, GlobalSecondaryIndex, ListTables, TableClass, Tag, UpdateTable,
 };
 use crate::item::{
-    Billing, Conflict, Echoed, SettingChange, Stream, StreamSettings, TableBinding, TableId, TableName, TableSchema,
-    TableSettings,
+    Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableId, TableName,
+    TableSchema, TableSettings,
 };
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
@@ -131,7 +131,7 @@ impl Store {
         let view = self.view();
         let start = list.exclusive_start_table_name.as_deref().unwrap_or_default();
         let limit = list.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(NAMES_MAX).min(NAMES_MAX);
-        let shown = view.listed_tables().filter(|table| table.conflict == Conflict::Lww);
+        let shown = view.listed_tables().filter(|table| table.mode() != Mode::Siblings);
         // Other interfaces can create shorter names, but no operation of this API accepts them.
         let shown = shown.map(|table| table.name.as_str()).filter(|name| name.len() >= NAME_CHARS_MIN);
         let mut names = shown.filter(|name| *name > start && caller.key.is_none_or(|key| key.rights().covers(name)));
