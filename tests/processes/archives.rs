@@ -87,6 +87,21 @@ fn any_second_outlives_the_archiving_node_the_table_and_the_cluster() {
 }
 
 #[test]
+fn a_restarted_node_archives_before_a_whole_interval_has_passed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let directory = format!("{:?}", folder.path());
+    let mut cluster = Cluster::start_with(1, &[("backup.directory", &directory), ("backup.archive_interval_s", "120")]);
+    let node = &mut cluster.nodes[0];
+    ask(node, &["create", "orders", "--key", "id", "--mode", "leader"]);
+    ask(node, &["archive", "on", "orders"]);
+    put(node, "a", 1);
+    let written = now();
+    node.kill();
+    cluster.start_all();
+    wait_until_held(&cluster.nodes[0], &written);
+}
+
+#[test]
 fn a_place_that_is_gone_costs_no_write_and_no_time_until_the_log_is_full() {
     let folder = tempfile::tempdir().expect("a folder");
     let (disk, place) = (folder.path().join("disk"), folder.path().join("mount"));

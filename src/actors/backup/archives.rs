@@ -28,6 +28,10 @@ use crate::metadata::TableChange;
 /// The interval between two checks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
 
+/// The first round follows a start after this time at most, which lets the peers connect. A node
+/// that keeps restarting would otherwise archive nothing.
+const FIRST_PAUSE_MAX: Duration = Duration::from_secs(8);
+
 /// Another node takes over after this many archive intervals without progress.
 const TAKEOVER_INTERVALS: u32 = 3;
 
@@ -45,8 +49,10 @@ pub(super) struct OpenArchive {
 /// Advances the archives for as long as the node runs.
 pub(super) async fn keep_archives(backups: Rc<Backups>) {
     let mut tidied = Instant::now();
+    let mut pause = backups.parts.archive_interval.min(FIRST_PAUSE_MAX);
     loop {
-        sleep(backups.parts.archive_interval).await;
+        sleep(pause).await;
+        pause = backups.parts.archive_interval;
         let is_tidying = tidied.elapsed() >= TIDY_INTERVAL;
         let is_used = !backups.archives.borrow().is_empty()
             || backups.parts.metrics.backups.log_bytes.get() > 0
