@@ -27,7 +27,9 @@ pub(super) fn damaged<E>(_: E) -> ApiError {
 /// table was just created or deleted, or a node has just started and its metadata is behind. A
 /// retry finds out which.
 pub(super) fn unsettled() -> ApiError {
-    ApiError::ServiceUnavailable { message: "the table is not known everywhere yet: ask again".into() }
+    ApiError::ServiceUnavailable {
+        message: "the table has just been created or deleted, or a node is starting: try again".into(),
+    }
 }
 
 pub(super) fn of_get(error: GetError) -> ApiError {
