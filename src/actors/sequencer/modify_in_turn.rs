@@ -103,9 +103,9 @@ pub(super) fn blocking_intent<'a>(turn: &'a Turn, queue: &[Queued]) -> Option<&'
 /// The item that a turn works on, and the turn's time limit.
 pub(super) struct Subject {
     /// Identifies the turn in the logs.
-    pub(super) trace: TraceId,
-    pub(super) table: String,
-    pub(super) key: Bytes,
+    trace: TraceId,
+    table: String,
+    key: Bytes,
     overdue_at: Instant,
 }
 
@@ -124,7 +124,7 @@ impl Subject {
         self.overdue_at.saturating_duration_since(Instant::now())
     }
 
-    pub(super) fn timeout_ms(&self) -> Option<u32> {
+    fn timeout_ms(&self) -> Option<u32> {
         Some(millis_u32(self.time_left()))
     }
 
@@ -233,8 +233,16 @@ impl TurnContext {
         Ok(LeaderLog { node, view: &self.view, table, key: &self.key })
     }
 
-    fn quorum<'a>(&'a self, subject: &'a Subject) -> QuorumRecord<'a> {
-        QuorumRecord { cx: self, subject }
+    fn quorum(&self, subject: &Subject) -> QuorumRecord<'_> {
+        QuorumRecord {
+            read: &self.links.read,
+            write: &self.links.write,
+            trace: subject.trace,
+            epoch: self.view.topology.epoch(),
+            table: subject.table.clone(),
+            key: subject.key.clone(),
+            timeout_ms: subject.timeout_ms(),
+        }
     }
 
     /// Returns the item's latest version even if it has expired, and what the turn's write builds

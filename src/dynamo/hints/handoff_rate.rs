@@ -4,8 +4,8 @@
 //!   p99 of requests   no requests   <= 1.25 x baseline   above, of reads or of writes
 //!   rate              doubles       + cap / 200          halves
 //!
-//!   The rate stays within floor..=cap. A baseline is learned while handoff is idle or at the floor.
-//!   At higher rates it can only fall, because handoff inflates the latencies.
+//!   The rate stays within floor..=cap. A baseline is learned while handoff is idle or at the
+//!   floor. At higher rates it can only fall, because handoff inflates the latencies.
 //! ```
 //!
 //! The controller uses additive increase and multiplicative decrease (Chiu and Jain, 1989), once
