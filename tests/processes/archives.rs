@@ -91,13 +91,23 @@ fn a_restarted_node_archives_before_a_whole_interval_has_passed() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = format!("{:?}", folder.path());
     let mut cluster = Cluster::start_with(1, &[("backup.directory", &directory), ("backup.archive_interval_s", "120")]);
-    let node = &mut cluster.nodes[0];
+    let node = &cluster.nodes[0];
     ask(node, &["create", "orders", "--key", "id", "--mode", "leader"]);
     ask(node, &["archive", "on", "orders"]);
     put(node, "a", 1);
     let written = now();
-    node.kill();
-    cluster.start_all();
+    let archive = std::fs::read_dir(folder.path().join("archives")).expect("a folder").flatten().next().expect("one");
+    let segments = || {
+        let files = std::fs::read_dir(archive.path()).expect("a folder").flatten();
+        files.filter(|file| file.path().extension().is_some_and(|extension| extension == "changes")).count()
+    };
+    // A time can be restored one round after its changes were archived.
+    for _ in 0..2 {
+        cluster.nodes[0].kill();
+        let before = segments();
+        cluster.start_all();
+        cluster.nodes[0].wait_until("has written a segment", || segments() > before);
+    }
     wait_until_held(&cluster.nodes[0], &written);
 }
 
