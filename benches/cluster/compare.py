@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Slipring beside this machine's limits, Redis and etcd, and writes docs/performance.md.
+"""Measures Slipring beside this machine's limits, Redis and etcd, and writes docs/reference/performance.md.
 
 Needs cargo, redis-server, etcd and etcdctl. Everything listens on 127.0.0.1 only and is stopped at the end, also on failure.
 Each system is started afresh in every round, loaded, and stopped before the next one starts. A ratio is taken within each round, where

@@ -2,7 +2,7 @@
 """Does a cluster hold out? Three nodes under load for an hour, each restarted every five minutes.
 
 First the highest rates are measured: as many gets and puts side by side as three nodes answer. Then half of each is sent all the time,
-and every five minutes the nodes are stopped and started again, one after the other, as `docs/operations.md` says. A request that a
+and every five minutes the nodes are stopped and started again, one after the other, as `docs/operate/production.md` says. A request that a
 node cannot answer is repeated as client libraries do, three attempts in all. Memory and journals are looked at every few seconds.
 
 Exits with 1 where a request failed, an acknowledged item is missing, the journals exceeded their limit, or memory grew. Needs cargo.
@@ -126,7 +126,7 @@ def restart_all(cluster):
 
 
 def wait_for_health(cluster, nodes):
-    """What `docs/operations.md` has an operator wait for."""
+    """What `docs/operate/production.md` has an operator wait for."""
     cluster.wait_for("the nodes are healthy", lambda: all(cluster.is_healthy(n) for n in nodes))
 
 

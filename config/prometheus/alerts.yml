@@ -8,7 +8,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "run slipring-admin nodes on another node; start the node, or replace it if its disk is lost (docs/members.md)"
+          action: "run slipring-admin nodes on another node; start the node, or replace it if its disk is lost (docs/operate/members.md)"
       - alert: SlipringIsolated
         expr: slipring_warnings{code="isolated"} > 0
         for: 2m
@@ -29,7 +29,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full, or soon will be"
-          action: "free space or join a node (docs/members.md); writes resume once there is enough disk space"
+          action: "free space or join a node (docs/operate/members.md); writes resume once there is enough disk space"
       - alert: SlipringDiskStalled
         expr: slipring_warnings{code="disk_stalled"} > 0
         for: 30s
@@ -43,7 +43,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "the clock of {{ $labels.node }} differs from the others'"
-          action: "start time synchronisation on that machine (docs/operations.md, a clock is wrong)"
+          action: "start time synchronisation on that machine (docs/operate/failures.md, a clock is wrong)"
       - alert: SlipringHintsGrowOld
         expr: slipring_hints_oldest_seconds > 3600
         for: 10m
@@ -103,7 +103,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has found a gap in an archive"
-          action: "slipring-admin archive list shows which times can be restored (docs/point-in-time-recovery.md)"
+          action: "slipring-admin archive list shows which times can be restored (docs/operate/point-in-time-recovery.md)"
       - alert: SlipringCertificate
         expr: slipring_warnings{code="certificate"} > 0
         for: 5m
@@ -117,14 +117,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "changes on {{ $labels.instance }} cannot reach their stream"
-          action: "slipring-admin streams shows which shard cannot be read; bring its replicas back (docs/streams.md)"
+          action: "slipring-admin streams shows which shard cannot be read; bring its replicas back (docs/use/streams.md)"
       - alert: SlipringThrottling
         expr: slipring_warnings{code="throttling"} > 0 or slipring_warnings{code="connection_limit"} > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} keeps throttling requests or refusing connections"
-          action: "slipring_table_requests_total names the table; add memory or nodes (docs/sizing.md)"
+          action: "slipring_table_requests_total names the table; add memory or nodes (docs/operate/sizing.md)"
       - alert: SlipringKeyFile
         expr: slipring_warnings{code="key_file"} > 0
         for: 5m

@@ -1,4 +1,4 @@
-//! `slipring-admin`: administers a cluster. See `docs/admin.md`.
+//! `slipring-admin`: administers a cluster. See `docs/reference/admin.md`.
 
 use std::process::ExitCode;
 

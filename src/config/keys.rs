@@ -1,7 +1,7 @@
 //! Every key of `node.toml`, declared once: type, default, unit, rule, what it does, how to choose
 //! it.
 //!
-//! The typed fields, parsing, validation, `--check`, `docs/configuration.md` and `config/node.toml`
+//! The typed fields, parsing, validation, `--check`, `docs/reference/configuration.md` and `config/node.toml`
 //! follow from this list. After a change here, `SLIPRING_BLESS=1 cargo test --test formats
 //! config_reference` rewrites the two files.
 

@@ -6,7 +6,7 @@
 //!     +-- typed     Config { node, cluster, bridge, ... }, its Default
 //!     +-- load      file < environment -> rules per key -> relations between keys -> Config
 //!     +-- to_toml   the effective configuration, which loads again as the same value
-//!     +-- reference docs/configuration.md and config/node.toml (a test keeps them equal)
+//!     +-- reference docs/reference/configuration.md and config/node.toml (a test keeps them equal)
 //! ```
 //!
 //! Nothing else in the program knows a default or a range. Every problem of a configuration is

@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/configuration.md` and all of `config/node.toml` from the
+//! Generates the tables of `docs/reference/configuration.md` and all of `config/node.toml` from the
 //! declarations of the keys.
 
 use std::fmt::Write;

@@ -52,7 +52,7 @@ fn example_file_is_generated_and_sets_the_defaults() {
 
 #[test]
 fn tables_of_the_documentation_are_generated() {
-    let path = "docs/configuration.md";
+    let path = "docs/reference/configuration.md";
     let written = read(path);
     let (before, rest) = written.split_once(BEGIN).expect("the begin mark");
     let (_, after) = rest.split_once(END).expect("the end mark");
@@ -69,7 +69,7 @@ fn documented_error_is_what_the_program_says() {
     let error = Config::load(Some(&file), &env.into()).unwrap_err();
     let folder = format!("{}/", folder.path().display());
     let said = error.to_string().replace(&folder, "config/");
-    let documented = read("docs/configuration.md");
+    let documented = read("docs/reference/configuration.md");
     for line in said.lines() {
         assert!(documented.contains(&format!("    {line}\n")), "the documentation should quote\n{said}");
     }

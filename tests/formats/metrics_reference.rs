@@ -1,4 +1,4 @@
-//! `docs/metrics.md` lists what a node counts. `SLIPRING_BLESS=1 cargo test --test formats
+//! `docs/reference/metrics.md` lists what a node counts. `SLIPRING_BLESS=1 cargo test --test formats
 //! metrics_reference` rewrites the list.
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ const END: &str = "<!-- end of metrics -->\n";
 
 #[test]
 fn the_page_lists_every_metric() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/metrics.md");
     let page = std::fs::read_to_string(&path).expect("the page");
     let (before, rest) = page.split_once(BEGIN).expect("the begin mark");
     let (_, after) = rest.split_once(END).expect("the end mark");
@@ -23,7 +23,7 @@ fn the_page_lists_every_metric() {
     if std::env::var_os("SLIPRING_BLESS").is_some() {
         std::fs::write(&path, generated).expect("it can be written");
     } else {
-        assert!(page == generated, "docs/metrics.md is not what a node shows; SLIPRING_BLESS=1 rewrites it");
+        assert!(page == generated, "docs/reference/metrics.md is not what a node shows; SLIPRING_BLESS=1 rewrites it");
     }
 }
 

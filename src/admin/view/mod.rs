@@ -1,5 +1,5 @@
 //! The output of commands: plain values that are printed as text or serialized as JSON.
-//! `docs/admin.md` describes the JSON.
+//! `docs/reference/admin.md` describes the JSON.
 
 pub mod archive;
 pub mod backup;

@@ -1,4 +1,4 @@
-//! The KV API: plain HTTP access to the items of any table, including their siblings. `docs/kv.md`
+//! The KV API: plain HTTP access to the items of any table, including their siblings. `docs/use/kv.md`
 //! describes it for clients.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! The procedures of `docs/failures.md` work as they are printed.
+//! The procedures of `docs/operate/failures.md` work as they are printed.
 
 use super::{FEW_PARTITIONS, KEYS, TABLE, assert_all_are, put_all, try_put};
 use crate::cluster::{Cluster, admin, ask, refusal};
@@ -30,7 +30,7 @@ fn add_waiting_node(cluster: &mut Cluster) -> usize {
 
 /// Runs the commands of a section. The nodes that they start end with the terminal.
 fn follow(cluster: &Cluster, heading: &str) -> Terminal {
-    let page = read("docs/failures.md");
+    let page = read("docs/operate/failures.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect("the section");
     let mut terminal = Terminal::open(cluster.nodes.iter().map(|node| (node.bridge.clone(), node.http.clone())));
     if let [a, _, c, ..] = &cluster.nodes[..] {

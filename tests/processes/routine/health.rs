@@ -48,7 +48,7 @@ fn a_node_that_has_left_gives_notice_before_it_stops() {
 
 #[test]
 fn the_manual_explains_every_code_and_the_alerts_use_only_those() {
-    let manual = pages::read("docs/alerts.md");
+    let manual = pages::read("docs/operate/monitoring.md");
     for code in WarningCode::ALL {
         assert!(manual.contains(&format!("| `{}` |", code.name())), "{code:?}");
     }

@@ -69,12 +69,13 @@ fn is_denied(answer: &Answer) -> bool {
 
 /// Returns whether the manual lets this role use an operation, a method or a command.
 pub fn manual_allows(role: &str, operation: &str) -> bool {
-    let page = pages::read("docs/security.md");
+    let page = pages::read("docs/operate/security.md");
     let lists = |role: &&str| {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{role}` |"))).expect("a row for each role");
         row.split(['|', ',']).any(|name| name.trim_matches([' ', '`']) == operation)
     };
-    let needed = ROLES.iter().position(lists).unwrap_or_else(|| panic!("docs/security.md gives {operation} no role"));
+    let needed =
+        ROLES.iter().position(lists).unwrap_or_else(|| panic!("docs/operate/security.md gives {operation} no role"));
     ROLES[needed..].contains(&role)
 }
 

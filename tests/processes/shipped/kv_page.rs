@@ -1,4 +1,4 @@
-//! Every command of `docs/kv.md` prints what the page shows.
+//! Every command of `docs/use/kv.md` prints what the page shows.
 
 mod needs_curl {
     use std::os::unix::fs::PermissionsExt as _;
@@ -14,7 +14,7 @@ mod needs_curl {
     #[ignore = "needs curl"]
     fn every_command_prints_what_the_page_shows() {
         assert_curl_is_recent();
-        let page = read("docs/kv.md");
+        let page = read("docs/use/kv.md");
         let (open, signed) = page.split_once(SIGNED).expect("a section about access keys");
         let (open, signed) = (steps(open), steps(signed));
         assert!(open.len() > 20 && signed.len() > 1, "the page has lost its commands");

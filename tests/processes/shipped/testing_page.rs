@@ -1,4 +1,4 @@
-//! The pytest and Jest examples of `docs/testing.md` pass, as they stand on the page.
+//! The pytest and Jest examples of `docs/use/testing.md` pass, as they stand on the page.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::pages::read;
 
 /// A folder with `examples/seed`, and with the code block that begins with this comment as a file.
 fn project(comment: &str, name: &str) -> TempDir {
-    let (page, folder) = (read("docs/testing.md"), tempfile::tempdir().expect("a folder"));
+    let (page, folder) = (read("docs/use/testing.md"), tempfile::tempdir().expect("a folder"));
     let (_, rest) = page.split_once(&format!("\n{comment} {name}\n")).expect("the page has the example");
     let (code, _) = rest.split_once("```").expect("the example ends");
     std::fs::write(folder.path().join(name), code).expect("a file");

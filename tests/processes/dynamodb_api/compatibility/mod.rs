@@ -1,4 +1,4 @@
-//! `docs/dynamodb-compatibility.md` says what a running cluster does with every operation,
+//! `docs/reference/dynamodb-compatibility.md` says what a running cluster does with every operation,
 //! parameter and error of the service model.
 //!
 //! `SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility` rewrites its

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::files::{self, Errors};
 use super::probes::Verdict;
 
-const FILE: &str = "docs/dynamodb-compatibility.md";
+const FILE: &str = "docs/reference/dynamodb-compatibility.md";
 const BLESS: &str = "SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility";
 const BEGIN: &str =
     "<!-- generated: SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility rewrites it -->\n";
