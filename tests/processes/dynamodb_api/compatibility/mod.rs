@@ -10,7 +10,7 @@
 //! | `beds.json` | what is there before a request |
 //! | `examples/` | requests; each parameter of the model is in one of them at least |
 //! | `errors.json` | requests that are refused, and errors that cannot occur |
-//! | `notes.json` | words on parameters; whatever is ignored or refused needs some |
+//! | `notes.json` | how a parameter differs from DynamoDB; each ignored or refused one needs a note |
 
 mod files;
 mod page;
@@ -65,8 +65,8 @@ fn test(server: &Server, operation: &str, model: &ModelOperation) -> Tested {
     let mut answers = examples.iter().map(|answered| &answered.answers[0]).collect::<Vec<_>>();
     answers.extend(&bare);
     let is_unknown = |answer: &&server::Answer| answer.error() == Some("UnknownOperationException");
-    if let Some(refusal) = answers.iter().find(|answer| is_unknown(answer)) {
-        return Tested::Refused(refusal.message().to_owned());
+    if answers.iter().any(is_unknown) {
+        return Tested::Refused;
     }
     let mut verdicts: BTreeMap<String, Verdict> = BTreeMap::new();
     for path in &model.parameters {
@@ -105,7 +105,7 @@ fn complain_of_notes(tested: &BTreeMap<String, Tested>, notes: &BTreeMap<String,
 fn complain_of_errors(tested: &BTreeMap<String, Tested>, model: &Model, errors: &Errors) {
     let mut complaints = Vec::new();
     for (operation, tested) in tested {
-        if matches!(tested, Tested::Refused(_)) {
+        if matches!(tested, Tested::Refused) {
             continue;
         }
         for error in &model.operations[operation].errors {

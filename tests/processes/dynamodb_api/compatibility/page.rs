@@ -12,10 +12,45 @@ const BEGIN: &str =
     "<!-- generated: SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility rewrites it -->\n";
 const END: &str = "<!-- end of what is generated -->\n";
 
+/// Settings that a table only stores and returns. A probe sees them in the answer, so it takes them
+/// for supported.
+const ONLY_STORED: [&str; 6] =
+    ["BillingMode", "OnDemandThroughput", "ProvisionedThroughput", "SSESpecification", "TableClass", "WarmThroughput"];
+
+/// How the page classifies a parameter, in the order of its rows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Status {
+    Refused,
+    Ignored,
+    Stored,
+    Supported,
+}
+
+impl Status {
+    fn of(path: &str, verdict: &Verdict) -> Self {
+        let is_only_stored = path.split('.').any(|name| ONLY_STORED.contains(&name.trim_end_matches("Override")));
+        match verdict {
+            Verdict::Refused(_) => Self::Refused,
+            Verdict::Ignored => Self::Ignored,
+            Verdict::Supported if is_only_stored => Self::Stored,
+            Verdict::Supported => Self::Supported,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Refused => "refused",
+            Self::Ignored => "ignored",
+            Self::Stored => "stored, without effect",
+            Self::Supported => "supported",
+        }
+    }
+}
+
 /// What the server does with an operation.
 pub enum Tested {
-    /// It does not have it. Its words.
-    Refused(String),
+    /// It answers `UnknownOperationException`.
+    Refused,
     /// By parameter.
     Supported(BTreeMap<String, Verdict>),
 }
@@ -56,106 +91,98 @@ pub fn agree(page: &Page<'_>) {
 
 impl Page<'_> {
     fn text(&self) -> String {
-        [self.numbers(), self.operations(), self.refused(), self.error_table(), self.never()].join("\n")
+        [self.operations(), self.parameter_summary(), self.parameter_table(), self.error_table()].join("\n")
     }
 
-    fn supported(&self) -> impl Iterator<Item = (&String, &BTreeMap<String, Verdict>)> {
-        self.tested.iter().filter_map(|(operation, tested)| match tested {
-            Tested::Supported(verdicts) => Some((operation, verdicts)),
-            Tested::Refused(_) => None,
-        })
-    }
-
-    fn numbers(&self) -> String {
-        let verdicts = || self.supported().flat_map(|(_, verdicts)| verdicts.values());
-        let supported = verdicts().filter(|verdict| **verdict == Verdict::Supported).count();
-        let ignored = verdicts().filter(|verdict| **verdict == Verdict::Ignored).count();
-        let refused = verdicts().count() - supported - ignored;
-        format!(
-            "Of the {} operations of the service model (botocore {}) there are {}. Of their parameters {supported} are supported, {ignored} accepted and \
-             ignored, {refused} refused.\n",
-            self.tested.len(),
-            self.botocore,
-            self.supported().count(),
-        )
+    /// Each parameter of the implemented operations: its operation, its path and its verdict.
+    fn parameters(&self) -> Vec<(&str, &str, &Verdict)> {
+        let mut parameters = Vec::new();
+        for (operation, tested) in self.tested {
+            let Tested::Supported(verdicts) = tested else { continue };
+            for (path, verdict) in verdicts {
+                parameters.push((operation.as_str(), path.as_str(), verdict));
+            }
+        }
+        parameters
     }
 
     fn operations(&self) -> String {
-        let mut text = "## Operations and parameters\n".to_owned();
-        for (operation, verdicts) in self.supported() {
-            let plain = |(path, verdict): &(&String, &Verdict)| {
-                **verdict == Verdict::Supported && files::note_of(self.notes, operation, path).is_none()
-            };
-            let supported: Vec<String> = verdicts.iter().filter(plain).map(|(path, _)| format!("`{path}`")).collect();
-            let none = if verdicts.is_empty() { "It has no parameters." } else { "" };
-            let supported =
-                if supported.is_empty() { none.to_owned() } else { format!("Supported: {}.", supported.join(", ")) };
-            text.push_str(&format!("\n### {operation}\n\n{supported}\n"));
-            let rows: Vec<String> = verdicts
-                .iter()
-                .filter(|row| !plain(row))
-                .map(|(path, verdict)| self.row(operation, path, verdict))
-                .collect();
-            if !rows.is_empty() {
-                text.push_str(&format!("\n| parameter | | |\n|---|---|---|\n{}", rows.concat()));
-            }
-        }
-        text
-    }
-
-    fn row(&self, operation: &str, path: &str, verdict: &Verdict) -> String {
-        let note = files::note_of(self.notes, operation, path).map_or("", |(_, note)| note);
-        match verdict {
-            Verdict::Supported => format!("| `{path}` | supported | {note} |\n"),
-            Verdict::Ignored => format!("| `{path}` | accepted and ignored | {note} |\n"),
-            Verdict::Refused(error) => format!("| `{path}` | refused | {note} {} |\n", as_code(error)),
-        }
-    }
-
-    fn refused(&self) -> String {
-        let mut by_words: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let (mut implemented, mut refused) = (Vec::new(), Vec::new());
         for (operation, tested) in self.tested {
-            if let Tested::Refused(words) = tested {
-                by_words.entry(words.replace(operation.as_str(), "...")).or_default().push(operation);
+            match tested {
+                Tested::Supported(_) => implemented.push(operation.as_str()),
+                Tested::Refused => refused.push(operation.as_str()),
             }
         }
-        let mut text = "## Operations that are refused\n\nWith `UnknownOperationException`, status 400, whatever their parameters.\n".to_owned();
-        for (words, operations) in by_words {
-            text.push_str(&format!("\n`{words}`: {}.\n", operations.join(", ")));
+        format!(
+            "## Operations\n\n\
+             Slipring implements {} of the {} operations in the service model of botocore {}: {}.\n\n\
+             The others fail with `UnknownOperationException`: {}.\n",
+            implemented.len(),
+            self.tested.len(),
+            self.botocore,
+            implemented.join(", "),
+            refused.join(", "),
+        )
+    }
+
+    fn parameter_summary(&self) -> String {
+        let parameters = self.parameters();
+        let count = |status| parameters.iter().filter(|(_, path, verdict)| Status::of(path, verdict) == status).count();
+        format!(
+            "## Parameters that differ\n\n\
+             Of the implemented operations' parameters, {} are supported, {} are stored without effect, \
+             {} are ignored and {} are refused.\n\n\
+             These settings of tables and indexes, and their overrides in a restore, are stored and returned \
+             but have no effect: {}. Any other parameter is supported unless this table says otherwise.\n",
+            count(Status::Supported),
+            count(Status::Stored),
+            count(Status::Ignored),
+            count(Status::Refused),
+            ONLY_STORED.map(as_code).join(", "),
+        )
+    }
+
+    /// The parameters that have a note, which all ignored and refused ones must.
+    fn parameter_table(&self) -> String {
+        let mut rows: BTreeMap<(Status, &str, &str), Vec<&str>> = BTreeMap::new();
+        for (operation, path, verdict) in self.parameters() {
+            if let Verdict::Refused(error) = verdict {
+                // The page names this error once, for all refusals.
+                assert!(error.starts_with("ValidationException"), "{operation}.{path}: {error}");
+            }
+            if let Some((_, note)) = files::note_of(self.notes, operation, path) {
+                let row = (Status::of(path, verdict), path, note);
+                rows.entry(row).or_default().push(operation);
+            }
+        }
+        let mut text = "| parameter | operations | status | note |\n|---|---|---|---|\n".to_owned();
+        for ((status, path, note), operations) in rows {
+            text.push_str(&format!("| `{path}` | {} | {} | {note} |\n", operations.join(", "), status.name()));
         }
         text
     }
 
     fn error_table(&self) -> String {
-        let mut rows: BTreeMap<(&str, u16, &str), BTreeSet<&str>> = BTreeMap::new();
+        let mut rows: BTreeMap<(&str, u16, String), BTreeSet<&str>> = BTreeMap::new();
         for (error, shown) in &self.shown {
-            let key = (error.as_str(), shown.status, shown.message.as_str());
-            rows.entry(key).or_default().insert(shown.operation.as_str());
-        }
-        let mut text =
-            "## Errors that occur\n\n| error | status | text, or when | operations |\n|---|---|---|---|\n".to_owned();
-        for ((error, status, message), operations) in rows {
-            let operations: Vec<&str> = operations.into_iter().collect();
-            let message = if message.is_empty() {
-                "(no text)".to_owned()
-            } else {
-                as_code(&message.replace("$T", "NAME").replace("$ARN", "ARN"))
-            };
-            text.push_str(&format!("| {error} | {status} | {message} | {} |\n", operations.join(", ")));
+            let message = shown.message.replace("$T", "NAME").replace("$ARN", "ARN");
+            let message = if message.is_empty() { "(no text)".to_owned() } else { as_code(&message) };
+            let row = (error.as_str(), shown.status, message);
+            rows.entry(row).or_default().insert(&shown.operation);
         }
         for (key, elsewhere) in &self.errors.elsewhere {
-            let operations = key.strip_suffix(elsewhere.error.as_str()).unwrap_or_default().trim_end_matches('.');
-            let operations = if operations.is_empty() { "all that have it" } else { operations };
-            let (error, status, when, test) = (&elsewhere.error, elsewhere.status, &elsewhere.when, &elsewhere.test);
-            text.push_str(&format!("| {error} | {status} | {when} (`{test}`) | {operations} |\n"));
+            let operation = key.split_once('.').map_or("several", |(operation, _)| operation);
+            let row = (elsewhere.error.as_str(), elsewhere.status, elsewhere.when.clone());
+            rows.entry(row).or_default().insert(operation);
+        }
+        let mut text =
+            "## Errors\n\n| error | status | message or cause | operations |\n|---|---|---|---|\n".to_owned();
+        for ((error, status, cause), operations) in rows {
+            let operations = Vec::from_iter(operations).join(", ");
+            text.push_str(&format!("| {error} | {status} | {cause} | {operations} |\n"));
         }
         text
-    }
-
-    fn never(&self) -> String {
-        let rows =
-            self.errors.never.iter().map(|(error, reason)| format!("| {} | {reason} |\n", error.replace('.', ": ")));
-        format!("## Errors that do not occur\n\n| error | why not |\n|---|---|\n{}", rows.collect::<String>())
     }
 }
 
