@@ -1,6 +1,7 @@
 //! The commands of the README, and the opening example of each page, work on a fresh playground.
 //!
-//! A page's opening example consists of the commands above its first `##` heading.
+//! A page's opening example consists of the commands above its first `##` heading. Some sections open
+//! with an example of their own, which ends at the next heading.
 
 use std::path::Path;
 
@@ -9,15 +10,24 @@ use crate::machine;
 use crate::pages::{Step, Terminal, read, steps};
 
 /// Pages that have no opening example to run, and why.
-const WITHOUT_EXAMPLE: [(&str, &str); 8] = [
-    ("alerts.md", "it configures Prometheus; `shipped::alerts` checks the rules"),
-    ("client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
-    ("dynamodb-compatibility.md", "it is a reference that `dynamodb_api::compatibility` generates"),
-    ("in-front.md", "it configures HAProxy"),
-    ("installing.md", "its commands install software on the machine"),
-    ("performance.md", "its commands are benchmarks that run for up to an hour"),
-    ("shop.md", "its command builds with cargo; `shipped::shop` runs the same code"),
-    ("sizing.md", "it gives formulas, and its only example is a benchmark"),
+const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
+    ("operate/installing.md", "its commands install software on the machine"),
+    ("operate/production.md", "it is a checklist, and its examples start nodes and HAProxy"),
+    ("operate/sizing.md", "it gives formulas, and its only example is a benchmark"),
+    ("reference/dynamodb-compatibility.md", "it is a reference that `dynamodb_api::compatibility` generates"),
+    ("reference/performance.md", "its commands are benchmarks that run for up to an hour"),
+    ("use/client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
+];
+
+/// The sections that open with an example of their own, by page and heading.
+const SECTIONS_WITH_EXAMPLE: [(&str, &str); 7] = [
+    ("internals/simulator.md", "Experiments"),
+    ("operate/failures.md", "Failure detection and replica repair"),
+    ("operate/members.md", "Load and hot spots"),
+    ("use/consistency.md", "Leader tables"),
+    ("use/consistency.md", "Leaderless tables"),
+    ("use/tables.md", "Choosing a table mode"),
+    ("use/tables.md", "Expiry"),
 ];
 
 /// The last line of the playground's greeting.
@@ -42,15 +52,43 @@ fn needs(steps: &[Step]) -> Needs {
     }
 }
 
-/// The name and the opening example of each page.
+/// The paths of the pages in a folder of the manual and below it, relative to `docs`.
+fn pages_in(folder: &Path) -> Vec<String> {
+    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let mut pages = Vec::new();
+    for entry in std::fs::read_dir(manual.join(folder)).expect("the manual") {
+        let entry = entry.expect("an entry");
+        let path = folder.join(entry.file_name());
+        if entry.path().is_dir() {
+            pages.extend(pages_in(&path));
+        } else if path.extension().is_some_and(|kind| kind == "md") {
+            pages.push(path.display().to_string());
+        }
+    }
+    pages
+}
+
+/// The commands above the first subheading of a text.
+fn opening_steps(text: &str) -> Vec<Step> {
+    steps(text.split("\n##").next().unwrap_or_default())
+}
+
+/// All opening examples, each with the path of its page.
 fn opening_examples() -> Vec<(String, Vec<Step>)> {
-    let pages = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs")).expect("the manual");
-    let names = pages.map(|page| page.expect("a page").file_name().to_string_lossy().into_owned());
-    let with_example = |name: String| {
+    let mut examples = Vec::new();
+    for name in pages_in(Path::new("")) {
         let page = read(&format!("docs/{name}"));
-        (name, steps(page.split("\n## ").next().unwrap_or_default()))
-    };
-    names.filter(|name| Path::new(name).extension().is_some_and(|kind| kind == "md")).map(with_example).collect()
+        examples.push((name, opening_steps(&page)));
+    }
+    examples.retain(|(_, steps)| !steps.is_empty());
+    for (name, heading) in SECTIONS_WITH_EXAMPLE {
+        let page = read(&format!("docs/{name}"));
+        let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap_or_default();
+        let steps = opening_steps(section);
+        assert!(!steps.is_empty(), "docs/{name} has no example under the heading {heading:?}");
+        examples.push((name.to_owned(), steps));
+    }
+    examples
 }
 
 /// Starts a fresh playground of three nodes, and opens a terminal for it.
@@ -66,7 +104,7 @@ pub(super) fn on_a_playground(run: impl FnOnce(&mut Terminal) -> Result<(), Stri
 /// Runs all examples that have this prerequisite, and reports their failures together.
 fn run_opening_examples(prerequisite: Needs, prepare: impl Fn(&mut Terminal)) {
     let mut examples = opening_examples();
-    examples.retain(|(_, steps)| !steps.is_empty() && needs(steps) == prerequisite);
+    examples.retain(|(_, steps)| needs(steps) == prerequisite);
     assert!(!examples.is_empty(), "no page has such an example");
     let failure = |(name, steps): &(String, Vec<Step>)| {
         let outcome = on_a_playground(|terminal| {
@@ -101,8 +139,8 @@ fn run_readme(follow: impl FnOnce(&mut Terminal, &[Step]) -> Result<(), String>)
 #[test]
 fn every_page_has_an_opening_example_or_a_reason() {
     let examples = opening_examples();
-    let mut without: Vec<&str> =
-        examples.iter().filter(|(_, steps)| steps.is_empty()).map(|(name, _)| name.as_str()).collect();
+    let mut without = pages_in(Path::new(""));
+    without.retain(|page| examples.iter().all(|(name, _)| name != page));
     without.sort_unstable();
     assert_eq!(without, WITHOUT_EXAMPLE.map(|(name, _)| name), "give the page an example, or list it with a reason");
 }
