@@ -12,5 +12,6 @@ mod config_secret;
 mod dynamodb_failures;
 mod import_table_files;
 mod layers;
+mod links;
 mod metrics_reference;
 mod wire_frames;
