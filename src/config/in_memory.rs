@@ -1,20 +1,37 @@
-//! The configuration of an in-memory node: other defaults, its ports, and what it refuses.
+//! The configuration of a node that stands in for DynamoDB Local: other defaults, its ports, and
+//! what it refuses.
 //!
 //! ```text
-//!   defaults for tests  <  file  <  environment  <  --port
+//!   defaults for tests  <  file  <  environment  <  flags
 //! ```
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::load::Loading;
 use super::{Config, ConfigError, Fault, Origin};
 
 /// The address on which an in-memory node serves HTTP, even without access keys, unless
 /// `http.listen` is set. The container image sets it, because a published port cannot reach
-/// loopback. It does not affect a durable node.
+/// loopback. It affects a durable node only if that has DynamoDB Local's flags.
 const HOST_VARIABLE: &str = "SLIPRING_IN_MEMORY_HOST";
+
+/// The flags of a node that stands in for DynamoDB Local.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StandIn {
+    /// Whether the node keeps nothing.
+    pub in_memory: bool,
+    /// Whether the command line is DynamoDB Local's.
+    pub is_dynamodb_local: bool,
+    /// Replaces the port of `http.listen`.
+    pub port: Option<u16>,
+    /// Replaces `node.data_dir`.
+    pub data_dir: Option<PathBuf>,
+    /// Replaces `http.cors_origins`.
+    pub cors_origins: Option<Vec<String>>,
+}
 
 impl Config {
     /// Like [`load`](Self::load), for a node that keeps nothing. `port` replaces the port of
@@ -28,8 +45,25 @@ impl Config {
         env: &BTreeMap<String, String>,
         port: Option<u16>,
     ) -> Result<Config, ConfigError> {
+        Self::load_stand_in(path, env, StandIn { in_memory: true, port, ..StandIn::default() })
+    }
+
+    /// Like [`load_in_memory`](Self::load_in_memory), with all flags.
+    pub fn load_stand_in(
+        path: Option<&Path>,
+        env: &BTreeMap<String, String>,
+        flags: StandIn,
+    ) -> Result<Config, ConfigError> {
         let mut loading = Loading::default();
-        loading.config = defaults(port.is_some());
+        if flags.in_memory {
+            loading.config = in_memory_defaults();
+        }
+        // Nodes with different HTTP ports must not clash on the bridge. But Compose files often
+        // pass `-port`, and the image's health check expects the bridge on its usual port.
+        let replaces_container = flags.is_dynamodb_local && env.contains_key(HOST_VARIABLE);
+        if flags.port.is_some() && !replaces_container {
+            loading.config.bridge.listen.set_port(0);
+        }
         if let Some(path) = path {
             loading.read_file(path);
         }
@@ -37,18 +71,25 @@ impl Config {
         if let Some(host) = env.get(HOST_VARIABLE).filter(|_| !loading.origins.contains_key("http.listen")) {
             listen_on(&mut loading, host);
         }
-        if let Some(port) = port {
+        if let Some(port) = flags.port {
             loading.config.http.listen.set_port(port);
         }
-        refuse_other_members(&mut loading);
-        // The configured directory may be a durable node's. Uploads and restores still need a
-        // folder, for files without names.
-        loading.config.node.data_dir = std::env::temp_dir();
+        if let Some(origins) = flags.cors_origins {
+            loading.config.http.cors_origins = origins;
+        }
+        if flags.in_memory {
+            refuse_other_members(&mut loading);
+            // The configured directory may be a durable node's. Uploads and restores still need a
+            // folder, for files without names.
+            loading.config.node.data_dir = std::env::temp_dir();
+        } else if let Some(data_dir) = flags.data_dir {
+            loading.config.node.data_dir = data_dir;
+        }
         loading.finish()
     }
 }
 
-fn defaults(has_own_port: bool) -> Config {
+fn in_memory_defaults() -> Config {
     let mut config = Config::default();
     // Nodes with the default name refuse this one.
     config.cluster.name = "in-memory".to_owned();
@@ -59,10 +100,6 @@ fn defaults(has_own_port: bool) -> Config {
     // No load balancer needs notice, and no old copy of the data can bring deleted items back.
     config.limits.stop_notice_ms = 0;
     config.garbage.tombstones_min_age_s = 60;
-    if has_own_port {
-        // Otherwise nodes with different HTTP ports would still clash on the bridge.
-        config.bridge.listen.set_port(0);
-    }
     config
 }
 

@@ -1,9 +1,9 @@
 //! Every key of `node.toml`, declared once: type, default, unit, rule, what it does, how to choose
 //! it.
 //!
-//! The typed fields, parsing, validation, `--check`, `docs/reference/configuration.md` and `config/node.toml`
-//! follow from this list. After a change here, `SLIPRING_BLESS=1 cargo test --test formats
-//! config_reference` rewrites the two files.
+//! The typed fields, parsing, validation, `--check`, `docs/reference/configuration.md` and
+//! `config/node.toml` follow from this list. After a change here, `SLIPRING_BLESS=1 cargo test
+//! --test formats config_reference` rewrites the two files.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -60,6 +60,7 @@ declare_config! {
                 The default also leaves each thread 256 MiB of `memory_bytes`.";
         /// The memory that this node stays within. Requests that do not fit wait, and are then
         /// throttled. 0 means the limit of its container or service, or else the machine's memory.
+        /// On macOS it means 4 GiB.
         memory_bytes: u64 = 0,
             unit "bytes", within Rule::Integer { min: 0, max: 64 * TIB },
             choose "Leave it at 0 unless the node shares its machine without such a limit. Use at least 512 MiB. \
@@ -174,7 +175,7 @@ declare_config! {
         simulation_timeout_s: u64 = 120,
             unit "s", within Rule::Integer { min: 1, max: 3_600 },
             choose "The longest preset takes about 12 seconds on two idle cores.";
-        /// The memory at which a simulation is stopped.
+        /// The memory at which a simulation is stopped. Only Linux enforces it.
         simulation_memory_bytes: u64 = 1_073_741_824,
             unit "bytes", within Rule::Integer { min: 1 << 20, max: 1 << 40 },
             choose "Leave this much free for each of `simulations`, beside the node's own memory.";

@@ -37,6 +37,7 @@ use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
 pub use bucket_key::BucketKey;
+pub use in_memory::StandIn;
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, ConsoleSection,
     FailureDetectionSection, GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection,

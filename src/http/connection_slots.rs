@@ -68,6 +68,17 @@ impl Slots {
     }
 }
 
+tokio::task_local! {
+    /// The connection that the current task serves.
+    pub(super) static OCCUPANT: Arc<Occupant>;
+}
+
+/// Closes the connection of the current request without a reply, which also drops its handler.
+pub(super) async fn hang_up<T>() -> T {
+    OCCUPANT.with(|occupant| occupant.displaced.notify_one());
+    std::future::pending().await
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -21,6 +21,7 @@ use tokio::sync::oneshot::error::RecvError;
 use crate::messages::together::{Answers, Together};
 
 /// Batches the requests of one kind on one worker.
+#[derive(Clone)]
 pub struct Gathering<M: Message + Send>(Arc<Waiting<M>>)
 where
     M::Result: Send;

@@ -3,6 +3,7 @@
 //! Each of them can take megabytes until its reply is written, whereas one that waits for its turn
 //! takes almost nothing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -22,8 +23,9 @@ pub(super) enum LargeRead {
 }
 
 /// The queues of one worker.
+#[derive(Clone)]
 pub struct LargeReads {
-    queues: [Semaphore; 3],
+    queues: Arc<[Semaphore; 3]>,
     running_max: usize,
     wait_max: Duration,
     metrics: Metrics,
@@ -34,7 +36,7 @@ impl LargeReads {
     pub fn new(config: &Config, metrics: Metrics) -> Self {
         let (running_max, wait_max) =
             (config.limits.large_reads, Duration::from_millis(config.limits.request_timeout_ms));
-        Self { queues: std::array::from_fn(|_| Semaphore::new(running_max)), running_max, wait_max, metrics }
+        Self { queues: Arc::new(std::array::from_fn(|_| Semaphore::new(running_max))), running_max, wait_max, metrics }
     }
 
     /// Waits for a turn, which lasts until the permit is dropped.

@@ -28,6 +28,7 @@ pub(crate) mod relay;
 mod server;
 pub mod store;
 mod surface;
+mod testing;
 
 use std::net::TcpListener;
 use std::sync::atomic::AtomicBool;
@@ -64,6 +65,8 @@ use relay::ConsoleEndpoint;
 pub use relay::Relay;
 pub use server::Server;
 use store::Store;
+use testing::TestingEndpoint;
+pub use testing::{Database, DatabaseOrder, Testing};
 
 /// The default of `limits.connections`.
 const CONNECTIONS_MAX: usize = 1024;
@@ -93,6 +96,8 @@ pub struct Door {
     statements: StatementMetrics,
     /// Set once the server stops accepting connections, so that long polls end early.
     closing: Arc<AtomicBool>,
+    /// `None` on a durable node.
+    testing: Option<Testing>,
 }
 
 /// Why a request cannot reach the store. The request was not executed.
@@ -117,8 +122,13 @@ impl Closed {
 }
 
 impl Door {
-    fn of(closing: &Arc<AtomicBool>, metrics: &Metrics) -> Self {
-        Self { closing: Arc::clone(closing), statements: metrics.statements.clone(), ..Self::default() }
+    fn of(closing: &Arc<AtomicBool>, site: &Site) -> Self {
+        Self {
+            closing: Arc::clone(closing),
+            statements: site.metrics.statements.clone(),
+            testing: site.admission.testing.clone(),
+            ..Self::default()
+        }
     }
 
     /// Returns a door that refuses every request.
@@ -186,6 +196,8 @@ pub struct Admission {
     pub tls: Option<TlsPort>,
     /// `None` serves no console.
     pub console: Option<Relay>,
+    /// `None` refuses the routes under `/testing`, as a durable node must.
+    pub testing: Option<Testing>,
 }
 
 impl Default for Admission {
@@ -200,6 +212,7 @@ impl Default for Admission {
             long_polls_max: 0,
             tls: None,
             console: None,
+            testing: None,
         }
     }
 }
@@ -209,7 +222,10 @@ impl Api for Door {
         match self.enter() {
             Ok(store) => {
                 let operation = request.operation();
-                let reply = store.run(request, caller).await;
+                let reply = match &self.testing {
+                    None => store.run(request, caller).await,
+                    Some(testing) => Box::pin(testing.run(store, request, caller)).await,
+                };
                 if operation.runs_statements() {
                     self.count_statements(operation.name(), reply.as_ref().err());
                 }
@@ -269,10 +285,11 @@ impl Site {
             .console(console.is_some())
             .register(config);
         let refusal = door.shut.as_ref().map(Closed::as_refusal);
-        KvEndpoint::new(door, long_polls_max, self.metrics.kv.clone())
+        KvEndpoint::new(door.clone(), long_polls_max, self.metrics.kv.clone())
             .entrance(entrance())
-            .pages(pages)
+            .pages(pages.clone())
             .register(config);
+        TestingEndpoint { door, entrance: entrance(), pages }.register(config);
         config.app_data(web::Data::new(self.health.clone())).app_data(web::Data::new(self.metrics.clone()));
         let health =
             web::resource("/health").route(web::get().to(show_readiness)).route(web::head().to(show_readiness));

@@ -37,7 +37,7 @@ use tracing::{error, warn};
 
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
-use super::connection_slots::{Occupant, Slots};
+use super::connection_slots::{OCCUPANT, Occupant, Slots};
 use super::held_reply::hold;
 use super::{Closed, Door, Site, Worker};
 use crate::messages::Overloaded;
@@ -51,11 +51,6 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// How long a closing connection waits for the client to read the end of its reply.
 const DISCONNECT_MAX: Duration = Duration::from_secs(1);
-
-tokio::task_local! {
-    /// The connection that the current task serves.
-    static OCCUPANT: Arc<Occupant>;
-}
 
 /// The most displaced connections that may still be open.
 const DISPLACED_MAX: usize = 8;
@@ -224,7 +219,7 @@ pub(super) fn start(
     let mut queues = Vec::new();
     for _ in 0..workers {
         let (arrivals, arriving) = unbounded_channel();
-        let (arbiter, door) = (Arbiter::try_new()?, Door::of(&traffic.closing, &site.metrics));
+        let (arbiter, door) = (Arbiter::try_new()?, Door::of(&traffic.closing, site));
         let parts = (site.clone(), door.clone(), Arc::clone(&traffic));
         arbiter.spawn_fn(move || drop(actix_rt::spawn(receive(arriving, parts))));
         queues.push(WorkerQueue { open: Arc::default(), arrivals });

@@ -35,6 +35,7 @@ const TABLE_PROPAGATION_WAIT: Duration = Duration::from_millis(200);
 const LOCAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The recipients of one worker's requests.
+#[derive(Clone)]
 pub struct Store {
     /// Quorum puts.
     pub put: Gathering<Put>,
@@ -81,12 +82,13 @@ pub struct Store {
 }
 
 /// Generates trace ids. Each worker starts from a different number at each process start.
-pub struct Traces(AtomicU64);
+#[derive(Clone)]
+pub struct Traces(Arc<AtomicU64>);
 
 impl Traces {
     /// Creates a generator whose first id is `first`.
     pub fn from(first: u64) -> Self {
-        Self(AtomicU64::new(first))
+        Self(Arc::new(AtomicU64::new(first)))
     }
 
     pub(super) fn next(&self) -> TraceId {

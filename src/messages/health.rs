@@ -42,7 +42,8 @@ impl Warning {
 
 macro_rules! codes {
     ($($(#[$attribute:meta])* $code:ident = $name:literal,)+) => {
-        /// The kinds of warnings, which `docs/operate/monitoring.md` explains. Their names never change.
+        /// The kinds of warnings, which `docs/operate/monitoring.md` explains. Their names never
+        /// change.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum WarningCode {

@@ -17,7 +17,7 @@ const REASONS: [&str; 8] =
 pub struct GarbageMetrics {
     /// This node's own copies of the tombstones that it decided to collect.
     pub tombstones_collected: Counter,
-    /// Expired values whose payload was reaped.
+    /// Expired values whose space was freed.
     pub ttl_reaped: Counter,
     /// Items deleted because their TTL attribute lay in the past.
     pub items_expired: Counter,
@@ -34,7 +34,7 @@ impl GarbageMetrics {
         let metrics = Self::default();
         let collected = "Tombstones removed because no copy of the deleted data remains";
         registry.register("tombstones_collected", collected, metrics.tombstones_collected.clone());
-        registry.register("ttl_reaped", "Expired values whose payload was reaped", metrics.ttl_reaped.clone());
+        registry.register("ttl_reaped", "Expired values whose space was freed", metrics.ttl_reaped.clone());
         let expired = "Items that this node deleted because their TTL expired";
         registry.register("items_expired", expired, metrics.items_expired.clone());
         let kept = "Tombstones found by the last scan, by the reason for keeping them";

@@ -72,7 +72,7 @@ impl LeaderMetrics {
                 "Partitions of the cluster that another replica leads, because their leader is cut off",
                 &metrics.substitutes,
             ),
-            ("leader_uncommitted_entries", "Entries that no majority has stored yet", &metrics.uncommitted),
+            ("leader_uncommitted_entries", "Log entries that no majority has stored yet", &metrics.uncommitted),
             ("leader_conversions", "Tables that are being converted to leader tables", &metrics.conversions),
         ];
         gauges.into_iter().for_each(|(name, help, gauge)| registry.register(name, help, gauge.clone()));

@@ -25,7 +25,7 @@ impl MemoryMetrics {
         let own = Self::default();
         registry.register("memory_budget_bytes", "The memory that the node stays within", own.budget.clone());
         registry.register("memory_resident_bytes", "The memory that the process occupies", own.resident.clone());
-        registry.register("memory_limit_bytes", "The share of the budget, by use", own.limits.clone());
+        registry.register("memory_limit_bytes", "The share of the memory budget, by use", own.limits.clone());
         registry.register("memory_used_bytes", "The memory that is reserved now, by use", own.used.clone());
         registry.register("memory_throttled", "Requests refused for lack of memory, by use", own.throttled.clone());
         own

@@ -28,6 +28,7 @@ mod security;
 mod statements;
 mod streams;
 mod tables;
+mod testing;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -75,6 +76,7 @@ pub use security::SecurityMetrics;
 pub(crate) use statements::StatementMetrics;
 pub(crate) use streams::StreamMetrics;
 pub(crate) use tables::TableMetrics;
+pub(crate) use testing::TestingMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
@@ -326,6 +328,7 @@ pub struct Registered {
     pub(crate) reads: ReadMetrics,
     pub(crate) console: ConsoleMetrics,
     pub(crate) statements: StatementMetrics,
+    pub(crate) testing: TestingMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
     /// Bridge connections that were closed because of what the other side sent.
@@ -371,7 +374,7 @@ impl Metrics {
     pub fn new() -> Self {
         let mut registry = Registry::with_prefix("slipring");
         let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "Build information", version);
+        registry.register("build", "The node's version, as a label", version);
         let requests = register_requests(&mut registry);
         let mut counter = |name: &str, help: &str| {
             let counter = Counter::default();
@@ -460,6 +463,7 @@ impl Metrics {
             reads: ReadMetrics::new(&mut registry),
             console: ConsoleMetrics::new(&mut registry),
             statements: StatementMetrics::new(&mut registry),
+            testing: TestingMetrics::new(&mut registry),
             connections,
             refused_connections,
             disk: DiskMetrics::new(&mut registry),
@@ -575,7 +579,12 @@ fn register_requests(registry: &mut Registry) -> BTreeMap<&'static str, Arc<Requ
     registry.register("requests", "Client requests by operation and outcome", counters.clone());
     let buckets = || Histogram::new(exponential_buckets(0.000_1, 2.0, 17));
     let durations: Family<OpLabel, Histogram, fn() -> Histogram> = Family::new_with_constructor(buckets);
-    registry.register_with_unit("request_duration", "Time from arrival to reply", Unit::Seconds, durations.clone());
+    registry.register_with_unit(
+        "request_duration",
+        "Time from a request's arrival to its reply",
+        Unit::Seconds,
+        durations.clone(),
+    );
     let of = |op: &'static str| {
         let counter =
             |outcome: Outcome| counters.get_or_create(&RequestLabels { op, outcome: outcome.label() }).clone();

@@ -23,6 +23,8 @@ pub enum SeedError {
     NotText { path: PathBuf, line: usize },
     #[error("{}: {source}", path.display())]
     Malformed { path: PathBuf, source: JsonTextError },
+    #[error("{}: {reason}", path.display())]
+    Definition { path: PathBuf, reason: String },
     #[error("{}: CreateTable refuses it: {source}", path.display())]
     Refused { path: PathBuf, source: Box<ApiError> },
     /// The failure names the file if the file is its cause.

@@ -1,42 +1,116 @@
 //! Lists a seed folder and reads its definitions of tables. Items are read while they are loaded.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
-use super::error::SeedError;
-use super::plan::{TableFiles, plan};
-use crate::admin::{encoding, json_text};
-use crate::http::dynamodb::{Operation, Request};
+use serde_json::Value;
 
-/// A larger file is not a definition, but perhaps a file of items with the wrong name.
+use super::definition::{Definition, Members, as_request};
+use super::error::SeedError;
+use super::plan::{PlanError, plan, stem_of_table, table_of_items};
+use super::template::Template;
+use super::yaml;
+use crate::admin::{encoding, json_text};
+use crate::http::dynamodb::Request;
+
+/// A larger file is not a definition, but perhaps a file of items with the wrong name. It is also
+/// CloudFormation's limit.
 const DEFINITION_MAX_BYTES: usize = 1 << 20;
 
 /// A table to create, and the files to import into it.
 pub(super) struct SeedTable {
     pub(super) name: String,
-    /// The file that `create` comes from.
+    /// The file that `requests` come from.
     pub(super) path: PathBuf,
-    pub(super) create: Request,
+    pub(super) requests: Vec<Request>,
     pub(super) items: Vec<PathBuf>,
 }
 
-pub(super) fn read(folder: &Path) -> Result<Vec<SeedTable>, SeedError> {
-    let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-    let names = fs::read_dir(folder).and_then(|entries| entries.map(name).collect()).map_err(unreadable(folder))?;
-    let tables = plan(names).map_err(|source| SeedError::Names { folder: folder.to_owned(), source })?;
-    tables.iter().map(|files| read_table(folder, files)).collect()
+#[derive(Default)]
+pub(super) struct Folder {
+    pub(super) tables: Vec<SeedTable>,
+    /// What the definitions ask for and will not get.
+    pub(super) warnings: Vec<String>,
+    /// The index in `tables` for each NAME that a file of items may have.
+    stems: BTreeMap<String, usize>,
 }
 
-fn read_table(folder: &Path, files: &TableFiles) -> Result<SeedTable, SeedError> {
-    let path = regular_file(folder.join(&files.definition))?;
-    let text = read_text(&path)?;
-    // The API's own error for malformed JSON names no line.
-    let json = json_text::parse(&text).map_err(|source| SeedError::Malformed { path: path.clone(), source })?;
-    let create = Request::read(Operation::CreateTable, text.as_bytes())
-        .map_err(|error| SeedError::Refused { path: path.clone(), source: error.into() })?;
-    let items = files.items.iter().map(|name| regular_file(folder.join(name))).collect::<Result<_, _>>()?;
-    Ok(SeedTable { name: json["TableName"].as_str().unwrap_or_default().to_owned(), path, create, items })
+impl Folder {
+    /// Reads a folder, or a single file of definitions.
+    pub(super) fn read(path: &Path) -> Result<Self, SeedError> {
+        let misnamed = |source| SeedError::Names { folder: path.to_owned(), source };
+        let mut folder = Self::default();
+        let mut item_files = Vec::new();
+        if path.is_file() {
+            folder.add_definitions(path)?;
+        } else {
+            let files = plan(list(path).map_err(unreadable(path))?);
+            for name in files.definitions {
+                folder.add_definitions(&regular_file(path.join(name))?)?;
+            }
+            item_files = files.others;
+        }
+        if folder.tables.is_empty() {
+            return Err(misnamed(PlanError::NoTables));
+        }
+        for name in item_files {
+            let at = table_of_items(&name, &folder.stems).map_err(misnamed)?;
+            folder.tables[at].items.push(regular_file(path.join(name))?);
+        }
+        Ok(folder)
+    }
+
+    fn add_definitions(&mut self, path: &Path) -> Result<(), SeedError> {
+        let invalid = |reason| SeedError::Definition { path: path.to_owned(), reason };
+        let document = read_document(path)?;
+        let file_name = path.file_name().unwrap_or_default().to_string_lossy();
+        let stem = stem_of_table(&file_name);
+        let first = self.tables.len();
+        match (Template::read(&document).map_err(invalid)?, document) {
+            (Some(template), _) => {
+                self.warnings.extend(template.warnings.iter().map(|text| format!("{}: {text}", path.display())));
+                for (id, members) in template.tables {
+                    self.stems.entry(id).or_insert(self.tables.len());
+                    self.add_table(path, members)?;
+                }
+            }
+            (None, Value::Object(members)) if stem.is_some() => self.add_table(path, as_request(members))?,
+            _ => return Err(invalid("it is neither a template with Resources nor a table in NAME.table.json".into())),
+        }
+        if let Some(stem) = stem.filter(|_| self.tables.len() == first + 1) {
+            self.stems.insert(stem.to_owned(), first);
+        }
+        Ok(())
+    }
+
+    fn add_table(&mut self, path: &Path, members: Members) -> Result<(), SeedError> {
+        let refused = |error| SeedError::Refused { path: path.to_owned(), source: Box::new(error) };
+        let Definition { name, requests, ignored } = Definition::of(members).map_err(refused)?;
+        for member in ignored {
+            self.warnings.push(format!("{}: {member} of the table {name} is not applied", path.display()));
+        }
+        self.stems.entry(name.clone()).or_insert(self.tables.len());
+        self.tables.push(SeedTable { name, path: path.to_owned(), requests, items: Vec::new() });
+        Ok(())
+    }
+}
+
+fn list(folder: &Path) -> io::Result<Vec<String>> {
+    fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+}
+
+/// YAML includes JSON, but our parser of JSON explains its errors better.
+fn read_document(path: &Path) -> Result<Value, SeedError> {
+    let text = read_text(path)?;
+    if path.extension().is_some_and(|extension| extension == "json") {
+        json_text::parse(&text).map_err(|source| SeedError::Malformed { path: path.to_owned(), source })
+    } else {
+        let malformed =
+            |error| SeedError::Definition { path: path.to_owned(), reason: format!("malformed YAML: {error}") };
+        yaml::parse(&text).map_err(malformed)
+    }
 }
 
 /// Follows links. A named pipe is refused, because opening it could block forever.

@@ -1,17 +1,23 @@
 //! `--seed`: creates the tables of a folder and loads their items, before the node serves.
 //!
 //! ```text
-//!   plan     which file belongs to which table
-//!   folder   NAME.table.json ──▶ Request ──▶ the CreateTable operation
-//!            files of items ──▶ `slipring-admin import`, over the bridge within this process
+//!   plan         which file belongs to which table
+//!   folder       reads the files that define tables, as JSON or `yaml`
+//!   template     CloudFormation's tables, with their `intrinsics` resolved
+//!   definition   one table ──▶ CreateTable, UpdateTimeToLive
+//!   this file    files of items ──▶ `slipring-admin import`, over the bridge within this process
 //! ```
 //!
 //! Only an in-memory node takes a seed. So it always starts empty, and a seed can neither overwrite
 //! newer data nor be left half loaded.
 
+mod definition;
 mod error;
 mod folder;
+mod intrinsics;
 mod plan;
+mod template;
+mod yaml;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -32,11 +38,12 @@ use crate::wire::handshake::Secret;
 use crate::wire::transport::LocalDialler;
 pub use error::SeedError;
 use error::without_options;
-use folder::SeedTable;
+use folder::{Folder, SeedTable};
 
 /// The tables of a seed folder, with the paths of their items.
 pub struct Seed {
     tables: Vec<SeedTable>,
+    warnings: Vec<String>,
 }
 
 /// A node whose actors run, and which serves no client yet.
@@ -52,7 +59,13 @@ pub struct SeedTarget<'a> {
 impl Seed {
     /// Checks the names in the folder, and reads the definitions of its tables.
     pub fn read(folder: &Path) -> Result<Self, SeedError> {
-        Ok(Self { tables: folder::read(folder)? })
+        let Folder { tables, warnings, .. } = Folder::read(folder)?;
+        Ok(Self { tables, warnings })
+    }
+
+    /// Names each part of the definitions that is not applied.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// Creates all tables and then loads their items. Stops after the first file that has an error.
@@ -74,9 +87,10 @@ impl Seed {
 
 /// Returns once every worker knows the table.
 async fn create(table: &SeedTable, stores: &[Store]) -> Result<(), SeedError> {
-    if let Some(first) = stores.first() {
-        let created = first.run(table.create.clone(), &Caller::default()).await;
-        created.map_err(|error| SeedError::Refused { path: table.path.clone(), source: error.into() })?;
+    let Some(first) = stores.first() else { return Ok(()) };
+    for request in &table.requests {
+        let reply = first.run(request.clone(), &Caller::default()).await;
+        reply.map_err(|error| SeedError::Refused { path: table.path.clone(), source: error.into() })?;
     }
     for store in stores {
         // This fails only if the process is ending.
@@ -102,8 +116,9 @@ async fn load_items(link: &Arc<Link>, table: &str, path: &Path) -> Result<(), Se
     };
     let answer = import::run(&session, &arguments, Format::default()).await;
     let answer = answer.map_err(|failure| SeedError::Import { table: table.to_owned(), source: failure.into() })?;
-    let remarks = std::mem::take(&mut report.read().remarks);
+    let mut remarks = std::mem::take(&mut report.read().remarks);
     if answer.exit != Exit::Ok {
+        remarks.extend(answer.notes.into_iter().filter(|note| note != import::RUN_AGAIN));
         return Err(SeedError::Records { path: path.to_owned(), remarks });
     }
     for remark in remarks.iter().chain(&answer.notes) {

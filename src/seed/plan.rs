@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   orders.table.json                     a table
-//!   orders.csv, orders.2024.jsonl.gz      its items
+//!   template.yaml, Shop.template.json     the tables of a CloudFormation template
+//!   orders.csv, orders.2024.jsonl.gz      the items of a table
 //!   .gitkeep, README.md, orders.csv~      ignored
 //! ```
 //!
@@ -12,24 +13,24 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-const TABLE_SUFFIX: &str = ".table.json";
+const TABLE_SUFFIXES: [&str; 3] = [".table.json", ".table.yaml", ".table.yml"];
+const TEMPLATE_SUFFIXES: [&str; 4] = ["template.json", ".template", ".yaml", ".yml"];
 
 /// `import` goes by a file's content. These only tell files of items from stray ones.
 const ITEM_SUFFIXES: [&str; 5] = [".json", ".jsonl", ".ndjson", ".csv", ".tsv"];
 
-/// The files of one table.
+/// The files of a folder in the order of their names, which is the order of loading.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct TableFiles {
-    pub(super) definition: String,
-    /// In the order of their names, which is the order of loading.
-    pub(super) items: Vec<String>,
+pub(super) struct Plan {
+    pub(super) definitions: Vec<String>,
+    pub(super) others: Vec<String>,
 }
 
 /// Why the names in a folder are not those of a seed.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum PlanError {
     /// An empty folder is usually a volume that was not mounted.
-    #[error("no file is called NAME.table.json, so there is no table to create")]
+    #[error("there is no table to create: define one in NAME.table.json, template.json or template.yaml")]
     NoTables,
     #[error("{name} is neither NAME.table.json nor a file of items (.json, .jsonl, .ndjson, .csv, .tsv, also as .gz)")]
     UnknownKind { name: String },
@@ -37,29 +38,29 @@ pub enum PlanError {
     Orphan { name: String, stem: String },
 }
 
-/// Groups the names by table. Items belong to the longest NAME that their own name begins with.
-pub(super) fn plan(mut names: Vec<String>) -> Result<Vec<TableFiles>, PlanError> {
+pub(super) fn plan(mut names: Vec<String>) -> Plan {
     names.retain(|name| !is_ignored(name));
     names.sort_unstable();
-    let (mut tables, mut others) = (BTreeMap::new(), Vec::new());
-    for name in names {
-        match name.strip_suffix(TABLE_SUFFIX).map(str::to_owned) {
-            Some(stem) => drop(tables.insert(stem, TableFiles { definition: name, items: Vec::new() })),
-            None => others.push(name),
-        }
-    }
-    if tables.is_empty() {
-        return Err(PlanError::NoTables);
-    }
-    for name in others {
-        let Some(stem) = stem_of_items(&name) else { return Err(PlanError::UnknownKind { name }) };
-        let mut shorter = std::iter::successors(Some(stem), |stem| Some(stem.rsplit_once('.')?.0));
-        match shorter.find(|stem| tables.contains_key(*stem)).and_then(|stem| tables.get_mut(stem)) {
-            Some(table) => table.items.push(name),
-            None => return Err(PlanError::Orphan { stem: stem.to_owned(), name }),
-        }
-    }
-    Ok(tables.into_values().collect())
+    let tables = names.iter().filter_map(|name| Some((stem_of_table(name)?.to_owned(), ()))).collect();
+    // Beside `mail.table.json`, the file `mail.template.json` holds items.
+    let is_template = |name: &str| {
+        TEMPLATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) && table_of_items(name, &tables).is_err()
+    };
+    let (definitions, others) = names.into_iter().partition(|name| stem_of_table(name).is_some() || is_template(name));
+    Plan { definitions, others }
+}
+
+/// Returns the NAME of `NAME.table.json`.
+pub(super) fn stem_of_table(name: &str) -> Option<&str> {
+    TABLE_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix))
+}
+
+/// A file of items belongs to the longest NAME in `tables` that its own name begins with.
+pub(super) fn table_of_items<T: Copy>(name: &str, tables: &BTreeMap<String, T>) -> Result<T, PlanError> {
+    let stem = stem_of_items(name).ok_or_else(|| PlanError::UnknownKind { name: name.to_owned() })?;
+    let mut shorter = std::iter::successors(Some(stem), |stem| Some(stem.rsplit_once('.')?.0));
+    let table = shorter.find_map(|stem| tables.get(stem).copied());
+    table.ok_or_else(|| PlanError::Orphan { name: name.to_owned(), stem: stem.to_owned() })
 }
 
 /// Hidden files, notes, and what editors, spreadsheets and Windows leave behind.
@@ -84,28 +85,32 @@ mod tests {
     use proptest::collection::{btree_set, vec};
     use proptest::prelude::*;
 
-    use super::{PlanError, TableFiles, plan};
+    use super::{Plan, PlanError, plan, table_of_items};
 
-    fn of(names: &str) -> Result<Vec<TableFiles>, PlanError> {
-        plan(names.split(' ').map(str::to_owned).collect())
+    fn of(names: &str) -> [String; 2] {
+        let Plan { definitions, others } = plan(names.split(' ').map(str::to_owned).collect());
+        [definitions.join(" "), others.join(" ")]
     }
 
     #[test]
     fn items_go_to_the_longest_name_that_ends_at_a_dot() {
-        let tables = of("a.b.1.CSV a.table.json a.b.table.json a.bc.jsonl.gz a.b.json a.2.tsv").unwrap();
-        let items: Vec<String> = tables.iter().map(|table| table.items.join(" ")).collect();
-        assert_eq!(items, ["a.2.tsv a.bc.jsonl.gz", "a.b.1.CSV a.b.json"]);
+        let tables = ["a", "a.b"].map(|name| (name.to_owned(), name)).into();
+        let table = |name| table_of_items(name, &tables);
+        assert_eq!(["a.2.tsv", "a.bc.jsonl.gz", "a.b.1.CSV", "a.b.json"].map(table), ["a", "a", "a.b", "a.b"].map(Ok));
+        assert_eq!(table("a.csv.bak"), Err(PlanError::UnknownKind { name: "a.csv.bak".to_owned() }));
+        assert_eq!(table("ab.csv"), Err(PlanError::Orphan { name: "ab.csv".to_owned(), stem: "ab".to_owned() }));
     }
 
     #[test]
     fn only_notes_and_leftovers_are_ignored() {
-        let tables =
-            of("a.table.json README.md .a.csv.swp a.csv~ ~$a.csv Thumbs.db a.csv:Zone.Identifier ..data").unwrap();
-        assert_eq!(tables, [TableFiles { definition: "a.table.json".to_owned(), items: Vec::new() }]);
-        assert_eq!(of("README.md"), Err(PlanError::NoTables));
-        assert_eq!(of("a.table.json a.csv.bak"), Err(PlanError::UnknownKind { name: "a.csv.bak".to_owned() }));
-        let orphan = PlanError::Orphan { name: "ab.csv".to_owned(), stem: "ab".to_owned() };
-        assert_eq!(of("a.table.json ab.csv"), Err(orphan));
+        let names = "a.table.json README.md .a.csv.swp a.csv~ ~$a.csv Thumbs.db a.csv:Zone.Identifier ..data a.csv.bak";
+        assert_eq!(of(names), ["a.table.json", "a.csv.bak"]);
+    }
+
+    #[test]
+    fn the_items_of_a_table_are_never_taken_for_a_template() {
+        let names = "a.table.json a.template.json b.template.json c.yml";
+        assert_eq!(of(names), ["a.table.json b.template.json c.yml", "a.template.json"]);
     }
 
     proptest! {
@@ -117,10 +122,10 @@ mod tests {
             let stems: Vec<String> = stems.into_iter().collect();
             let mut names: Vec<String> = files.iter().map(|(at, end)| format!("{}{end}", at.get(&stems))).collect();
             names.extend(stems.iter().map(|stem| format!("{stem}.table.json")));
-            let tables = plan(names.clone()).unwrap();
-            prop_assert_eq!(&tables, &plan(names.iter().rev().cloned().collect()).unwrap());
-            let mut used: Vec<String> =
-                tables.into_iter().flat_map(|table| table.items.into_iter().chain([table.definition])).collect();
+            let files = plan(names.clone());
+            prop_assert_eq!(&files, &plan(names.iter().rev().cloned().collect()));
+            prop_assert_eq!(files.definitions.len(), stems.len());
+            let mut used = [files.definitions, files.others].concat();
             used.sort();
             names.sort();
             prop_assert_eq!(used, names);

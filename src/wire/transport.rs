@@ -127,16 +127,27 @@ impl LocalDialler {
     }
 }
 
+impl Acceptor for LocalListener {
+    fn accept(&self) -> Accepting<'_> {
+        Box::pin(async {
+            let Some(stream) = self.0.lock().await.recv().await else {
+                // No dialler is left.
+                return std::future::pending().await;
+            };
+            Ok((Box::new(stream) as Box<dyn ByteStream>, "the console".to_owned()))
+        })
+    }
+}
+
 /// Accepts the connections of both a socket and a [`LocalDialler`].
 pub struct WithLocal(pub Box<dyn Acceptor>, pub LocalListener);
 
 impl Acceptor for WithLocal {
     fn accept(&self) -> Accepting<'_> {
         Box::pin(async {
-            let mut local = self.1.0.lock().await;
             tokio::select! {
                 biased;
-                Some(stream) = local.recv() => Ok((Box::new(stream) as Box<dyn ByteStream>, "the console".to_owned())),
+                accepted = self.1.accept() => accepted,
                 accepted = self.0.accept() => accepted,
             }
         })

@@ -693,7 +693,8 @@ pub struct ImportArguments {
     /// The encoding of the file, such as `windows-1252` [default: UTF-8, or what the file marks]
     #[arg(long, value_name = "NAME", value_parser = encoding::named)]
     pub encoding: Option<&'static Encoding>,
-    /// The type of a column of CSV: S, N, B, BOOL or JSON [default: as the table declares, or S]
+    /// The type of a column of CSV: S, N, B, BOOL, JSON, or DYNAMODB for the lists, maps and sets
+    /// of the AWS console [default: as the table declares, or S]
     #[arg(long = "type", value_name = "COLUMN:TYPE")]
     pub types: Vec<TypedColumn>,
     /// The decimal mark of the numbers in CSV, whose thousands may then be grouped

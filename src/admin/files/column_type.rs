@@ -5,12 +5,13 @@ use std::str::FromStr;
 
 use crate::item::{AttributeValue, KeyKind, TableSchema};
 
-const NAMES: [(&str, ColumnType); 5] = [
+const NAMES: [(&str, ColumnType); 6] = [
     ("S", ColumnType::Text),
     ("N", ColumnType::Number),
     ("B", ColumnType::Binary),
     ("BOOL", ColumnType::Boolean),
     ("JSON", ColumnType::Json),
+    ("DYNAMODB", ColumnType::DynamoDb),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub(crate) enum ColumnType {
     Boolean,
     /// Any value, in plain JSON.
     Json,
+    /// A list, map or set as the AWS console writes it, or else plain JSON.
+    DynamoDb,
 }
 
 /// A column with its type, written `COLUMN:TYPE`.
@@ -55,6 +58,7 @@ impl ColumnType {
         match (self, other) {
             _ if self == other => Some(self),
             (Self::Text, _) | (_, Self::Text) => None,
+            (Self::DynamoDb, _) | (_, Self::DynamoDb) => Some(Self::DynamoDb),
             _ => Some(Self::Json),
         }
     }
@@ -95,6 +99,6 @@ impl FromStr for TypedColumn {
             let (_, kind) = NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(wanted))?;
             Some(Self { name: name.to_owned(), kind: *kind })
         });
-        typed.ok_or("write COLUMN:TYPE, where TYPE is S, N, B, BOOL or JSON")
+        typed.ok_or("write COLUMN:TYPE, where TYPE is S, N, B, BOOL, JSON or DYNAMODB")
     }
 }

@@ -12,10 +12,10 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::fstat;
 use rustix::io::Errno;
 
 use super::part_files;
@@ -63,7 +63,8 @@ impl OutputFile {
 }
 
 fn is_standard_output(there: &Metadata) -> bool {
-    fstat(io::stdout()).is_ok_and(|own| (own.st_dev, own.st_ino) == (there.dev(), there.ino()))
+    let output = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    output.and_then(|file| file.metadata()).is_ok_and(|own| (own.dev(), own.ino()) == (there.dev(), there.ino()))
 }
 
 /// Follows symbolic links to their target, which need not exist. Returns `None` for a path below

@@ -3,6 +3,8 @@
 
 mod allocator;
 mod certificates;
+mod databases;
+mod dynamodb_local;
 mod gate;
 mod key_files;
 mod listen;
@@ -19,22 +21,25 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use slipring::config::{Config, ConfigError, environment};
+use slipring::config::{Config, ConfigError, StandIn, environment};
 use slipring::console::simulator;
 use slipring::metrics::Metrics;
 use slipring::seed::Seed;
 
 use certificates::Certificates;
+use dynamodb_local::LocalFlags;
 use log::{Log, LogError, complain, show};
 use process::Options;
 
 /// The exit code for a wrong argument or configuration, as for the other programs.
 const USAGE: u8 = 2;
 
+const LOCAL_FLAGS: &str = "DynamoDB Local's flags work too, such as -inMemory, -sharedDb, -port, -dbPath and -cors.";
+
 /// One member of a Slipring cluster. Without arguments: a cluster of one, with its data in
 /// ./slipring-data.
 #[derive(Parser)]
-#[command(name = "slipring-node", version, about)]
+#[command(name = "slipring-node", version, about, after_help = LOCAL_FLAGS)]
 struct Arguments {
     /// The configuration file; without one the defaults hold.
     #[arg(long, value_name = "FILE")]
@@ -46,15 +51,19 @@ struct Arguments {
     #[arg(long)]
     in_memory: bool,
     /// With --in-memory: the HTTP port, or 0 for a free one. The bridge then takes a free port.
-    #[arg(long, value_name = "PORT", requires = "in_memory")]
+    #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// With --in-memory: create the tables and load the items of this folder before serving.
+    /// With --in-memory: create the tables and load the items of this folder before serving. It may
+    /// also be a single CloudFormation template.
     #[arg(long, value_name = "FOLDER")]
     seed: Option<PathBuf>,
+    /// With --in-memory: keep a separate database for each access key and region.
+    #[arg(long, requires = "in_memory")]
+    separate_databases: bool,
     /// Accept a data directory that comes from a snapshot, and refill it from the other nodes.
     #[arg(long, conflicts_with = "in_memory")]
     restored: bool,
-    /// Stop when the thread that started this process ends, even if it is killed (Linux only).
+    /// Stop when the parent process ends, even if it is killed.
     #[arg(long)]
     with_parent: bool,
     /// The standard input is a socket to the playground that has started this node
@@ -62,9 +71,20 @@ struct Arguments {
     in_playground: bool,
     #[command(subcommand)]
     command: Option<Command>,
+    #[arg(skip)]
+    local: Option<LocalFlags>,
 }
 
 impl Arguments {
+    fn read() -> Result<Self, String> {
+        let (local, own) = LocalFlags::split(std::env::args_os())?;
+        let arguments = Self { local, ..Self::parse_from(own) };
+        match arguments.conflict() {
+            Some(conflict) => Err(conflict.to_owned()),
+            None => Ok(arguments),
+        }
+    }
+
     /// Explains why these arguments do not go together, if they do not.
     fn conflict(&self) -> Option<&'static str> {
         match self {
@@ -76,15 +96,40 @@ impl Arguments {
                 Some("--in-memory starts a single node, and a playground keeps its data on disk: choose one of them")
             }
             Self { restored: true, command: Some(_), .. } => Some("--restored is for a single node, not a playground"),
+            Self { port: Some(_), in_memory: false, local: None, .. } => {
+                Some("--port needs --in-memory. A durable node takes its port from http.listen")
+            }
+            Self { local: Some(_), command: Some(_), .. } => Some("a playground takes no flags of DynamoDB Local"),
+            Self { local: Some(LocalFlags { db_path: Some(_), .. }), in_memory: true, .. } => {
+                Some("-inMemory keeps no files, and -dbPath does: choose one of them")
+            }
+            Self { local: Some(LocalFlags { shared_db: true, .. }), separate_databases: true, .. } => {
+                Some("-sharedDb is the opposite of --separate-databases: choose one of them")
+            }
             _ => None,
         }
     }
 
+    /// Whether the node stands in for DynamoDB Local.
+    fn is_stand_in(&self) -> bool {
+        self.in_memory || self.local.is_some()
+    }
+
+    fn separates_databases(&self) -> bool {
+        self.separate_databases || self.local.as_ref().is_some_and(|local| !local.shared_db)
+    }
+
     fn load_config(&self) -> Result<Config, ConfigError> {
-        match self.in_memory {
-            true => Config::load_in_memory(self.config.as_deref(), &environment(), self.port),
-            false => Config::load(self.config.as_deref(), &environment()),
+        if !self.is_stand_in() {
+            return Config::load(self.config.as_deref(), &environment());
         }
+        let mut stand_in = StandIn::default();
+        stand_in.in_memory = self.in_memory;
+        stand_in.port = self.port;
+        if let Some(local) = &self.local {
+            local.apply(&mut stand_in);
+        }
+        Config::load_stand_in(self.config.as_deref(), &environment(), stand_in)
     }
 }
 
@@ -97,11 +142,13 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    if let Some(conflict) = arguments.conflict() {
-        complain(&format!("slipring-node: {conflict}"));
-        return ExitCode::from(USAGE);
-    }
+    let arguments = match Arguments::read() {
+        Ok(arguments) => arguments,
+        Err(problem) => {
+            complain(&format!("slipring-node: {problem}"));
+            return ExitCode::from(USAGE);
+        }
+    };
     match &arguments.command {
         Some(Command::Playground(arguments)) => return playground::run(arguments),
         Some(Command::Worker) => return simulator::work(),
@@ -114,10 +161,11 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
-    #[cfg(target_os = "linux")]
-    if arguments.with_parent {
-        // If this fails, the node merely outlives its playground, like any other process.
-        let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
+    allocator::return_freed_memory();
+    if arguments.with_parent
+        && let Err(error) = stop::stop_with_parent()
+    {
+        complain(&format!("slipring-node: warning: --with-parent has no effect: {error}"));
     }
     let seed = match arguments.seed.as_deref().map(Seed::read).transpose() {
         Ok(seed) => seed,
@@ -126,6 +174,9 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
+    for warning in seed.iter().flat_map(Seed::warnings) {
+        complain(&format!("slipring-node: warning: --seed: {warning}"));
+    }
     if arguments.check {
         return check(&config);
     }
@@ -140,9 +191,16 @@ fn main() -> ExitCode {
             };
         }
     };
-    allocator::return_freed_memory();
+    for warning in arguments.local.iter().flat_map(|local| local.warnings(arguments.in_memory)) {
+        tracing::warn!("{warning}");
+    }
+    if cfg!(not(target_os = "linux")) && !arguments.in_memory {
+        tracing::warn!("use this system only for development: recovery after a disk error needs Linux");
+    }
     let options = Options {
         in_memory: arguments.in_memory,
+        separates_databases: arguments.separates_databases(),
+        announces: arguments.is_stand_in(),
         is_restored: arguments.restored,
         seed,
         in_playground: arguments.in_playground,

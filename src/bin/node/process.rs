@@ -25,7 +25,7 @@ use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
 use slipring::actors::node::regroup_logs;
 use slipring::actors::rollback_guard::{RollbackError, RollbackGuard};
-use slipring::config::{Config, Durability};
+use slipring::config::{Config, Durability, LimitsSection};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
 use slipring::dynamo::node_id::{NodeId, NodeIdError};
@@ -34,7 +34,7 @@ use slipring::dynamo::ring::Member;
 use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
 use slipring::http::store::Store;
-use slipring::http::{self, Admission, Health, Hosts, Origins, Worker};
+use slipring::http::{self, Admission, Database, Health, Hosts, Origins, Testing, Worker};
 use slipring::memory::Memory;
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
 use slipring::messages::health::DescribeHealth;
@@ -55,6 +55,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 use super::certificates::{CertificateError, Certificates};
+use super::databases::DatabaseFactory;
 use super::gate::Gated;
 use super::key_files::{KeyFileError, KeyFiles};
 use super::listen::{ListenError, listen_patiently};
@@ -142,6 +143,9 @@ impl StartError {
 /// What the command line adds to the configuration.
 pub struct Options {
     pub in_memory: bool,
+    pub separates_databases: bool,
+    /// Whether the node prints its addresses once it serves.
+    pub announces: bool,
     pub is_restored: bool,
     pub seed: Option<Seed>,
     pub in_playground: bool,
@@ -159,9 +163,9 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
     certificates.map(|certificates| certificates.keep_renewing(metrics.clone())).transpose()?;
     let bridge = listen_patiently("bridge.listen", config.bridge.listen)?;
     let http = listen_patiently("http.listen", config.http.listen)?;
+    // The system may have chosen the ports.
+    (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
     let Home { local, founded, directory, storage } = if options.in_memory {
-        // The system may have chosen the ports.
-        (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
         Home::in_memory(&config)?
     } else {
         Home::on_disk(&config, files.engine, options.is_restored)?
@@ -295,20 +299,21 @@ struct Opened {
 }
 
 impl Opened {
-    async fn live(self, bridge: StdListener, http: StdListener) -> Result<(), StartError> {
+    async fn live(mut self, bridge: StdListener, http: StdListener) -> Result<(), StartError> {
         let (health, metrics, mut signals) = (Health::starting(), self.metrics.clone(), StopSignals::listen());
         actix_rt::spawn(count_files(metrics.clone()));
         let workers = self.config.node.workers;
         let (dialler, local_bridge) = LocalDialler::pair();
         let console = self.console(&health, dialler.clone())?;
-        let admission = self.admission(console.as_ref());
+        let testing = self.options.in_memory.then(|| Testing::new(self.options.separates_databases, &metrics));
+        let admission = self.admission(console.as_ref(), testing.as_ref().map(|(testing, _)| testing));
         let (tell, mut started) = mpsc::unbounded_channel();
         let server = http::serve(http, workers, health.clone(), metrics.clone(), admission, tell)?;
         let mut handles: Vec<Worker> = Vec::new();
         while handles.len() < workers {
             handles.push(started.recv().await.ok_or(StartError::WorkerLost)?);
         }
-        let (guard, mut ended) = EndGuard::start_watching();
+        let (guard, ended) = EndGuard::start_watching();
         let local = self.local.clone();
         let secret = self.keys.secret.clone();
         let founded = tokio::select! {
@@ -329,12 +334,18 @@ impl Opened {
         };
         if let Some(seed) = &self.options.seed {
             let secret = blueprint.secret.clone();
+            let bridge = dialler.clone();
             tokio::select! {
                 biased;
                 () = signals.next() => return Ok(()),
-                loaded = seed.load(SeedTarget { stores: &stores, bridge: dialler, secret, health: &health }) => loaded?,
+                loaded = seed.load(SeedTarget { stores: &stores, bridge, secret, health: &health }) => loaded?,
             }
             gate.send_replace(true);
+        }
+        if let Some((testing, orders)) = testing {
+            testing.set_main_database(Database::new(stores.clone(), dialler));
+            let factory = DatabaseFactory::new(blueprint.clone(), self.options.seed.take());
+            actix_rt::spawn(factory.serve(orders));
         }
         actix_rt::spawn(refresh_health(reporter));
         self.follow_peers(&health, stores[0].views.clone());
@@ -343,29 +354,11 @@ impl Opened {
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
-        if self.options.in_memory {
+        if self.options.announces {
             show(&announcement(&self.config, self.transport.http.is_some()));
         }
         let open_connections = Connections { health, http: server, bridge: listeners, hand_over, metrics };
-        let limits = &self.config.limits;
-        let stopped = async {
-            tokio::select! {
-                biased;
-                Some(end) = ended.recv() => end.outcome()?,
-                () = signals.next() => {}
-            }
-            let failed = async {
-                while let Some(end) = ended.recv().await {
-                    end.outcome()?;
-                }
-                Ok(())
-            };
-            tokio::select! {
-                biased;
-                failure = failed => failure,
-                () = open_connections.leave(limits, &mut signals) => Ok(()),
-            }
-        };
+        let stopped = serve_until_stopped(open_connections, &self.config.limits, signals, ended);
         tokio::select! {
             biased;
             error = rolled_back => Err(error.into()),
@@ -416,7 +409,7 @@ impl Opened {
         Ok(Some(Console::start(parts)?))
     }
 
-    fn admission(&self, console: Option<&Console>) -> Admission {
+    fn admission(&self, console: Option<&Console>, testing: Option<&Testing>) -> Admission {
         Admission {
             keys: Vec::new(),
             key_changes: Some(self.keys.access_keys.clone()),
@@ -427,6 +420,7 @@ impl Opened {
             long_polls_max: self.config.limits.long_polls,
             tls: self.transport.http.clone(),
             console: console.map(Console::relay),
+            testing: testing.cloned(),
         }
     }
 
@@ -493,6 +487,31 @@ impl Opened {
             connections: Arc::default(),
             connected: nobody_connected(),
         }
+    }
+}
+
+/// Waits for a reason to stop, and then closes the connections unless the node has failed.
+async fn serve_until_stopped(
+    connections: Connections,
+    limits: &LimitsSection,
+    mut signals: StopSignals,
+    mut ended: mpsc::UnboundedReceiver<End>,
+) -> Result<(), StartError> {
+    tokio::select! {
+        biased;
+        Some(end) = ended.recv() => end.outcome()?,
+        () = signals.next() => {}
+    }
+    let failed = async {
+        while let Some(end) = ended.recv().await {
+            end.outcome()?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        biased;
+        failure = failed => failure,
+        () = connections.leave(limits, &mut signals) => Ok(()),
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use futures_util::future::join_all;
+use rustix::process::{getpid, getppid, kill_process};
 use slipring::config::LimitsSection;
 use slipring::http::{Health, Server};
 use slipring::messages::cluster::TakeLeave;
@@ -28,6 +29,21 @@ const HEALTH_CHECK_WINDOW: Duration = Duration::from_secs(60);
 /// During shutdown, an idle connection is closed after this time. A client that uses it more often
 /// loses no request.
 const IDLE_GRACE: Duration = Duration::from_secs(1);
+
+const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Sends this process SIGTERM once its parent has ended. Linux's own signal for that follows the
+/// parent's thread, which a test runner may end at any time, and macOS has none.
+pub fn stop_with_parent() -> std::io::Result<()> {
+    let parent = getppid();
+    let watch = move || {
+        while getppid() == parent {
+            std::thread::sleep(PARENT_CHECK_INTERVAL);
+        }
+        kill_process(getpid(), rustix::process::Signal::TERM)
+    };
+    std::thread::Builder::new().name("parent".to_owned()).spawn(watch).map(drop)
+}
 
 /// The signals that stop a process: SIGTERM, SIGINT (Ctrl-C), and SIGHUP (the terminal is gone)
 /// unless it was ignored at the start, as with `nohup`. Without a terminal, SIGHUP means "reload",

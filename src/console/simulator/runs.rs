@@ -157,8 +157,9 @@ impl Runs {
 
 /// Returns only when the child has ended.
 async fn supervise(run: &Run, settings: &ConsoleSection) -> Result<Box<Report>, Stop> {
-    // This path still leads to the running version after an upgrade has replaced the file.
-    let mut command = Command::new("/proc/self/exe");
+    // Linux's path still leads to the running version after an upgrade has replaced the file.
+    let program = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { std::env::current_exe()? };
+    let mut command = Command::new(program);
     command.arg0("slipring").arg(WORKER_COMMAND).env_clear().kill_on_drop(true);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let pid = child.id().unwrap_or_default();

@@ -1,7 +1,8 @@
 //! The operations of the API, and the header that names one.
 
 use super::error::ApiError;
-use super::shapes::{self, Structure};
+use super::shapes::conform::conform;
+use super::shapes::{self, Shape, Structure};
 
 /// Declares each operation once: its name, and the shape of its parameters.
 macro_rules! operations {
@@ -24,7 +25,7 @@ macro_rules! operations {
                 }
             }
 
-            fn from_name(name: &str) -> Option<Self> {
+            pub(in crate::http) fn from_name(name: &str) -> Option<Self> {
                 match name {
                     $(stringify!($name) => Some(Self::$name),)+
                     _ => None,
@@ -126,6 +127,13 @@ impl Operation {
             Self::DescribeStream | Self::GetRecords | Self::GetShardIterator | Self::ListStreams => STREAMS_VERSION,
             _ => VERSION,
         }
+    }
+
+    /// Fits hand-written parameters to this operation, and returns those that it would ignore.
+    pub(crate) fn conform(self, parameters: &mut serde_json::Value) -> Vec<String> {
+        let mut unknown = Vec::new();
+        conform(parameters, Shape::Structure(self.shape()), "", &mut unknown);
+        unknown
     }
 
     /// Reads the header `X-Amz-Target`, such as `DynamoDB_20120810.GetItem`.

@@ -1,5 +1,5 @@
-//! The KV API: plain HTTP access to the items of any table, including their siblings. `docs/use/kv.md`
-//! describes it for clients.
+//! The KV API: plain HTTP access to the items of any table, including their siblings.
+//! `docs/use/kv.md` describes it for clients.
 //!
 //! ```text
 //!   GET | PUT | DELETE /kv/{table}/{key}[/{sort}]      X-Slipring-Context: the versions seen

@@ -1,4 +1,5 @@
-//! A run in which an operator handles one incident after another, as `docs/operate/failures.md` says.
+//! A run in which an operator handles one incident after another, as `docs/operate/failures.md`
+//! says.
 //!
 //! The nemesis of other runs mixes faults that heal by themselves. These incidents need a person,
 //! and come one at a time. So the run checks progress as well as safety: each procedure must end,

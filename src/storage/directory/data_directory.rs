@@ -403,6 +403,7 @@ mod tests {
 
     /// Files that another user has left are refused at once, not when the engine reaches them.
     #[test]
+    #[cfg(target_os = "linux")]
     fn files_of_another_user_are_refused_by_name() {
         let folder = folder_with(&[]);
         drop(DataDirectory::open(folder.path(), "a").unwrap());

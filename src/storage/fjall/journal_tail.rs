@@ -29,8 +29,6 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::Advice;
-
 const END_MAGIC: &[u8] = b"FJL\x03";
 
 /// The format of the engine's files that this module understands, as its `version` file says.
@@ -155,7 +153,10 @@ fn read_from_disk(journal: &Path) -> io::Result<Vec<u8>> {
 /// Evicts a file from the page cache, after writing the dirty pages that a killed process left.
 fn forget_pages(file: &File) -> io::Result<()> {
     file.sync_data()?;
-    Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?)
+    // macOS cannot evict pages, which is why it serves only for development.
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
+    Ok(())
 }
 
 fn rot(journal: PathBuf, offset: usize) -> Rot {

@@ -1,16 +1,21 @@
-//! `--in-memory` and `--seed`.
+//! A node that stands in for DynamoDB Local.
 
+mod aws_files;
+mod dynamodb_local;
+mod faults_and_reset;
 mod keeps_nothing;
 mod seeds;
 
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
-use tempfile::NamedTempFile;
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::cluster::{PATIENCE, exit_status_within};
 use crate::dynamodb::Connection;
+use crate::http_client::{self, Answer};
 use crate::machine::{self, Share};
 
 /// A running in-memory node.
@@ -25,6 +30,18 @@ struct InMemory {
 fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-node"));
     command.args(["--in-memory", "--port", "0"]);
+    command
+}
+
+fn folder(files: &[(&str, &[u8])]) -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    files.iter().for_each(|(name, bytes)| std::fs::write(folder.path().join(name), bytes).expect("a file"));
+    folder
+}
+
+fn seeded(folder: &Path) -> Command {
+    let mut command = command();
+    command.arg("--seed").arg(folder);
     command
 }
 
@@ -48,6 +65,10 @@ impl InMemory {
         let answer = answer.expect("the node answers");
         assert!(answer.is_done(), "{operation}: {}", answer.json());
         answer.json()
+    }
+
+    fn post(&self, route: &str, body: &Value) -> Answer {
+        http_client::ask(&self.http, &format!("POST /testing/{route}"), "", &body.to_string())
     }
 
     fn admin(&self, arguments: &[&str]) -> std::process::Output {

@@ -1,26 +1,13 @@
 //! A seed is served whole or not at all, and a bad file is named with its line.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use super::{InMemory, command, definition, refusal};
+use super::{InMemory, definition, folder, refusal, seeded};
 use crate::cluster::{Cluster, admin, http_get, wait_until};
 use crate::dynamodb::{self, Connection};
-
-fn folder(files: &[(&str, &[u8])]) -> TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    files.iter().for_each(|(name, bytes)| std::fs::write(folder.path().join(name), bytes).expect("a file"));
-    folder
-}
-
-fn seeded(folder: &Path) -> Command {
-    let mut command = command();
-    command.arg("--seed").arg(folder);
-    command
-}
 
 fn pretty(name: &str) -> String {
     format!("{:#}\n", definition(name))

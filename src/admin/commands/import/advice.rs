@@ -9,10 +9,27 @@ const NAMED_MAX: usize = 5;
 
 /// Returns advice for a record that lacks the key attribute.
 pub(super) fn for_names(record: &Map<String, Value>) -> Option<String> {
+    if let Some(advice) = for_requests(record) {
+        return Some(advice);
+    }
     let may_be_key = |value: &Value| !matches!(value, Value::Null | Value::Bool(_) | Value::Array(_));
     let names = record.iter().filter(|(_, value)| may_be_key(value)).map(|(name, _)| format!("{name:?}"));
     let names: Vec<String> = names.take(NAMED_MAX).collect();
     (!names.is_empty()).then(|| format!("`--key ATTRIBUTE` says which is the key: the record has {}", names.join(", ")))
+}
+
+/// Returns advice for requests of the `aws` CLI that do more than put items into one table.
+fn for_requests(record: &Map<String, Value>) -> Option<String> {
+    if record.contains_key("DeleteRequest") {
+        return Some("an import deletes nothing: send the file with `aws dynamodb batch-write-item`".to_owned());
+    }
+    let is_batch = record.values().any(|requests| requests[0].get("PutRequest").is_some());
+    let path = match ["RequestItems", "Responses"].into_iter().find(|name| record.contains_key(*name)) {
+        Some(name) => name,
+        None if is_batch => "",
+        None => return None,
+    };
+    Some(format!("the batch is for several tables: `jq '.{path}[\"TABLE\"]' FILE` extracts the items of one"))
 }
 
 /// Returns advice for an item whose `key` has the wrong type. `name` is the key's name in the file.

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 
 use super::decimal_mark::DecimalMark;
+use super::dynamodb_json::console_cell;
 use crate::admin::cli::json_text;
 use crate::admin::files::column_type::{ColumnType, TypedColumn};
 use crate::item::{AttributeValue, Item, MAX_ITEM_BYTES, TableSchema, value_from_json};
@@ -69,6 +70,7 @@ impl ColumnTypes {
             ColumnType::Binary => (binary(cell), "base64"),
             ColumnType::Boolean => (boolean(cell), "true or false"),
             ColumnType::Json => (json(cell), "a value in JSON"),
+            ColumnType::DynamoDb => (console_cell(cell).or_else(|| json(cell)), "a value in DynamoDB JSON"),
         };
         value.ok_or_else(|| CellError { column: column.to_owned(), cell: format!("{cell:.40}"), expected })
     }
@@ -93,6 +95,9 @@ impl ColumnTypes {
 fn apparent_type(cell: &str) -> ColumnType {
     if ["true", "false"].iter().any(|word| cell.eq_ignore_ascii_case(word)) {
         return ColumnType::Boolean;
+    }
+    if console_cell(cell).is_some() {
+        return ColumnType::DynamoDb;
     }
     json(cell).map_or(ColumnType::Text, |value| ColumnType::of(&value))
 }

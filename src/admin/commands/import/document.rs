@@ -3,6 +3,7 @@
 //! ```text
 //!   an array              [{"id": 1}, {"id": 2}]
 //!   a wrapped array       {"records": [{"id": 1}, {"id": 2}]}
+//!   a batch of one table  {"RequestItems": {"books": [{"PutRequest": ...}]}}
 //!   a sequence of values  {⏎"id": 1⏎}⏎{⏎"id": 2⏎}              as `jq` prints them
 //! ```
 //!
@@ -43,6 +44,8 @@ pub(super) struct Wrapper {
     head_bytes: usize,
     /// Whether the array must be the object's only member.
     is_sole_member: bool,
+    /// Whether the array is the only member of a further object, which lists tables.
+    is_batch: bool,
 }
 
 impl<R: BufRead> Document<R> {
@@ -81,6 +84,12 @@ impl<R: BufRead> Document<R> {
     fn end_array(&mut self) -> Result<(), FileError> {
         self.scanner.skip(1)?;
         let Some(wrapper) = self.wrapper.take() else { return Ok(()) };
+        if wrapper.is_batch {
+            if self.scanner.peek()? != Some(b'}') {
+                return Err(unexpected(&self.scanner.line()?, "the end of a batch for one table", false));
+            }
+            self.scanner.skip(1)?;
+        }
         self.scanner.peek()?;
         let tail = self.scanner.rest_of_object()?;
         let is_valid = match wrapper.is_sole_member {
@@ -127,25 +136,46 @@ pub(super) fn is_json(text: &[u8]) -> bool {
 }
 
 impl Wrapper {
-    /// Recognizes an object whose only member is an array, the output of `aws dynamodb scan` and
-    /// `query`, and a GeoJSON feature collection. An object with the attribute `key` is a record.
+    /// Recognizes an object whose only member is an array, the pages and batches of the `aws` CLI,
+    /// and a GeoJSON feature collection. An object with the attribute `key` is a record.
     /// The `text` of a large object ends within its array, so later members cannot be required.
     pub(super) fn find(text: &[u8], end: End, key: &str) -> Option<Self> {
         let mut scanner = JsonScanner::new(Vec::new(), text);
         let (mut members, mut last_array, mut known_array, mut is_known) = (0, None, None, end != End::Complete);
+        let mut batch = None;
         while let Some((name, value)) = next_member(&mut scanner, if members == 0 { b'{' } else { b',' }) {
             members += 1;
             last_array = usize::try_from(value.start.offset + 1).ok().filter(|_| value.bytes.starts_with(b"["));
             match name.as_str() {
                 _ if name == key => return None,
                 "Items" | "features" => known_array = known_array.or(last_array),
-                "ScannedCount" => is_known = true,
+                "RequestItems" | "Responses" => batch = Self::of_batch(&value),
+                "ScannedCount" | "NextToken" | "ConsumedCapacity" => is_known = true,
                 "type" => is_known |= value.bytes == br#""FeatureCollection""#,
                 _ => {}
             }
         }
-        let known = known_array.filter(|_| is_known).map(|head_bytes| Self { head_bytes, is_sole_member: false });
-        known.or(last_array.filter(|_| members == 1).map(|head_bytes| Self { head_bytes, is_sole_member: true }))
+        let known = known_array.filter(|_| is_known).map(|head_bytes| Self {
+            head_bytes,
+            is_sole_member: false,
+            is_batch: false,
+        });
+        known.or(batch).or(last_array.filter(|_| members == 1).map(|head_bytes| Self {
+            head_bytes,
+            is_sole_member: true,
+            is_batch: false,
+        }))
+    }
+
+    /// Recognizes an object that maps a single table to an array.
+    fn of_batch(tables: &JsonText) -> Option<Self> {
+        let mut scanner = JsonScanner::new(Vec::new(), tables.bytes.as_slice());
+        let (_, array) = next_member(&mut scanner, b'{')?;
+        if !array.bytes.starts_with(b"[") || next_member(&mut scanner, b',').is_some() {
+            return None;
+        }
+        let head_bytes = usize::try_from(tables.start.offset + array.start.offset + 1).ok()?;
+        Some(Self { head_bytes, is_sole_member: false, is_batch: true })
     }
 }
 

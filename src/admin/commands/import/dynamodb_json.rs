@@ -10,7 +10,39 @@
 //! its key attribute is an object with one of these three types as its only member. No valid plain
 //! record matches that.
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
+
+use crate::admin::cli::json_text;
+use crate::item::{AttributeValue, value_from_dynamodb_json};
+use crate::record_reader::has_too_many_values;
+
+/// Reads a cell of the AWS console's CSV, which has no tag for the cell's own type: a list such as
+/// `[{"S":"a"}]`, a map such as `{"n":{"N":"1"}}`, or a set such as `{"a","b"}`. An empty list or
+/// map is left to plain JSON.
+pub(super) fn console_cell(cell: &str) -> Option<AttributeValue> {
+    let cell = cell.trim();
+    if !cell.starts_with(['[', '{']) || has_too_many_values(cell.as_bytes()) {
+        return None;
+    }
+    let tagged = match json_text::parse(cell) {
+        Ok(Value::Array(elements)) if !elements.is_empty() => json!({"L": elements}),
+        Ok(Value::Object(members)) if !members.is_empty() => json!({"M": members}),
+        Ok(_) => return None,
+        Err(_) => tagged_set(cell)?,
+    };
+    value_from_dynamodb_json(&tagged).ok()
+}
+
+fn tagged_set(cell: &str) -> Option<Value> {
+    let listed = cell.strip_prefix('{')?.strip_suffix('}')?;
+    let elements: Vec<Value> = serde_json::from_str(&format!("[{listed}]")).ok()?;
+    if elements.iter().all(Value::is_number) {
+        let numbers: Vec<String> = elements.iter().map(Value::to_string).collect();
+        Some(json!({"NS": numbers}))
+    } else {
+        Some(json!({"SS": elements}))
+    }
+}
 
 /// Returns the attributes of a record in DynamoDB JSON, or any other record unchanged as the error.
 pub(super) fn typed(mut record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {

@@ -48,6 +48,8 @@ use crate::admin::failure::Failure;
 pub use crate::admin::files::encoding;
 use crate::admin::files::formulas::Formulas;
 
+pub(crate) const RUN_AGAIN: &str = "run the import again once the cause is gone: what is written already is left alone";
+
 /// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
 
@@ -101,7 +103,7 @@ pub(crate) async fn load(
     Ok(match (exit, preparer.as_ref().and_then(Preparer::advice)) {
         (Exit::Ok, _) => answer,
         (_, Some(advice)) if view.succeeded() == 0 => answer.note(advice),
-        _ => answer.note("run the import again once the cause is gone: what is written already is left alone"),
+        _ => answer.note(RUN_AGAIN),
     })
 }
 

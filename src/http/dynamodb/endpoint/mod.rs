@@ -73,6 +73,15 @@ pub struct Caller<'a> {
     pub region: Option<Cow<'a, str>>,
     /// The key that has signed the request. `None` if the node has no access keys.
     pub key: Option<&'a AccessKey>,
+    /// The `Authorization` header, whether or not the signature was checked.
+    pub authorization: Option<&'a [u8]>,
+}
+
+impl Caller<'_> {
+    /// Returns the id of the access key. A node without access keys takes the client's word for it.
+    pub(in crate::http) fn key_id(&self) -> Option<&str> {
+        self.key.map(AccessKey::id).or_else(|| signature::claimed_key_id(self.authorization?))
+    }
 }
 
 /// A reply with status 200.
@@ -234,9 +243,10 @@ impl<A: Api + 'static> Endpoint<A> {
             return Err(Shortage::Busy(limit).into());
         }
         let keys = self.entrance.keys();
+        let authorization = value(request, &header::AUTHORIZATION);
         let (key, region) = if keys.is_empty() {
             self.pages.check(request)?;
-            (None, value(request, &header::AUTHORIZATION).and_then(signature::claimed_region).map(Cow::Borrowed))
+            (None, authorization.and_then(signature::claimed_region).map(Cow::Borrowed))
         } else {
             operation.clone()?;
             let now = self.clock.map_or_else(|| self.api.time(), |clock| clock());
@@ -244,7 +254,7 @@ impl<A: Api + 'static> Endpoint<A> {
             (Some(key), Some(Cow::Owned(region)))
         };
         let mut call = Call::new(request, &self.entrance, key, operation, &body)?;
-        let reply = call.run(&self.api, body, &Caller { host: host(request), region, key }).await;
+        let reply = call.run(&self.api, body, &Caller { host: host(request), region, key, authorization }).await;
         call.report(&self.api, reply.as_ref().err());
         reply
     }

@@ -33,7 +33,7 @@ pub(super) fn authorize_statements<'a>(
         .try_for_each(|statement| operation.check_rights(key, role(statement), &one(&statement.table)))
 }
 
-fn scope(request: &Request) -> Scope<'_> {
+pub(super) fn scope(request: &Request) -> Scope<'_> {
     match request {
         Request::GetItem(it) => one(&it.table_name),
         Request::Query(it) => one(&it.table_name),

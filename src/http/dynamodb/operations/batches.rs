@@ -73,7 +73,8 @@ struct TableWrites {
 }
 
 impl Store {
-    pub(super) async fn batch_get(&self, batch: BatchGetItem) -> Result<Reply, ApiError> {
+    /// Attempts at most `quota` of the reads.
+    pub(super) async fn batch_get(&self, batch: BatchGetItem, mut quota: usize) -> Result<Reply, ApiError> {
         let mut readings = Vec::new();
         if batch.request_items.values().map(|asked| asked.keys.len()).sum::<usize>() > GETS_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchGetItem call"));
@@ -97,7 +98,8 @@ impl Store {
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
         for reading in &readings {
-            found.push(self.read_all(reading, &mut room).await?);
+            found.push(self.read_all(reading, quota, &mut room).await?);
+            quota = quota.saturating_sub(reading.keys.len());
         }
         Ok(Reply::object(|out| {
             out.name("Responses").object(|out| {
@@ -116,9 +118,9 @@ impl Store {
         }))
     }
 
-    async fn read_all(&self, reading: &TableReads, room: &mut usize) -> Result<TableResults, ApiError> {
+    async fn read_all(&self, reading: &TableReads, quota: usize, room: &mut usize) -> Result<TableResults, ApiError> {
         let consistent = reading.asked.consistent_read;
-        let read = reading.keys.iter().map(|key| self.read(&reading.table, key, consistent));
+        let read = reading.keys.iter().take(quota).map(|key| self.read(&reading.table, key, consistent));
         let mut found = TableResults::default();
         for (at, outcome) in join_all(read).await.into_iter().enumerate() {
             let item = match outcome {
@@ -138,10 +140,12 @@ impl Store {
             found.cost += capacity::of_read(size, consistent).into();
             found.items.extend(item.map(|item| (at, item)));
         }
+        found.unprocessed.extend(quota..reading.keys.len());
         Ok(found)
     }
 
-    pub(super) async fn batch_write(&self, batch: BatchWriteItem) -> Result<Reply, ApiError> {
+    /// Attempts at most `quota` of the writes.
+    pub(super) async fn batch_write(&self, batch: BatchWriteItem, mut quota: usize) -> Result<Reply, ApiError> {
         if batch.request_items.values().map(Vec::len).sum::<usize>() > WRITES_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchWriteItem call"));
         }
@@ -151,7 +155,10 @@ impl Store {
             let tells = capacity::is_asked(batch.return_consumed_capacity);
             let write =
                 writing.requests.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells));
-            outcomes.push(join_all(write).await);
+            let mut results = join_all(write.take(quota)).await;
+            quota -= results.len();
+            results.resize_with(writing.requests.len(), || Err(ApiError::ProvisionedThroughputExceeded));
+            outcomes.push(results);
         }
         let mut unprocessed: BTreeMap<&str, Vec<&WriteRequest>> = BTreeMap::new();
         let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
@@ -236,7 +243,13 @@ fn check_distinct<'a, K: Ord + 'a>(keys: impl IntoIterator<Item = &'a K>) -> Res
 }
 
 fn may_be_tried_again(error: &ApiError) -> bool {
-    matches!(error, ApiError::Throttling { .. } | ApiError::ServiceUnavailable { .. } | ApiError::TransactionConflict)
+    matches!(
+        error,
+        ApiError::Throttling { .. }
+            | ApiError::ProvisionedThroughputExceeded
+            | ApiError::ServiceUnavailable { .. }
+            | ApiError::TransactionConflict
+    )
 }
 
 fn write_unprocessed_keys(out: &mut JsonWriter, reading: &TableReads, places: &[usize]) {

@@ -8,7 +8,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `access` | the role and the tables that each operation needs |
+//! | `access`, `reach` | the role and the tables that each operation needs |
 //! | `table` | a table's schema, and key validation with DynamoDB's messages |
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
 //! | `items`, `queries`, `batches`, `transactions` | item operations |
@@ -44,6 +44,7 @@ mod legacy;
 mod overrides;
 mod page;
 mod queries;
+mod reach;
 mod selects;
 mod settings;
 mod statements;
@@ -61,6 +62,7 @@ use super::endpoint::{Api, Caller, Reply};
 use super::error::ApiError;
 use super::requests::Request;
 use crate::http::store::Store;
+pub(in crate::http) use reach::Reach;
 use table::Table;
 
 impl Api for Store {
@@ -78,6 +80,23 @@ impl Api for Store {
 }
 
 impl Store {
+    /// Like [`Api::run`], but a batch returns all except its first `items` as unprocessed.
+    pub(in crate::http) async fn run_part_of_batch(
+        &self,
+        request: Request,
+        items: usize,
+        caller: &Caller<'_>,
+    ) -> Result<Reply, ApiError> {
+        if let Some(key) = caller.key {
+            access::authorize(key, &request)?;
+        }
+        match request {
+            Request::BatchGetItem(batch) => Box::pin(self.batch_get(*batch, items)).await,
+            Request::BatchWriteItem(batch) => Box::pin(self.batch_write(*batch, items)).await,
+            request => self.run(request, caller).await,
+        }
+    }
+
     async fn run_any(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         match request {
             Request::PutItem(put) => self.put_item(*put).await,
@@ -86,8 +105,8 @@ impl Store {
             Request::DeleteItem(delete) => self.delete_item(*delete).await,
             Request::Query(query) => self.run_query(*query).await,
             Request::Scan(scan) => self.run_scan(*scan).await,
-            Request::BatchGetItem(batch) => self.batch_get(*batch).await,
-            Request::BatchWriteItem(batch) => self.batch_write(*batch).await,
+            Request::BatchGetItem(batch) => self.batch_get(*batch, usize::MAX).await,
+            Request::BatchWriteItem(batch) => self.batch_write(*batch, usize::MAX).await,
             Request::ExecuteStatement(execute) => self.execute_statement(*execute, caller).await,
             Request::BatchExecuteStatement(batch) => self.execute_batch(*batch, caller).await,
             Request::ExecuteTransaction(execute) => self.execute_transaction(*execute, caller).await,

@@ -17,6 +17,7 @@
 
 pub(super) mod backups;
 pub(super) mod batches;
+pub(super) mod conform;
 mod constraints;
 mod echo;
 pub(super) mod items;

@@ -143,9 +143,18 @@ impl SignedRequest<'_> {
 /// Returns the region that an `Authorization` header names, without verifying the signature.
 #[must_use]
 pub fn claimed_region(authorization: &[u8]) -> Option<&str> {
-    let (_, credential) = std::str::from_utf8(authorization).ok()?.split_once("Credential=")?;
-    let region = credential.split('/').nth(2)?;
+    let region = claimed_credential(authorization)?.nth(2)?;
     is_region(region).then_some(region)
+}
+
+/// Like [`claimed_region`], for the id of the access key.
+pub(super) fn claimed_key_id(authorization: &[u8]) -> Option<&str> {
+    claimed_credential(authorization)?.next()
+}
+
+fn claimed_credential(authorization: &[u8]) -> Option<impl Iterator<Item = &str>> {
+    let (_, credential) = std::str::from_utf8(authorization).ok()?.split_once("Credential=")?;
+    Some(credential.split('/'))
 }
 
 fn is_region(text: &str) -> bool {

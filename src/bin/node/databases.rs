@@ -1,0 +1,107 @@
+//! Starts and resets the databases of an in-memory node.
+//!
+//! A separate database is a whole cluster of one, whose actors run on the control thread. It has no
+//! port, and shares only the node's configuration, clock and memory budget. So no operation can
+//! leak from one database into another.
+
+use std::cell::RefCell;
+use std::error::Error;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use slipring::actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
+use slipring::actors::blueprint::{Blueprint, nobody_connected};
+use slipring::actors::node::regroup_logs;
+use slipring::http::census::Census;
+use slipring::http::store::Store;
+use slipring::http::{Database, DatabaseOrder, Health};
+use slipring::metrics::Metrics;
+use slipring::seed::{Seed, SeedTarget};
+use slipring::storage::{Durability, GroupCommit, Storage, VolatileStorage};
+use slipring::wire::transport::{Connector, LocalDialler, TcpConnector};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tracing::info;
+use uuid::Uuid;
+
+/// What all databases of the node are made from.
+pub struct DatabaseFactory {
+    /// The blueprint of the main database.
+    blueprint: Blueprint,
+    seed: Option<Seed>,
+    /// Keeps the actors and the commit thread of each separate database running.
+    started: RefCell<Vec<Foundation>>,
+}
+
+impl DatabaseFactory {
+    pub fn new(blueprint: Blueprint, seed: Option<Seed>) -> Self {
+        Self { blueprint, seed, started: RefCell::default() }
+    }
+
+    /// Carries out orders concurrently, so that parallel tests do not wait for each other's seeds.
+    pub async fn serve(self, mut orders: UnboundedReceiver<DatabaseOrder>) {
+        let factory = Rc::new(self);
+        while let Some(DatabaseOrder { database, done, .. }) = orders.recv().await {
+            let factory = Rc::clone(&factory);
+            actix_rt::spawn(async move {
+                let outcome = factory.prepare(database).await;
+                // The client may be gone.
+                let _ = done.send(outcome.map_err(|error| format!("the database could not be set up: {error}")));
+            });
+        }
+    }
+
+    async fn prepare(&self, existing: Option<Database>) -> Result<Database, Box<dyn Error>> {
+        let database = match existing {
+            Some(database) => database,
+            None => self.start()?,
+        };
+        let pause = database.clear().await?;
+        if let Some(seed) = &self.seed {
+            // The node stays ready, so the seed reports its progress to nobody.
+            let health = &Health::starting();
+            let secret = self.blueprint.secret.clone();
+            seed.load(SeedTarget { stores: &database.stores, bridge: database.bridge.clone(), secret, health }).await?;
+        }
+        drop(pause);
+        Ok(database)
+    }
+
+    fn start(&self) -> Result<Database, Box<dyn Error>> {
+        info!("starting a separate database for another access key or region");
+        let blueprint = self.separate_blueprint()?;
+        let mut rng = StdRng::seed_from_u64(blueprint.founded.identity.uuid.as_u64_pair().0);
+        let view = Arc::new(blueprint.first_view()?);
+        let connector: Rc<dyn Connector> = Rc::new(TcpConnector);
+        let shards = vec![start_shard(&blueprint, 0)?];
+        let control = start_control(&blueprint, &view, &shards, &connector, &mut rng)?;
+        let sequencers = vec![start_sequencer(&blueprint, &view)];
+        let foundation = Foundation { blueprint, view, shards, sequencers, control };
+        let (dialler, listener) = LocalDialler::pair();
+        let doors = start_worker(&foundation, 0, Box::new(listener), &connector, &mut rng);
+        let store = Store::new(doors, &foundation.blueprint, rng.random(), Census::default());
+        self.started.borrow_mut().push(foundation);
+        Ok(Database::new(vec![store], dialler))
+    }
+
+    fn separate_blueprint(&self) -> Result<Blueprint, Box<dyn Error>> {
+        let storage: Arc<dyn Storage> = Arc::new(VolatileStorage::default());
+        regroup_logs(storage.as_ref(), 1)?;
+        let mut founded = self.blueprint.founded.clone();
+        founded.identity.uuid = Uuid::new_v4();
+        Ok(Blueprint {
+            workers: 1,
+            founded,
+            commit: Arc::new(GroupCommit::start(Arc::clone(&storage), Durability::Always)?),
+            storage,
+            gate: Arc::default(),
+            indexes: Arc::default(),
+            unfilled: Arc::default(),
+            metrics: Metrics::new(),
+            connections: Arc::default(),
+            connected: nobody_connected(),
+            ..self.blueprint.clone()
+        })
+    }
+}

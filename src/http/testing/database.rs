@@ -1,0 +1,98 @@
+//! One database of an in-memory node, and how it is emptied.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use crate::http::store::Store;
+use crate::item::{Item, SettingChange, TableId, TableSchema};
+use crate::messages::client::{Delete, Scan};
+use crate::messages::metadata::ChangeTables;
+use crate::metadata::TableChange;
+use crate::wire::transport::LocalDialler;
+
+/// The number of items in one scan request.
+const SLICE_ITEMS: u32 = 500;
+
+/// A cluster of one, with its own actors and storage.
+#[derive(Clone)]
+pub struct Database {
+    /// One for each of its workers.
+    pub stores: Arc<[Store]>,
+    /// Connects to its bridge.
+    pub bridge: LocalDialler,
+    /// Requests share this lock, and a reset takes it alone.
+    in_use: Arc<RwLock<()>>,
+}
+
+impl Database {
+    /// `stores` must not be empty.
+    pub fn new(stores: Vec<Store>, bridge: LocalDialler) -> Self {
+        assert!(!stores.is_empty(), "a database has a worker");
+        Self { stores: stores.into(), bridge, in_use: Arc::default() }
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        &self.stores[0]
+    }
+
+    /// Waits for the end of a reset, so that no request sees a part of the seed.
+    pub(super) async fn enter(&self) -> RwLockReadGuard<'_, ()> {
+        self.in_use.read().await
+    }
+
+    /// Removes all tables, items and idempotency tokens. Requests of the DynamoDB API wait until
+    /// the returned guard is dropped.
+    pub async fn clear(&self) -> Result<RwLockWriteGuard<'_, ()>, Box<dyn Error>> {
+        let pause = self.in_use.write().await;
+        let view = self.store().view();
+        for table in view.listed_tables() {
+            if table.id == TableId::BUILT_IN {
+                self.delete_items(table).await?;
+            } else {
+                self.drop_table(table).await?;
+            }
+        }
+        for table in view.transaction_tables().all() {
+            self.delete_items(table).await?;
+        }
+        Ok(pause)
+    }
+
+    async fn drop_table(&self, table: &TableSchema) -> Result<(), Box<dyn Error>> {
+        let mut changes = Vec::new();
+        if table.settings.deletion_protected {
+            changes.push(TableChange::configure_bound(table, vec![SettingChange::DeletionProtected(false)]));
+        }
+        changes.push(TableChange::Drop { table: table.name.clone() });
+        let change = TableChange::Guarded { bindings: Vec::new(), changes };
+        self.store().change_tables.send(ChangeTables { change }).await??;
+        for store in self.stores.iter() {
+            store.wait_until(|view| view.table_with_id(table.id).is_none()).await;
+        }
+        Ok(())
+    }
+
+    /// Empties a table that cannot be dropped.
+    async fn delete_items(&self, schema: &TableSchema) -> Result<(), Box<dyn Error>> {
+        let store = self.store();
+        let trace = store.traces.next();
+        let mut cursor = None;
+        loop {
+            let table = schema.name.to_string();
+            let scan = Scan { trace, table, cursor, until: None, limit: SLICE_ITEMS, r: None, timeout_ms: None };
+            let slice = store.scan.send(scan).await??;
+            for versions in slice.items {
+                let Some(value) = versions.into_iter().find_map(|version| version.value) else { continue };
+                let key = schema.key_of(&Item::from_bytes(&value)?)?.to_bytes();
+                let table = schema.name.to_string();
+                store.delete.send(Delete { trace, table, key, context: None, w: None, timeout_ms: None }).await??;
+            }
+            cursor = slice.next;
+            if cursor.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}

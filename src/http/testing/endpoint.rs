@@ -1,0 +1,107 @@
+//! The routes under `/testing`. Each answers with the pending faults, or with a `message`.
+
+use actix_web::dev::Payload;
+use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse, web};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use super::Testing;
+use crate::config::{Role, Scope};
+use crate::http::Door;
+use crate::http::body::{self, BODY_DEADLINE};
+use crate::http::dynamodb::ApiError;
+use crate::http::entrance::Entrance;
+use crate::http::pages::Pages;
+use crate::http::surface::{self, Surface};
+
+const BODY_BYTES_MAX: usize = 4_096;
+
+const DURABLE: &str = "only a node that was started with --in-memory injects faults and resets itself";
+const ROUTES: &str = "use GET, POST or DELETE on /testing/faults, or POST on /testing/reset";
+const SHARED: &str = "all access keys share one database: leave `access_key` out, or use --separate-databases";
+
+type Refusal = (StatusCode, String);
+
+/// Whose faults and databases a request means.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Selection {
+    access_key: Option<String>,
+}
+
+pub(in crate::http) struct TestingEndpoint {
+    pub(in crate::http) door: Door,
+    pub(in crate::http) entrance: Entrance,
+    pub(in crate::http) pages: Pages,
+}
+
+impl TestingEndpoint {
+    pub(in crate::http) fn register(self, config: &mut web::ServiceConfig) {
+        surface::register(self, web::service("/testing/{route}"), config);
+    }
+
+    async fn run(&self, request: &HttpRequest, payload: &mut Payload) -> Result<&Testing, Refusal> {
+        let body = body::read(request, payload, BODY_DEADLINE, &self.entrance).await;
+        let body = body.map_err(|error| bad_request(&ApiError::from(error)))?;
+        self.door.enter().map_err(|closed| closed.as_refusal())?;
+        let testing = self.door.testing.as_ref().ok_or((StatusCode::FORBIDDEN, DURABLE.to_owned()))?;
+        self.authorize(request, &body.bytes).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+        if body.throttled.is_some() || body.bytes.len() > BODY_BYTES_MAX {
+            return Err(bad_request(&format!("the body is longer than {BODY_BYTES_MAX} bytes")));
+        }
+        match (request.method().as_str(), request.path()) {
+            ("GET", "/testing/faults") => {}
+            ("POST", "/testing/faults") => {
+                let fault = parse(&body.bytes)?;
+                testing.faults().add(fault).map_err(|error| bad_request(&error))?;
+            }
+            ("DELETE", "/testing/faults") => {
+                let Selection { access_key } = parse(&body.bytes)?;
+                testing.faults().clear(access_key.as_deref());
+            }
+            ("POST", "/testing/reset") => {
+                let Selection { access_key } = parse(&body.bytes)?;
+                if access_key.is_some() && !testing.databases.are_separate {
+                    return Err(bad_request(&SHARED));
+                }
+                let outcome = testing.reset(access_key.as_deref()).await;
+                outcome.map_err(|reason| (StatusCode::INTERNAL_SERVER_ERROR, reason))?;
+            }
+            _ => return Err((StatusCode::NOT_FOUND, ROUTES.to_owned())),
+        }
+        Ok(testing)
+    }
+
+    /// A node with access keys requires the signature of an admin of all tables.
+    fn authorize(&self, request: &HttpRequest, body: &[u8]) -> Result<(), String> {
+        let keys = self.entrance.keys();
+        if keys.is_empty() {
+            return self.pages.check(request).map_err(|page| page.message().to_owned());
+        }
+        let identified = self.entrance.identify(request, body, &keys, self.door.time());
+        let (key, _) = identified.map_err(|error| error.to_string())?;
+        let allowed = key.rights().check(Role::Admin, &Scope::AllTables);
+        allowed.map_err(|denial| format!("{} is not authorized because {denial}", key.id()))
+    }
+}
+
+impl Surface for TestingEndpoint {
+    async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
+        match self.run(request, &mut payload).await {
+            Ok(testing) => HttpResponse::Ok().json(&*testing.faults()),
+            Err((status, message)) => HttpResponse::build(status).json(json!({"message": message})),
+        }
+    }
+}
+
+/// An empty body counts as an empty object.
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    let json = if body.is_empty() { b"{}" } else { body };
+    serde_json::from_slice(json).map_err(|error| bad_request(&format!("the body is not valid: {error}")))
+}
+
+fn bad_request(reason: &impl ToString) -> Refusal {
+    (StatusCode::BAD_REQUEST, reason.to_string())
+}

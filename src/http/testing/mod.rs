@@ -1,0 +1,94 @@
+//! What only an in-memory node offers to tests: injected faults, a reset to its seed, and a
+//! database for each access key and region.
+//!
+//! ```text
+//!   endpoint    /testing/faults and /testing/reset
+//!   faults      which fault hits which request
+//!   databases   which database serves which caller
+//!   database    one database, and how it is emptied
+//! ```
+//!
+//! A durable node has no [`Testing`], so none of this code can reach its data.
+
+mod database;
+mod databases;
+mod endpoint;
+mod faults;
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::mpsc;
+use tracing::info;
+
+pub use self::database::Database;
+pub use self::databases::DatabaseOrder;
+use self::databases::Databases;
+pub(super) use self::endpoint::TestingEndpoint;
+use self::faults::{Effect, Faults};
+use super::connection_slots::hang_up;
+use super::dynamodb::{Api as _, ApiError, Caller, Reply, Request};
+use super::store::Store;
+use crate::metrics::{Metrics, TestingMetrics};
+
+/// The faults and databases of an in-memory node, which all workers share.
+#[derive(Clone)]
+pub struct Testing {
+    faults: Arc<Mutex<Faults>>,
+    databases: Arc<Databases>,
+    metrics: TestingMetrics,
+}
+
+impl Testing {
+    /// The process must carry out the returned orders.
+    pub fn new(separates_databases: bool, metrics: &Metrics) -> (Self, mpsc::UnboundedReceiver<DatabaseOrder>) {
+        let (sender, orders) = mpsc::unbounded_channel();
+        let databases = Arc::new(Databases::new(separates_databases, sender));
+        (Self { faults: Arc::default(), databases, metrics: metrics.testing.clone() }, orders)
+    }
+
+    /// Registers the node's own database. Call this before any door opens.
+    pub fn set_main_database(&self, database: Database) {
+        self.databases.set_main(database);
+    }
+
+    /// Runs a request in its caller's database. `own` is this worker's store of the main one.
+    pub(super) async fn run(&self, own: &Store, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        let separate = self.databases.separate_for(caller).await?;
+        let (database, store) = match &separate {
+            Some(database) => (database, database.store()),
+            None => (self.databases.main(), own),
+        };
+        let _in_use = database.enter().await;
+        let hit = self.faults().take(&request, caller.key_id());
+        let Some((kind, effect)) = hit else { return store.run(request, caller).await };
+        info!(kind = kind.name(), operation = request.operation().name(), "an injected fault hits a request");
+        self.metrics.count_fault(kind.name());
+        match effect {
+            Effect::Refuse(error) => Err(error),
+            Effect::ProcessOnly(items) => store.run_part_of_batch(request, items, caller).await,
+            Effect::DropReply => {
+                let _ = store.run(request, caller).await;
+                hang_up().await
+            }
+        }
+    }
+
+    /// Resets the faults and databases of one access key, or all of them.
+    async fn reset(&self, access_key: Option<&str>) -> Result<(), String> {
+        self.faults().clear(access_key);
+        self.databases.reset(access_key).await?;
+        self.metrics.resets.inc();
+        Ok(())
+    }
+
+    fn faults(&self) -> MutexGuard<'_, Faults> {
+        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Testing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Testing").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,109 @@
+//! Finds the tables of a CloudFormation template, including those of SAM, the CDK and Serverless.
+
+use serde_json::{Value, json};
+
+use super::definition::{Members, bill_per_request};
+use super::intrinsics::{Resolver, Unresolved};
+
+/// An application would behave differently without these properties, so they must be resolved.
+const ESSENTIAL: [&str; 7] = [
+    "AttributeDefinitions",
+    "GlobalSecondaryIndexes",
+    "KeySchema",
+    "LocalSecondaryIndexes",
+    "PrimaryKey",
+    "StreamSpecification",
+    "TimeToLiveSpecification",
+];
+
+/// `CreateTable` has these under the same names, but in another form, and a test needs neither.
+const SKIPPED: [&str; 2] = ["ResourcePolicy", "SSESpecification"];
+
+#[derive(Debug, Default)]
+pub(super) struct Template {
+    /// Each with its logical id.
+    pub(super) tables: Vec<(String, Members)>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Template {
+    /// Returns `None` if the document is not a template, and an error that names the property if a
+    /// table cannot be resolved.
+    pub(super) fn read(document: &Value) -> Result<Option<Self>, String> {
+        // `serverless.yml` has its template under this key.
+        let document = document.get("resources").unwrap_or(document);
+        let Some(resources) = document["Resources"].as_object() else { return Ok(None) };
+        let resolver = Resolver::new(document);
+        let mut template = Self::default();
+        for (id, resource) in resources {
+            match resource["Type"].as_str() {
+                Some("AWS::DynamoDB::Table" | "AWS::DynamoDB::GlobalTable" | "AWS::Serverless::SimpleTable") => {
+                    template.add_table(id, resource, resolver)?;
+                }
+                Some("AWS::CloudFormation::Stack" | "AWS::Serverless::Application") | None => {
+                    template.warnings.push(format!("{id} is not expanded, so any tables in it are not created"));
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(Some(template))
+    }
+
+    fn add_table(&mut self, id: &str, resource: &Value, resolver: Resolver<'_>) -> Result<(), String> {
+        let is_wanted = resource.get("Condition").map_or(Ok(true), |name| resolver.condition(name));
+        if !is_wanted.map_err(|Unresolved(what)| format!("{id}.Condition cannot be resolved: {what}"))? {
+            self.warnings.push(format!("{id} is not created, because its condition is false"));
+            return Ok(());
+        }
+        let mut table = self.properties(id, resource, resolver)?;
+        table.entry("TableName").or_insert_with(|| id.into());
+        if resource["Type"] == "AWS::Serverless::SimpleTable" {
+            expand_simple_table(&mut table);
+        }
+        if let Some(Value::Object(stream)) = table.get_mut("StreamSpecification") {
+            stream.entry("StreamEnabled").or_insert(true.into());
+        }
+        // Global tables and simple tables may name no units.
+        if !table.contains_key("ProvisionedThroughput") {
+            bill_per_request(&mut table);
+        }
+        self.tables.push((id.to_owned(), table));
+        Ok(())
+    }
+
+    fn properties(&mut self, id: &str, resource: &Value, resolver: Resolver<'_>) -> Result<Members, String> {
+        let mut table = Members::new();
+        for (name, value) in resource["Properties"].as_object().into_iter().flatten() {
+            match resolver.resolve(value) {
+                _ if SKIPPED.contains(&name.as_str()) => self.warnings.push(format!("{id}.{name} is not applied")),
+                Ok(Value::Null) => {}
+                Ok(value) => drop(table.insert(name.clone(), value)),
+                Err(Unresolved(what)) if ESSENTIAL.contains(&name.as_str()) => {
+                    return Err(format!("{id}.{name} cannot be resolved: {what}"));
+                }
+                Err(Unresolved(what)) if name == "TableName" => {
+                    self.warnings
+                        .push(format!("the table is called {id}, because its name cannot be resolved: {what}"));
+                }
+                Err(Unresolved(what)) => self.warnings.push(format!("{id}.{name} is not applied: {what}")),
+            }
+        }
+        Ok(table)
+    }
+}
+
+fn expand_simple_table(table: &mut Members) {
+    let key = table.remove("PrimaryKey").unwrap_or_else(|| json!({"Name": "id", "Type": "String"}));
+    let kind = match key["Type"].as_str().unwrap_or_default() {
+        "String" => "S",
+        "Number" => "N",
+        "Binary" => "B",
+        other => other,
+    };
+    table.insert("KeySchema".to_owned(), json!([{"AttributeName": key["Name"], "KeyType": "HASH"}]));
+    table.insert("AttributeDefinitions".to_owned(), json!([{"AttributeName": key["Name"], "AttributeType": kind}]));
+    if let Some(Value::Object(tags)) = table.get("Tags") {
+        let tags = tags.iter().map(|(key, value)| json!({"Key": key, "Value": value})).collect();
+        table.insert("Tags".to_owned(), tags);
+    }
+}
