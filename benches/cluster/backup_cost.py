@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Measures puts while a backup is taken, beside puts before and after it, and what a second backup writes after a hundredth of the items has
-changed; writes docs/reference/performance.md.
+changed.
 
 One node with 200,000 items. Everything listens on 127.0.0.1 only and is stopped at the end, also on failure.
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Slipring beside this machine's limits, Redis and etcd, and writes docs/reference/performance.md.
+"""Measures Slipring beside this machine's limits, Redis and etcd.
 
 Needs cargo, redis-server, etcd and etcdctl. Everything listens on 127.0.0.1 only and is stopped at the end, also on failure.
 Each system is started afresh in every round, loaded, and stopped before the next one starts. A ratio is taken within each round, where
@@ -257,9 +257,9 @@ class Processes:
                 process.wait()
 
 
-def bench(arguments, may_fail=False):
+def bench(arguments, may_fail=False, program=BENCH):
     """Runs slipring-bench and reads its JSON. Exit code 10 means that some requests failed: the rows say so."""
-    command = [str(part) for part in [BENCH, *arguments, "--json"]]
+    command = [str(part) for part in [program, *arguments, "--json"]]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=300)
     if ran.returncode in (0, 10) and ran.stdout:
         return json.loads(ran.stdout) if not may_fail or ran.returncode == 0 else None

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the DynamoDB API of one node beside other servers of that API and bare actix-web handlers; writes docs/reference/performance.md.
+"""Measures the DynamoDB API of one node beside other servers of that API and bare actix-web handlers.
 
 Needs cargo, node with npm, and python3 with venv. The other servers are installed under target/rivals, unless they are there:
 dynalite from npm, moto from PyPI, dynoxide-rs from crates.io. Everything listens on 127.0.0.1 only and is stopped at the end,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures requests while 100,000 items expire together, beside requests before that, and writes docs/reference/performance.md.
+"""Measures requests while 100,000 items expire together, beside requests before that.
 
 One node gets the items in each round, then GetItem and PutItem of other items at a fixed rate: in quiet, from the moment at which all of
 those items are over, and in quiet again. Everything listens on 127.0.0.1 only and is stopped at the end, also on failure.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures one node as its data grows, and writes docs/reference/performance.md.
+"""Measures one node as its data grows.
 
 One node is filled with 100,000, 1,000,000 and 10,000,000 items of 1 KiB, one after the other. At each size GetItem and PutItem are
 measured over 64 connections, with keys from the whole table, in turn with a second node that keeps 100,000 items all the time: a shared

@@ -5,15 +5,16 @@ It needs Linux. Everything listens on 127.0.0.1 only.
 """
 
 import argparse
+import contextlib
 import json
 import statistics
 import sys
-import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 from cluster import Cluster
 from leader_tables import BASE_PORT, spread
-from workloads import SMALL_VALUE_BYTES, Target
+from workloads import SMALL_VALUE_BYTES, Target, scratch
 
 # The number of nodes, and whether they are in three zones.
 SHAPES = {"3 nodes": (3, False), "12 nodes": (12, False), "12 nodes in three zones": (12, True)}
@@ -27,7 +28,7 @@ def main() -> None:
     parser.add_argument("--duration", type=float, default=3, help="seconds per measurement")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--connections", type=int, default=32)
-    parser.set_defaults(warmup=0.5, consistent=False)
+    parser.set_defaults(warmup=0.5, consistent=False, dir=None)
     options = parser.parse_args()
     rounds = [{name: cpu_us(options, *shape) for name, shape in SHAPES.items()} for _ in range(options.rounds)]
     print("| cluster | CPU time of all nodes | ratio to 3 nodes | range |\n|---|--:|--:|--:|")
@@ -37,8 +38,17 @@ def main() -> None:
 
 
 def cpu_us(options: argparse.Namespace, count: int, has_zones: bool) -> float:
+    with loaded_nodes(options, count, has_zones) as nodes:
+        figures = nodes.workload("index-query")
+    if figures["failed"]:
+        sys.exit("some queries have failed")
+    return figures["cpu_us"]
+
+
+@contextlib.contextmanager
+def loaded_nodes(options: argparse.Namespace, count: int, has_zones: bool) -> Iterator[Target]:
     ports = range(FIRST_HTTP_PORT, FIRST_HTTP_PORT + count)
-    with tempfile.TemporaryDirectory() as work, LargeCluster(Path(work), options.programs, BASE_PORT) as cluster:
+    with scratch(options) as work, LargeCluster(work, options.programs, BASE_PORT) as cluster:
         cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in range(count)])
         for n in range(count):
             if has_zones:
@@ -48,15 +58,12 @@ def cpu_us(options: argparse.Namespace, count: int, has_zones: bool) -> float:
         cluster.wait_for("the nodes are ready", lambda: all(map(cluster.is_healthy, range(count))))
         nodes = Target(options, cluster, ports, ITEMS, SMALL_VALUE_BYTES)
         nodes.load()
-        figures = nodes.workload("index-query")
-        if figures["failed"]:
-            sys.exit("some queries have failed")
-        return figures["cpu_us"]
+        yield nodes
 
 
 class LargeCluster(Cluster):
-    def http(self, n: int) -> str:
-        return f"127.0.0.1:{FIRST_HTTP_PORT + n}"
+    def http_port(self, n: int) -> int:
+        return FIRST_HTTP_PORT + n
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures queries by index beside scans with the same filter, and puts with and without an index; writes docs/reference/performance.md.
+"""Measures queries by index beside scans with the same filter, and puts with and without an index.
 
 One node, 10,000 and then 200,000 items, of which 20 have the value that is asked for. Everything listens on 127.0.0.1 only and
 is stopped at the end, also on failure.

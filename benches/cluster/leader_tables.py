@@ -27,6 +27,7 @@ from compare import BENCH, ROOT, Processes, bench
 BEGIN, END = "<!-- leaders:begin -->", "<!-- leaders:end -->"
 BASE_PORT = 17600
 NODES = range(3)
+ETCD_PORTS = [BASE_PORT + 10 + n for n in NODES]
 IDLE_TABLES, IDLE_S = 1000, 20
 PROBED_KEYS, PROBE_TIMEOUT_S = 16, 0.1
 
@@ -39,6 +40,14 @@ REQUESTS = {
     "transaction of two puts": ["--write", "transaction"],
 }
 ETCD_REQUESTS = {"etcd put": [], "etcd linearizable get": ["--gets"]}
+
+# The signal of each fault, and whether it hits the leader of the metadata log.
+FAULTS = {
+    "a node is killed": (signal.SIGKILL, False),
+    "the leader of the metadata log is killed": (signal.SIGKILL, True),
+    "a node is paused": (signal.SIGSTOP, False),
+    "the leader of the metadata log is paused": (signal.SIGSTOP, True),
+}
 
 
 class Result(NamedTuple):
@@ -93,9 +102,17 @@ def load_slipring(options: argparse.Namespace) -> dict[str, Result]:
 
 
 def load_etcd(options: argparse.Namespace) -> dict[str, Result]:
-    clients = [f"127.0.0.1:{BASE_PORT + 10 + n}" for n in NODES]
+    target = ["etcd", "--connect", ",".join(f"127.0.0.1:{port}" for port in ETCD_PORTS)]
+    with etcd(options.dir) as members:
+        return {name: load(members, [*target, *more], options.duration) for name, more in ETCD_REQUESTS.items()}
+
+
+@contextlib.contextmanager
+def etcd(folder: Path, programs: Path = BENCH.parent) -> Iterator[Processes]:
+    """Runs three members that take writes."""
+    clients = [f"127.0.0.1:{port}" for port in ETCD_PORTS]
     peers = [f"http://127.0.0.1:{BASE_PORT + 13 + n}" for n in NODES]
-    with tempfile.TemporaryDirectory(dir=options.dir) as work, Processes(Path(work)) as members:
+    with tempfile.TemporaryDirectory(dir=folder) as work, Processes(Path(work)) as members:
         for n in NODES:
             command = ["etcd", "--name", f"m{n}", "--data-dir", f"{work}/{n}"]
             command += ["--listen-client-urls", f"http://{clients[n]}"]
@@ -103,9 +120,11 @@ def load_etcd(options: argparse.Namespace) -> dict[str, Result]:
             command += ["--listen-peer-urls", peers[n], "--initial-advertise-peer-urls", peers[n]]
             command += ["--initial-cluster", ",".join(f"m{m}={peers[m]}" for m in NODES)]
             members.start(f"etcd-{n}", command)
-        target = ["etcd", "--connect", ",".join(clients)]
-        members.wait_for(lambda: bench([*target, "--duration", 0.5], may_fail=True))
-        return {name: load(members, [*target, *more], options.duration) for name, more in ETCD_REQUESTS.items()}
+        probe = ["etcd", "--connect", ",".join(clients), "--duration", 0.5]
+        members.wait_for(lambda: bench(probe, may_fail=True, program=programs / BENCH.name))
+        yield members
+        for member in members.running.values():
+            member.kill()  # Otherwise, the leader spends seconds on handing over to members that have stopped.
 
 
 def load(servers: Cluster | Processes, arguments: list[str], duration_s: float) -> Result:
@@ -120,15 +139,15 @@ def load(servers: Cluster | Processes, arguments: list[str], duration_s: float) 
 def failover(options: argparse.Namespace) -> Iterator[str]:
     yield "| seconds until all partitions take writes again | median | range |"
     yield "|---|--:|--:|"
-    for fault, number in {"killed": signal.SIGKILL, "paused": signal.SIGSTOP}.items():
-        for victim, leads in {"a node": False, "the leader of the metadata log": True}.items():
-            times = [outage_s(options.dir, number, leads, turn / options.rounds) for turn in range(options.rounds)]
-            yield spread(f"{victim} is {fault}", times)
+    for fault in FAULTS:
+        times = [outage_s(options.dir, fault, turn / options.rounds) for turn in range(options.rounds)]
+        yield spread(fault, times)
 
 
-def outage_s(folder: Path, fault: signal.Signals, hits_metadata_leader: bool, delay_s: float) -> float:
+def outage_s(folder: Path, fault: str, delay_s: float, programs: Path = BENCH.parent) -> float:
     """The delay varies where the fault falls between two heartbeats."""
-    with slipring(folder) as cluster, ThreadPoolExecutor(PROBED_KEYS) as clients:
+    fault_signal, hits_metadata_leader = FAULTS[fault]
+    with slipring(folder, programs) as cluster, ThreadPoolExecutor(PROBED_KEYS) as clients:
         victim = next(n for n in NODES if cluster.metric(n, "metadata_leader") == hits_metadata_leader)
         survivor = cluster.http((victim + 1) % len(NODES))
 
@@ -137,7 +156,7 @@ def outage_s(folder: Path, fault: signal.Signals, hits_metadata_leader: bool, de
 
         write_all()
         time.sleep(delay_s)
-        cluster.running[victim].send_signal(fault)
+        cluster.running[victim].send_signal(fault_signal)
         begun = time.monotonic()
         write_all()
         return time.monotonic() - begun
@@ -169,9 +188,9 @@ def cpu_s(pids: Iterable[int]) -> float:
 
 
 @contextlib.contextmanager
-def slipring(folder: Path) -> Iterator[Cluster]:
+def slipring(folder: Path, programs: Path = BENCH.parent) -> Iterator[Cluster]:
     """Runs three nodes that all lead partitions of the table `bench`."""
-    with tempfile.TemporaryDirectory(dir=folder) as work, Cluster(Path(work), BENCH.parent, BASE_PORT) as cluster:
+    with tempfile.TemporaryDirectory(dir=folder) as work, Cluster(Path(work), programs, BASE_PORT) as cluster:
         cluster.start_all()
         cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
         create_table(cluster.http(0), "bench")

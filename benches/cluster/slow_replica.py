@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Measures puts into a table with an index while one of its three replicas is ten times as slow, beside puts while all are alike, and how far the index is behind
-while that replica hangs; writes docs/reference/performance.md.
+while that replica hangs.
 
 The slow node is stopped (SIGSTOP) for nine tenths of the time. Clients ask the other two. Everything listens on 127.0.0.1 only and is stopped at the end, also on
 failure.

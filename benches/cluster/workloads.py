@@ -27,7 +27,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -102,10 +102,15 @@ RATIOS = {
     "PutItem on three nodes / Redis": ("rate", ("three", "put"), ("redis", "set")),
     **{f"{title} / Dynoxide": ("rate", ("memory", name), ("dynoxide", name)) for name, title in WORKLOADS.items()},
 }
-TABLE = {
-    "TableName": "workloads",
+PLAIN_TABLE = {
     "BillingMode": "PAY_PER_REQUEST",
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "slot", "KeyType": "RANGE"}],
+    "AttributeDefinitions": [
+        {"AttributeName": name, "AttributeType": kind} for name, kind in {"id": "S", "slot": "N"}.items()
+    ],
+}
+INDEXED_TABLE = {
+    **PLAIN_TABLE,
     "AttributeDefinitions": [
         {"AttributeName": name, "AttributeType": kind} for name, kind in {"id": "S", "slot": "N", "tag": "S"}.items()
     ],
@@ -202,7 +207,7 @@ def prepare(options: Options) -> None:
 
 
 def bench(options: Options, *arguments: object) -> Figures:
-    """Runs slipring-bench. The figures include latencies only if the rate was fixed."""
+    """Runs slipring-bench. The latencies at a fixed rate have names of their own, such as `get_p99_ms`."""
     command = [str(word) for word in (options.programs / "slipring-bench", *arguments, "--json")]
     ran = subprocess.run(command, capture_output=True, text=True, check=False)
     if not ran.stdout:
@@ -219,6 +224,8 @@ def bench(options: Options, *arguments: object) -> Figures:
         return figures | {"fixed_rate": rate} | latencies
     if rate and "server_cpu_us" in report:
         figures["cpu_us"] = report["server_cpu_us"]
+    if len(lines) == 1:
+        figures |= {f"{name}_ms": lines[0][f"{name}_us"] / 1000 for name in ("p50", "p99", "p999", "max")}
     return figures | {"rate": rate}
 
 
@@ -231,6 +238,7 @@ class Target:
     ports: Sequence[int]
     items: int
     value_bytes: int = VALUE_BYTES
+    table: str = "workloads"
 
     @property
     def pids(self) -> list[int]:
@@ -252,23 +260,25 @@ class Target:
     def workload(self, *arguments: object, duration_s: float | None = None) -> Figures:
         attributes = self.options.attributes if self.value_bytes == VALUE_BYTES else 1
         consistent = ["--consistent"] if self.options.consistent else []
-        return self.run("workload", *arguments, "--attributes", attributes, *consistent, duration_s=duration_s)
+        flags = ["--table", self.table, "--attributes", attributes, *consistent]
+        return self.run("workload", *arguments, *flags, duration_s=duration_s)
 
     def with_latency(self, highest: Figures, *arguments: object) -> Figures:
         """Adds a run at a fixed rate to the figures of a run at the highest rate."""
         fixed = self.workload(*arguments, "--rate", self.options.rate or half_of(highest))
         return highest | fixed | {"failed": highest["failed"] + fixed["failed"]}
 
-    def load(self) -> None:
-        ask(self.ports[0], "CreateTable", **TABLE)
-        self.wait_for_table()
+    def load(self, definition: Mapping[str, object] = INDEXED_TABLE) -> None:
+        ask(self.ports[0], "CreateTable", TableName=self.table, **definition)
+        self.wait_for_table(has_index="GlobalSecondaryIndexes" in definition)
         if self.workload("--load")["failed"]:
             sys.exit("the table could not be loaded")
         self.settle()
 
-    def wait_for_table(self) -> None:
+    def wait_for_table(self, *, has_index: bool = True) -> None:
+        index = {"IndexName": "by-tag"} if has_index else {}
         deadline = time.monotonic() + 60
-        while not all(ask(port, "Scan", TableName="workloads", IndexName="by-tag", Limit=1) for port in self.ports):
+        while not all(ask(port, "Scan", TableName=self.table, Limit=1, **index) for port in self.ports):
             if time.monotonic() > deadline:
                 sys.exit("the table was not ready within a minute")
             time.sleep(0.1)
@@ -412,7 +422,7 @@ def three(options: Options) -> Lines:
         cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
         create_table(cluster.http(0), "bench")
         cluster.wait_for("all nodes lead", lambda: all(cluster.metric(n, "leader_partitions") for n in NODES))
-        nodes = Target(options, cluster, [int(cluster.http(n).split(":")[1]) for n in NODES], options.items)
+        nodes = Target(options, cluster, [cluster.http_port(n) for n in NODES], options.items)
         small = replace(nodes, value_bytes=SMALL_VALUE_BYTES)
         small.load()
         for name in ("get", "query", "index-query"):

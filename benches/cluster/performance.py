@@ -1,0 +1,239 @@
+#!/usr/bin/env python3
+"""Measures the questions of the performance page, and generates its figures and those of the README.
+
+Each question's report is stored in benches/reports as soon as it is complete. A question that fails keeps
+its last report. Everything listens on 127.0.0.1 only, and is stopped at the end.
+"""
+
+import argparse
+import dataclasses
+import datetime
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import answers
+import questions
+from answers import Report
+from compare import ROOT, machine, say
+from compare_dynamodb import RIVALS
+from leader_tables import PROBED_KEYS
+from workloads import Figures, Lines, Options
+
+PAGE = "docs/reference/performance.md"
+README = "README.md"
+REPORTS = "benches/reports"
+BLOCK = re.compile(r"<!-- (?P<name>[a-z-]+):begin -->\n.*?<!-- (?P=name):end -->", re.DOTALL)
+BUSY_SHARE_MAX = 0.1
+BUSY_SAMPLE_S = 2
+# The page describes this setup, so it has no flags.
+SETUP = {"items": 10_000, "attributes": 10, "consistent": False, "workers": os.cpu_count(), "base_port": 17700}
+
+
+class Question(NamedTuple):
+    measure: Callable[[Options], Lines]
+    answer: Callable[[Report], Iterator[str]]
+    connections: int
+
+
+QUESTIONS = {
+    "three-nodes": Question(questions.three_nodes, answers.three_nodes, connections=64),
+    "failover": Question(questions.failover, answers.failover, connections=PROBED_KEYS),
+    "one-node": Question(questions.one_node, answers.one_node, connections=64),
+    "costs": Question(questions.costs, answers.costs, connections=32),
+    "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
+}
+
+
+class Conditions(NamedTuple):
+    date: str
+    commit: str
+    machine: str
+    busy_share: float
+
+
+def main() -> None:
+    options = arguments()
+    if options.render:
+        render()
+        return
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGALRM, lambda *_: sys.exit("it has exceeded --time-limit"))
+    options.dir.mkdir(parents=True, exist_ok=True)
+    conditions = check_conditions(options)
+    failed = []
+    for name in options.only:
+        try:
+            report = measure(name, options, conditions)
+        except (Exception, SystemExit) as failure:  # noqa: BLE001 - No failure may cost the other questions.
+            say(f"{name} has failed: {failure!r}")
+            failed.append(name)
+        else:
+            store(name, report)
+            render()
+    if failed:
+        sys.exit(f"measure again with --only {' '.join(failed)}")
+
+
+def arguments() -> Options:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    action = parser.add_mutually_exclusive_group(required=True)
+    action.add_argument("programs", nargs="?", type=programs_folder, help="a folder with a build of this commit")
+    action.add_argument("--render", action="store_true", help="only generate the figures from the stored reports")
+    parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=list(QUESTIONS), help="measure only these")
+    parser.add_argument("--rounds", type=int, default=3, help="how often to measure (default 3)")
+    parser.add_argument("--duration", type=float, default=4, help="seconds per measurement (default 4)")
+    parser.add_argument("--time-limit", type=int, default=90, help="seconds after which a round fails (default 90)")
+    parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
+    parser.add_argument("--dynoxide", type=Path, default=RIVALS / "bin" / "dynoxide", help="the program of Dynoxide")
+    parser.add_argument("--allow-dirty", action="store_true", help="measure although the checkout has changes")
+    parser.add_argument("--allow-busy", action="store_true", help="measure although the machine is busy")
+    parser.set_defaults(**SETUP)
+    options = parser.parse_args()
+    if options.rounds < 1 or options.duration <= 0:
+        parser.error("--rounds and --duration must be positive")
+    options.warmup = options.duration / 4
+    return options
+
+
+def programs_folder(text: str) -> Path:
+    folder = Path(text).resolve()
+    for program in ["slipring-node", "slipring-bench"]:
+        if not shutil.which(folder / program):
+            raise argparse.ArgumentTypeError(f"{folder} lacks the program {program}")
+    return folder
+
+
+# --- the conditions ---
+
+
+def check_conditions(options: Options) -> Conditions:
+    commit = git("rev-parse", "--short=12", "HEAD").strip()
+    if changes := local_changes():
+        if not options.allow_dirty:
+            sys.exit(f"commit these files, or pass --allow-dirty: {', '.join(changes)}")
+        commit += " with local changes"
+    busy = busy_share()
+    if busy > BUSY_SHARE_MAX and not options.allow_busy:
+        sys.exit(f"the CPUs are {busy:.0%} busy; wait, or pass --allow-busy")
+    today = datetime.datetime.now(datetime.UTC).date()
+    host = machine(options.dir, os.getloadavg()[0])
+    return Conditions(str(today), commit, host, round(busy, 3))
+
+
+def local_changes() -> list[str]:
+    """Lists the files that differ from the commit in more than what this script writes."""
+    status = git("status", "--porcelain", "--", ".", f":!{REPORTS}")
+    paths = [line[3:] for line in status.splitlines()]
+    return [path for path in paths if not has_only_new_figures(path)]
+
+
+def has_only_new_figures(path: str) -> bool:
+    if path not in {PAGE, README}:
+        return False
+    committed = git("show", f"HEAD:{path}")
+    present = (ROOT / path).read_text()
+    return BLOCK.sub("", committed) == BLOCK.sub("", present)
+
+
+def git(*words: str) -> str:
+    return subprocess.check_output(["git", *words], cwd=ROOT, text=True)
+
+
+def busy_share() -> float:
+    """Samples the CPUs, because the load average stays high for minutes after a build or an earlier run."""
+    idle_before, total_before = cpu_ticks()
+    time.sleep(BUSY_SAMPLE_S)
+    idle, total = cpu_ticks()
+    return 1 - (idle - idle_before) / (total - total_before)
+
+
+def cpu_ticks() -> tuple[int, int]:
+    """Returns the idle time and the total time of all CPUs."""
+    words = Path("/proc/stat").read_text().split()
+    user, nice, system, idle, *others = map(int, words[1:9])
+    return idle, user + nice + system + idle + sum(others)
+
+
+# --- measuring ---
+
+
+def measure(name: str, options: Options, conditions: Conditions) -> Report:
+    peer = questions.peer_version(name, options)
+    connections = QUESTIONS[name].connections
+    rounds = []
+    for number in range(options.rounds):
+        begun = time.monotonic()
+        settings = questions.changed(options, round=number, connections=connections)
+        rounds.append(measure_round(QUESTIONS[name], settings))
+        say(f"{name}: round {number + 1} of {options.rounds} took {time.monotonic() - begun:.0f} s")
+    return Report(*conditions, peer, options.duration, connections, rounds)
+
+
+def measure_round(question: Question, options: Options) -> dict[str, Figures]:
+    signal.alarm(options.time_limit)
+    try:
+        lines = dict(question.measure(options))
+    finally:
+        signal.alarm(0)
+    for line, figures in lines.items():
+        if figures.get("failed") or figures.get("rate") == 0:
+            sys.exit(f"{line}: requests have failed, or none was answered in time")
+    return {line: rounded(figures) for line, figures in lines.items()}
+
+
+def rounded(figures: Figures) -> Figures:
+    return {name: round(value, 3) for name, value in figures.items()}
+
+
+# --- the reports and the pages ---
+
+
+def report_file(name: str) -> Path:
+    return ROOT / REPORTS / f"{name}.json"
+
+
+def store(name: str, report: Report) -> None:
+    text = json.dumps(dataclasses.asdict(report), indent=2)
+    file = report_file(name)
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(f"{text}\n")
+
+
+def load(name: str) -> Report:
+    fields = json.loads(report_file(name).read_text())
+    return Report(**fields)
+
+
+def render() -> None:
+    reports = {name: load(name) for name in QUESTIONS if report_file(name).exists()}
+    for name, question in QUESTIONS.items():
+        fill(PAGE, name, question.answer(reports[name]) if name in reports else [])
+    fill(PAGE, "conditions", answers.conditions(reports))
+    fill(README, "headlines", answers.headlines(reports))
+
+
+def fill(path: str, block: str, lines: Iterable[str]) -> None:
+    """Replaces what stands between the markers of a block."""
+    document = ROOT / path
+    head, begin, rest = document.read_text().partition(f"<!-- {block}:begin -->\n")
+    _, end, tail = rest.partition(f"<!-- {block}:end -->")
+    if not end:
+        sys.exit(f"{path} lacks the markers of the block `{block}`")
+    text = "".join(f"{line}\n" for line in lines)
+    document.write_text(head + begin + text + end + tail)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except KeyboardInterrupt:
+        sys.exit("stopped")
