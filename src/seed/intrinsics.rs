@@ -32,7 +32,9 @@ impl<'a> Resolver<'a> {
                 Some((name, argument)) if members.len() == 1 && is_function(name) => self.call(name, argument),
                 _ => self.resolve_members(members),
             },
-            Value::String(text) if text.contains("${") => Err(Unresolved(format!("{text:?} has a variable"))),
+            Value::String(text) if text.contains("${") || text.contains("{{resolve:") => {
+                Err(Unresolved(format!("{text:?} has a variable")))
+            }
             value => Ok(value.clone()),
         }
     }
@@ -172,6 +174,7 @@ mod tests {
         for (text, expected) in [
             ("!Ref Owner", "Owner has no Default"),
             ("!Sub '${AWS::StackName}-orders'", "knows AWS::StackName"),
+            ("'{{resolve:ssm:name}}'", "resolve:ssm"),
             ("!ImportValue name", "Fn::ImportValue"),
             ("!If [Circle, 1, 2]", "refers to itself"),
             ("!If [Missing, 1, 2]", "no condition \"Missing\""),

@@ -30,23 +30,36 @@ impl Template {
     /// Returns `None` if the document is not a template, and an error that names the property if a
     /// table cannot be resolved.
     pub(super) fn read(document: &Value) -> Result<Option<Self>, String> {
-        // `serverless.yml` has its template under this key.
-        let document = document.get("resources").unwrap_or(document);
-        let Some(resources) = document["Resources"].as_object() else { return Ok(None) };
-        let resolver = Resolver::new(document);
+        // `serverless.yml` has one or more templates under this key.
+        let parts = match document.get("resources") {
+            Some(Value::Array(parts)) => parts.as_slice(),
+            Some(part) => std::slice::from_ref(part),
+            None if document["Resources"].is_object() => std::slice::from_ref(document),
+            None => return Ok(None),
+        };
         let mut template = Self::default();
-        for (id, resource) in resources {
+        for part in parts {
+            template.add_resources(part)?;
+        }
+        Ok(Some(template))
+    }
+
+    fn add_resources(&mut self, part: &Value) -> Result<(), String> {
+        if let Some(included) = part.as_str() {
+            self.warnings.push(format!("{included} is not expanded: put that file into the seed folder"));
+        }
+        for (id, resource) in part["Resources"].as_object().into_iter().flatten() {
             match resource["Type"].as_str() {
                 Some("AWS::DynamoDB::Table" | "AWS::DynamoDB::GlobalTable" | "AWS::Serverless::SimpleTable") => {
-                    template.add_table(id, resource, resolver)?;
+                    self.add_table(id, resource, Resolver::new(part))?;
                 }
                 Some("AWS::CloudFormation::Stack" | "AWS::Serverless::Application") | None => {
-                    template.warnings.push(format!("{id} is not expanded, so any tables in it are not created"));
+                    self.warnings.push(format!("{id} is not expanded, so any tables in it are not created"));
                 }
                 Some(_) => {}
             }
         }
-        Ok(Some(template))
+        Ok(())
     }
 
     fn add_table(&mut self, id: &str, resource: &Value, resolver: Resolver<'_>) -> Result<(), String> {
@@ -56,7 +69,8 @@ impl Template {
             return Ok(());
         }
         let mut table = self.properties(id, resource, resolver)?;
-        table.entry("TableName").or_insert_with(|| id.into());
+        // The name of a table has at least three characters.
+        table.entry("TableName").or_insert_with(|| format!("{id:_<3}").into());
         if resource["Type"] == "AWS::Serverless::SimpleTable" {
             expand_simple_table(&mut table);
         }

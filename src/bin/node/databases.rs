@@ -14,6 +14,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use slipring::actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
 use slipring::actors::blueprint::{Blueprint, nobody_connected};
 use slipring::actors::node::regroup_logs;
+use slipring::config::Config;
 use slipring::http::census::Census;
 use slipring::http::store::Store;
 use slipring::http::{Database, DatabaseOrder, Health};
@@ -47,7 +48,7 @@ impl DatabaseFactory {
             actix_rt::spawn(async move {
                 let outcome = factory.prepare(database).await;
                 // The client may be gone.
-                let _ = done.send(outcome.map_err(|error| format!("the database could not be set up: {error}")));
+                let _ = done.send(outcome.map_err(|error| format!("the database could not start: {error}")));
             });
         }
     }
@@ -57,15 +58,17 @@ impl DatabaseFactory {
             Some(database) => database,
             None => self.start()?,
         };
-        let pause = database.clear().await?;
-        if let Some(seed) = &self.seed {
-            // The node stays ready, so the seed reports its progress to nobody.
-            let health = &Health::starting();
-            let secret = self.blueprint.secret.clone();
-            seed.load(SeedTarget { stores: &database.stores, bridge: database.bridge.clone(), secret, health }).await?;
-        }
-        drop(pause);
+        database.reset(self.load_seed(&database)).await;
         Ok(database)
+    }
+
+    async fn load_seed(&self, database: &Database) -> Result<(), String> {
+        let Some(seed) = &self.seed else { return Ok(()) };
+        // The node stays ready, so the seed reports its progress to nobody.
+        let health = &Health::starting();
+        let secret = self.blueprint.secret.clone();
+        let target = SeedTarget { stores: &database.stores, bridge: database.bridge.clone(), secret, health };
+        seed.load(target).await.map_err(|error| format!("--seed: {error}"))
     }
 
     fn start(&self) -> Result<Database, Box<dyn Error>> {
@@ -90,7 +93,12 @@ impl DatabaseFactory {
         regroup_logs(storage.as_ref(), 1)?;
         let mut founded = self.blueprint.founded.clone();
         founded.identity.uuid = Uuid::new_v4();
+        let mut config = Config::clone(&self.blueprint.config);
+        if let Some(directory) = &mut config.backup.directory {
+            directory.push(format!("databases/{}", founded.identity.uuid));
+        }
         Ok(Blueprint {
+            config: Arc::new(config),
             workers: 1,
             founded,
             commit: Arc::new(GroupCommit::start(Arc::clone(&storage), Durability::Always)?),

@@ -27,11 +27,13 @@ impl LocalFlags {
         let mut flags = Self::default();
         let mut is_local = false;
         while let Some(word) = words.next() {
-            let flag = word.to_str().unwrap_or_default();
-            let mut value = || words.next().ok_or_else(|| format!("{flag} needs a value"));
+            let text = word.to_str().unwrap_or_default();
+            let (flag, attached) = text.split_once('=').map_or((text, None), |(flag, value)| (flag, Some(value)));
+            let mut value =
+                || attached.map(OsString::from).or_else(|| words.next()).ok_or_else(|| format!("{flag} needs a value"));
             match flag {
                 "-inMemory" | "--inMemory" => own.push("--in-memory".into()),
-                "-port" | "-help" | "-version" => own.push(format!("-{flag}").into()),
+                "-port" | "-help" | "-version" => own.push(format!("-{text}").into()),
                 "-sharedDb" | "--sharedDb" => flags.shared_db = true,
                 "-dbPath" | "--dbPath" => flags.db_path = Some(value()?.into()),
                 "-cors" | "--cors" => flags.cors = Some(value()?.to_string_lossy().into_owned()),
@@ -41,6 +43,9 @@ impl LocalFlags {
                 "-jar" => drop(value()?),
                 "java" if own.len() == 1 => {}
                 _ if flag.starts_with("-D") || flag.starts_with("-X") => {}
+                _ if flag.len() > 2 && flag.starts_with('-') && !flag.starts_with("--") => {
+                    return Err(format!("there is no flag {flag}: see --help, and mind upper and lower case"));
+                }
                 _ => {
                     own.push(word);
                     continue;
@@ -67,6 +72,9 @@ impl LocalFlags {
         }
         if self.cors.as_deref() == Some("*") {
             warnings.push("-cors * has no effect: pages on localhost are allowed, and others must be listed");
+        }
+        if self.cors.iter().flat_map(|list| list.split(',')).any(|origin| origin != "*" && !origin.contains("://")) {
+            warnings.push("-cors matches only whole origins, such as http://app.example:3000");
         }
         if !in_memory && !self.shared_db {
             warnings.push("without -inMemory, all access keys and regions share one database, as with -sharedDb");
@@ -100,6 +108,8 @@ mod tests {
         let flags = LocalFlags { shared_db: true, ..LocalFlags::default() };
         assert_eq!(split(line), Ok((Some(flags), "node --in-memory --seed java --port 1".into())));
         assert_eq!(split("node --in-memory --port 1"), Ok((None, "node --in-memory --port 1".into())));
+        assert_eq!(split("node -dbPath=a=b"), split("node -dbPath a=b"));
+        assert!(split("node -sharedDB").unwrap_err().contains("no flag -sharedDB"));
         assert_eq!(split("node -dbPath"), Err("-dbPath needs a value".to_owned()));
     }
 }

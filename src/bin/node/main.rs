@@ -1,6 +1,7 @@
 //! `slipring-node`: one member of a cluster, or a whole cluster on this machine for trying things
 //! out.
 
+#[cfg(target_os = "linux")]
 mod allocator;
 mod certificates;
 mod databases;
@@ -161,7 +162,6 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
-    allocator::return_freed_memory();
     if arguments.with_parent
         && let Err(error) = stop::stop_with_parent()
     {
@@ -197,6 +197,8 @@ fn main() -> ExitCode {
     if cfg!(not(target_os = "linux")) && !arguments.in_memory {
         tracing::warn!("use this system only for development: recovery after a disk error needs Linux");
     }
+    #[cfg(target_os = "linux")]
+    allocator::return_freed_memory();
     let options = Options {
         in_memory: arguments.in_memory,
         separates_databases: arguments.separates_databases(),

@@ -3,8 +3,9 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::sync::{RwLock, RwLockReadGuard};
 
+use crate::http::dynamodb::ApiError;
 use crate::http::store::Store;
 use crate::item::{Item, SettingChange, TableId, TableSchema};
 use crate::messages::client::{Delete, Scan};
@@ -22,15 +23,15 @@ pub struct Database {
     pub stores: Arc<[Store]>,
     /// Connects to its bridge.
     pub bridge: LocalDialler,
-    /// Requests share this lock, and a reset takes it alone.
-    in_use: Arc<RwLock<()>>,
+    /// Why the last reset has failed. Requests share this lock, and a reset takes it alone.
+    failure: Arc<RwLock<Option<String>>>,
 }
 
 impl Database {
     /// `stores` must not be empty.
     pub fn new(stores: Vec<Store>, bridge: LocalDialler) -> Self {
         assert!(!stores.is_empty(), "a database has a worker");
-        Self { stores: stores.into(), bridge, in_use: Arc::default() }
+        Self { stores: stores.into(), bridge, failure: Arc::default() }
     }
 
     pub(super) fn store(&self) -> &Store {
@@ -38,14 +39,31 @@ impl Database {
     }
 
     /// Waits for the end of a reset, so that no request sees a part of the seed.
-    pub(super) async fn enter(&self) -> RwLockReadGuard<'_, ()> {
-        self.in_use.read().await
+    pub(super) async fn enter(&self) -> Result<RwLockReadGuard<'_, Option<String>>, ApiError> {
+        let failure = self.failure.read().await;
+        match &*failure {
+            None => Ok(failure),
+            Some(reason) => Err(ApiError::validation(format!("reset the node once this is corrected: {reason}"))),
+        }
     }
 
-    /// Removes all tables, items and idempotency tokens. Requests of the DynamoDB API wait until
-    /// the returned guard is dropped.
-    pub async fn clear(&self) -> Result<RwLockWriteGuard<'_, ()>, Box<dyn Error>> {
-        let pause = self.in_use.write().await;
+    pub(super) async fn failure(&self) -> Option<String> {
+        self.failure.read().await.clone()
+    }
+
+    /// Empties the database and runs `load_seed`. Requests of the DynamoDB API wait meanwhile. If
+    /// it fails, they are refused until the next reset.
+    pub async fn reset(&self, load_seed: impl Future<Output = Result<(), String>>) {
+        let mut failure = self.failure.write().await;
+        let cleared = self.clear().await.map_err(|error| format!("the database could not be emptied: {error}"));
+        *failure = match cleared {
+            Ok(()) => load_seed.await.err(),
+            Err(reason) => Some(reason),
+        };
+    }
+
+    /// Removes all tables, items and idempotency tokens.
+    async fn clear(&self) -> Result<(), Box<dyn Error>> {
         let view = self.store().view();
         for table in view.listed_tables() {
             if table.id == TableId::BUILT_IN {
@@ -57,7 +75,7 @@ impl Database {
         for table in view.transaction_tables().all() {
             self.delete_items(table).await?;
         }
-        Ok(pause)
+        Ok(())
     }
 
     async fn drop_table(&self, table: &TableSchema) -> Result<(), Box<dyn Error>> {

@@ -23,7 +23,7 @@ const STOPPING: &str = "the node is stopping";
 pub struct DatabaseOrder {
     /// The database to reset to the seed. `None` asks for a new one.
     pub database: Option<Database>,
-    /// Receives the database once it holds the seed, or the reason why it does not.
+    /// Receives the database after its reset, or the reason why it could not start.
     pub done: oneshot::Sender<Result<Database, String>>,
 }
 
@@ -91,19 +91,22 @@ impl Databases {
     pub(super) async fn reset(&self, access_key: Option<&str>) -> Result<(), String> {
         let is_meant = |owner: &Owner| access_key.is_none_or(|key| key == owner.access_key);
         let includes_main = access_key.is_none() || self.owners().of_main.as_ref().is_some_and(is_meant);
-        if includes_main {
-            loaded(self.order(Some(self.main().clone()))).await?;
-        }
+        let mut databases = Vec::from_iter(includes_main.then(|| self.main().clone()));
         let others = self.owners().others.clone();
         for (owner, loading) in others.into_iter().filter(|(owner, _)| is_meant(owner)) {
             if let Ok(database) = loaded(loading).await {
-                loaded(self.order(Some(database))).await?;
+                databases.push(database);
             } else {
                 // It has failed to start, so its owner's next request tries again.
                 self.owners().others.remove(&owner);
             }
         }
-        Ok(())
+        let mut failure = None;
+        for database in databases {
+            let database = loaded(self.order(Some(database))).await?;
+            failure = failure.or(database.failure().await);
+        }
+        failure.map_or(Ok(()), Err)
     }
 
     /// The order is carried out even if the client disconnects.

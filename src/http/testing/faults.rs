@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::http::dynamodb::operations::Reach;
+use crate::http::dynamodb::operations::{Quota, Reach};
 use crate::http::dynamodb::{ApiError, CancellationReason, Operation, Request};
 
 const PENDING_MAX: usize = 1_000;
@@ -37,8 +37,8 @@ fn once() -> u32 {
 #[derive(Debug, PartialEq)]
 pub(super) enum Effect {
     Refuse(ApiError),
-    /// A batch processes this many of its items, and returns the others.
-    ProcessOnly(usize),
+    /// A batch processes some of its items, and returns the others.
+    ProcessOnly(Quota),
     DropReply,
 }
 
@@ -121,14 +121,21 @@ impl Fault {
         match self.kind {
             Kind::Throttle if uses_capacity(operation) => Effect::Refuse(ApiError::ProvisionedThroughputExceeded),
             Kind::Throttle => Effect::Refuse(ApiError::Throttling { message: "Rate exceeded".into() }),
-            Kind::Unprocessed => match batch_size(request) / 2 {
-                // DynamoDB never returns all items of a batch as unprocessed.
-                0 => Effect::Refuse(ApiError::ProvisionedThroughputExceeded),
-                half => Effect::ProcessOnly(half),
-            },
+            Kind::Unprocessed => self.half_of(&reach.tables, &batch_sizes(request)),
             Kind::Conflict if is_transaction(operation) => Effect::Refuse(self.cancellation(&reach.tables)),
             Kind::Conflict => Effect::Refuse(ApiError::TransactionConflict),
             Kind::DropReply => Effect::DropReply,
+        }
+    }
+
+    /// Processes half of the items of the fault's table. `sizes` has their number for each table.
+    fn half_of(&self, tables: &[String], sizes: &[usize]) -> Effect {
+        let is_hit = |table: &String| self.table.as_ref().is_none_or(|own| own == table);
+        let hit: usize = tables.iter().zip(sizes).filter(|(table, _)| is_hit(table)).map(|(_, size)| size).sum();
+        match sizes {
+            // DynamoDB never returns all items of a batch as unprocessed.
+            [1] => Effect::Refuse(ApiError::ProvisionedThroughputExceeded),
+            _ => Effect::ProcessOnly(Quota { table: self.table.clone(), items: hit / 2 }),
         }
     }
 
@@ -180,11 +187,11 @@ fn uses_capacity(operation: Operation) -> bool {
         || is_transaction(operation)
 }
 
-fn batch_size(request: &Request) -> usize {
+fn batch_sizes(request: &Request) -> Vec<usize> {
     match request {
-        Request::BatchGetItem(batch) => batch.request_items.values().map(|asked| asked.keys.len()).sum(),
-        Request::BatchWriteItem(batch) => batch.request_items.values().map(Vec::len).sum(),
-        _ => 0,
+        Request::BatchGetItem(batch) => batch.request_items.values().map(|asked| asked.keys.len()).collect(),
+        Request::BatchWriteItem(batch) => batch.request_items.values().map(Vec::len).collect(),
+        _ => Vec::new(),
     }
 }
 

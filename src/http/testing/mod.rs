@@ -59,14 +59,14 @@ impl Testing {
             Some(database) => (database, database.store()),
             None => (self.databases.main(), own),
         };
-        let _in_use = database.enter().await;
+        let _in_use = database.enter().await?;
         let hit = self.faults().take(&request, caller.key_id());
         let Some((kind, effect)) = hit else { return store.run(request, caller).await };
         info!(kind = kind.name(), operation = request.operation().name(), "an injected fault hits a request");
         self.metrics.count_fault(kind.name());
         match effect {
             Effect::Refuse(error) => Err(error),
-            Effect::ProcessOnly(items) => store.run_part_of_batch(request, items, caller).await,
+            Effect::ProcessOnly(quota) => store.run_part_of_batch(request, quota, caller).await,
             Effect::DropReply => {
                 let _ = store.run(request, caller).await;
                 hang_up().await

@@ -54,6 +54,15 @@ fn each_property_of_a_template_is_applied_or_named() {
 }
 
 #[test]
+fn serverless_may_list_its_resources() {
+    let text = "resources:\n- ${file(more.yml)}\n- Resources: {DB: {Type: AWS::Serverless::SimpleTable}}";
+    let seed = folder(&[("serverless.yml", text.as_bytes())]);
+    let node = InMemory::start(&mut seeded(seed.path()));
+    assert_eq!(node.ask("ListTables", &json!({}))["TableNames"], json!(["DB_"]));
+    assert!(node.log_text().contains("more.yml"), "{}", node.log_text());
+}
+
+#[test]
 fn a_property_that_matters_must_be_resolved() {
     let seed = folder(&[("stack.yml", TEMPLATE.replace("until", "!Ref Expiry").as_bytes())]);
     let said = refusal(&mut seeded(&seed.path().join("stack.yml")));

@@ -5,6 +5,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{InMemory, command, definition, folder, refusal};
+use crate::cluster::wait_until;
 use crate::{dynamodb, http_client};
 
 fn local(flags: &str) -> Command {
@@ -62,6 +63,20 @@ fn each_database_has_its_own_seed_tokens_and_reset() {
         let answer = node.post("reset", &selection);
         assert_eq!(answer.status, 200, "{}", answer.body);
         assert_eq!(counts(), expected, "{selection}");
+    }
+}
+
+#[test]
+fn each_database_has_its_own_backups() {
+    let backups = folder(&[]);
+    let node = InMemory::start(local("-inMemory").env("SLIPRING__BACKUP__DIRECTORY", backups.path()));
+    let list = |caller| ask(&node, caller, "ListBackups", &json!({}))["BackupSummaries"].take();
+    assert_eq!(list(CALLERS[0]), json!([]));
+    for caller in CALLERS.into_iter().rev() {
+        assert_eq!(list(caller), json!([]));
+        ask(&node, caller, "CreateTable", &definition("notes"));
+        ask(&node, caller, "CreateBackup", &json!({"TableName": "notes", "BackupName": "own"}));
+        wait_until("the backup is finished", || list(caller)[0]["BackupStatus"] == "AVAILABLE");
     }
 }
 

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{InMemory, command, definition, folder, seeded};
+use crate::dynamodb::Connection;
 use crate::http_client;
 
 #[test]
@@ -39,6 +40,29 @@ fn no_request_sees_a_reset_half_done() {
         }
         assert!(resets.join().unwrap());
     });
+}
+
+#[test]
+fn a_seed_that_has_gone_bad_is_not_served_in_part() {
+    let seed = folder(&[("notes.table.json", definition("notes").to_string().as_bytes()), ("notes.jsonl", b"")]);
+    let node = InMemory::start(&mut seeded(seed.path()));
+    for (lines, statuses) in [("{\"id\": \"a\"}\n{bad\n", (500, 400)), ("{\"id\": \"a\"}\n", (200, 200))] {
+        std::fs::write(seed.path().join("notes.jsonl"), lines).unwrap();
+        let reset = node.post("reset", &json!({}));
+        let scan = Connection::open(&node.http).unwrap().ask("Scan", &json!({"TableName": "notes"})).unwrap();
+        assert_eq!((reset.status, scan.status), statuses);
+    }
+}
+
+#[test]
+fn only_the_items_of_the_named_table_stay_unprocessed() {
+    let node = InMemory::start(&mut command());
+    node.ask("CreateTable", &definition("notes"));
+    node.ask("CreateTable", &definition("other"));
+    node.post("faults", &json!({"kind": "unprocessed", "table": "notes"}));
+    let puts = ["a", "b"].map(|id| json!({"PutRequest": {"Item": {"id": {"S": id}}}}));
+    let reply = node.ask("BatchWriteItem", &json!({"RequestItems": {"notes": puts, "other": puts}}));
+    assert_eq!(reply["UnprocessedItems"], json!({"notes": [puts[1]]}));
 }
 
 #[test]

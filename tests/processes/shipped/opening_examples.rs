@@ -15,7 +15,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
     ("operate/production.md", "it is a checklist, and its examples start nodes and HAProxy"),
     ("operate/sizing.md", "it gives formulas, and its only example is a benchmark"),
     ("reference/dynamodb-compatibility.md", "it is a reference that `dynamodb_api::compatibility` generates"),
-    ("reference/performance.md", "its commands are benchmarks that run for up to an hour"),
+    ("reference/performance.md", "its commands are benchmarks that need a release build"),
     ("use/client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
 ];
 

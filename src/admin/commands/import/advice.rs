@@ -23,6 +23,9 @@ fn for_requests(record: &Map<String, Value>) -> Option<String> {
     if record.contains_key("DeleteRequest") {
         return Some("an import deletes nothing: send the file with `aws dynamodb batch-write-item`".to_owned());
     }
+    if record.len() == 1 && record.values().any(|action| action.get("TableName").is_some()) {
+        return Some("this is a transaction: send the file with `aws dynamodb transact-write-items`".to_owned());
+    }
     let is_batch = record.values().any(|requests| requests[0].get("PutRequest").is_some());
     let path = match ["RequestItems", "Responses"].into_iter().find(|name| record.contains_key(*name)) {
         Some(name) => name,

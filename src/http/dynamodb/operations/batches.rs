@@ -33,6 +33,27 @@ const REPLY_MAX_BYTES: usize = 16 * 1024 * 1024;
 /// mostly of lists, maps and escapes get there.
 pub(super) const JSON_MAX_BYTES: usize = REPLY_MAX_BYTES / 2 * 3;
 
+/// How many items of a batch are attempted. Only an injected fault limits them.
+#[derive(Debug, PartialEq)]
+pub(in crate::http) struct Quota {
+    /// The only table that is limited, or `None` for all of them together.
+    pub(in crate::http) table: Option<String>,
+    pub(in crate::http) items: usize,
+}
+
+impl Quota {
+    pub(super) const UNLIMITED: Self = Self { table: None, items: usize::MAX };
+
+    fn take(&mut self, table: &Table, wanted: usize) -> usize {
+        if self.table.as_ref().is_some_and(|limited| limited != table.name.as_str()) {
+            return wanted;
+        }
+        let granted = wanted.min(self.items);
+        self.items -= granted;
+        granted
+    }
+}
+
 /// The reads of a batch in one table.
 struct TableReads {
     name: String,
@@ -73,8 +94,7 @@ struct TableWrites {
 }
 
 impl Store {
-    /// Attempts at most `quota` of the reads.
-    pub(super) async fn batch_get(&self, batch: BatchGetItem, mut quota: usize) -> Result<Reply, ApiError> {
+    pub(super) async fn batch_get(&self, batch: BatchGetItem, mut quota: Quota) -> Result<Reply, ApiError> {
         let mut readings = Vec::new();
         if batch.request_items.values().map(|asked| asked.keys.len()).sum::<usize>() > GETS_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchGetItem call"));
@@ -98,8 +118,8 @@ impl Store {
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
         for reading in &readings {
-            found.push(self.read_all(reading, quota, &mut room).await?);
-            quota = quota.saturating_sub(reading.keys.len());
+            let attempted = quota.take(&reading.table, reading.keys.len());
+            found.push(self.read_all(reading, attempted, &mut room).await?);
         }
         Ok(Reply::object(|out| {
             out.name("Responses").object(|out| {
@@ -118,9 +138,14 @@ impl Store {
         }))
     }
 
-    async fn read_all(&self, reading: &TableReads, quota: usize, room: &mut usize) -> Result<TableResults, ApiError> {
+    async fn read_all(
+        &self,
+        reading: &TableReads,
+        attempted: usize,
+        room: &mut usize,
+    ) -> Result<TableResults, ApiError> {
         let consistent = reading.asked.consistent_read;
-        let read = reading.keys.iter().take(quota).map(|key| self.read(&reading.table, key, consistent));
+        let read = reading.keys.iter().take(attempted).map(|key| self.read(&reading.table, key, consistent));
         let mut found = TableResults::default();
         for (at, outcome) in join_all(read).await.into_iter().enumerate() {
             let item = match outcome {
@@ -140,12 +165,11 @@ impl Store {
             found.cost += capacity::of_read(size, consistent).into();
             found.items.extend(item.map(|item| (at, item)));
         }
-        found.unprocessed.extend(quota..reading.keys.len());
+        found.unprocessed.extend(attempted..reading.keys.len());
         Ok(found)
     }
 
-    /// Attempts at most `quota` of the writes.
-    pub(super) async fn batch_write(&self, batch: BatchWriteItem, mut quota: usize) -> Result<Reply, ApiError> {
+    pub(super) async fn batch_write(&self, batch: BatchWriteItem, mut quota: Quota) -> Result<Reply, ApiError> {
         if batch.request_items.values().map(Vec::len).sum::<usize>() > WRITES_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchWriteItem call"));
         }
@@ -155,8 +179,8 @@ impl Store {
             let tells = capacity::is_asked(batch.return_consumed_capacity);
             let write =
                 writing.requests.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells));
-            let mut results = join_all(write.take(quota)).await;
-            quota -= results.len();
+            let attempted = quota.take(&writing.table, writing.requests.len());
+            let mut results = join_all(write.take(attempted)).await;
             results.resize_with(writing.requests.len(), || Err(ApiError::ProvisionedThroughputExceeded));
             outcomes.push(results);
         }

@@ -62,6 +62,7 @@ use super::endpoint::{Api, Caller, Reply};
 use super::error::ApiError;
 use super::requests::Request;
 use crate::http::store::Store;
+pub(in crate::http) use batches::Quota;
 pub(in crate::http) use reach::Reach;
 use table::Table;
 
@@ -80,19 +81,19 @@ impl Api for Store {
 }
 
 impl Store {
-    /// Like [`Api::run`], but a batch returns all except its first `items` as unprocessed.
+    /// Like [`Api::run`], but a batch returns the items beyond `quota` as unprocessed.
     pub(in crate::http) async fn run_part_of_batch(
         &self,
         request: Request,
-        items: usize,
+        quota: Quota,
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         if let Some(key) = caller.key {
             access::authorize(key, &request)?;
         }
         match request {
-            Request::BatchGetItem(batch) => Box::pin(self.batch_get(*batch, items)).await,
-            Request::BatchWriteItem(batch) => Box::pin(self.batch_write(*batch, items)).await,
+            Request::BatchGetItem(batch) => Box::pin(self.batch_get(*batch, quota)).await,
+            Request::BatchWriteItem(batch) => Box::pin(self.batch_write(*batch, quota)).await,
             request => self.run(request, caller).await,
         }
     }
@@ -105,8 +106,8 @@ impl Store {
             Request::DeleteItem(delete) => self.delete_item(*delete).await,
             Request::Query(query) => self.run_query(*query).await,
             Request::Scan(scan) => self.run_scan(*scan).await,
-            Request::BatchGetItem(batch) => self.batch_get(*batch, usize::MAX).await,
-            Request::BatchWriteItem(batch) => self.batch_write(*batch, usize::MAX).await,
+            Request::BatchGetItem(batch) => self.batch_get(*batch, Quota::UNLIMITED).await,
+            Request::BatchWriteItem(batch) => self.batch_write(*batch, Quota::UNLIMITED).await,
             Request::ExecuteStatement(execute) => self.execute_statement(*execute, caller).await,
             Request::BatchExecuteStatement(batch) => self.execute_batch(*batch, caller).await,
             Request::ExecuteTransaction(execute) => self.execute_transaction(*execute, caller).await,

@@ -160,6 +160,9 @@ impl Server {
             let is_available = || post(&node.http, "DescribeBackup", &described).1.contains("AVAILABLE");
             node.wait_until("finishes the backup", is_available);
         }
+        if operation.starts_with("RestoreTable") && status == 200 {
+            wait_until_restored(node, &body);
+        }
         if operation == "BatchWriteItem" && remembered.contains_key("$ITERATOR") {
             let get = json!({"ShardIterator": remembered["$ITERATOR"]}).to_string();
             node.wait_until("shows the records", || {
@@ -222,4 +225,12 @@ fn post(address: &str, operation: &str, body: &str) -> (u16, String) {
     let headers = format!("Host: {address}\r\nConnection: close\r\n{}", dynamodb::headers(operation));
     let answer = http_client::ask(address, "POST /", &headers, body);
     (answer.status, answer.body)
+}
+
+/// A node runs one restore at a time, and a request that queues behind many of them times out.
+fn wait_until_restored(node: &Node, request: &str) {
+    let request: Value = serde_json::from_str(request).expect("the request is JSON");
+    let describe = json!({"TableName": request["TargetTableName"]}).to_string();
+    let is_restored = || !post(&node.http, "DescribeTable", &describe).1.contains(r#""TableStatus":"CREATING""#);
+    node.wait_until("finishes the restore", is_restored);
 }
