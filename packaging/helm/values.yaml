@@ -1,0 +1,38 @@
+# Required: the image that you have built and pushed, with its tag.
+image: ""
+imagePullSecrets: []
+
+# Required: the name of a Secret with the cluster's secret in `secret`, and the access keys in `keys`.
+# All its entries become files in /etc/slipring/secrets, so it can hold certificates too.
+existingSecret: ""
+
+# The number of pods. Run `cluster join` after raising it, and `cluster leave` before lowering it.
+replicas: 3
+
+# How many of the pods found the cluster: at least 3. It cannot change after the installation.
+founders: 3
+
+# The sections and keys of node.toml, for all nodes. The chart sets the names, addresses and paths.
+config:
+  limits:
+    # Kubernetes needs a few seconds to take a stopping pod out of its Service.
+    stop_notice_ms: 5000
+    stop_timeout_ms: 15000
+
+storage:
+  size: 20Gi
+  # Empty means the default class.
+  className: ""
+
+# A node sizes its caches and admits requests by its memory limit.
+resources:
+  requests: {cpu: 1, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Each pod needs a machine of its own. Turn this off only to try the chart on fewer machines.
+onePodPerMachine: true
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+clusterDomain: cluster.local
