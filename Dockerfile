@@ -1,17 +1,30 @@
-# The programs, built from this checkout: docker build -t slipring .
+# From the source in this checkout:  docker build -t slipring .
+# From an unpacked release archive:  docker build -t slipring --build-context release=FOLDER .
 FROM rust:1-bookworm AS build
+RUN apt-get update && apt-get install -y --no-install-recommends python3
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --bin slipring-node --bin slipring-admin
+# jemalloc refuses larger pages than it was built for, and Arm kernels have pages of up to 64 KiB.
+RUN if [ "$(uname -m)" = aarch64 ]; then export JEMALLOC_SYS_WITH_LG_PAGE=16; fi; \
+    cargo build --release --locked --bin slipring-node --bin slipring-admin
+RUN install -D -t /release/bin target/release/slipring-node target/release/slipring-admin
+RUN cp LICENSE /release
+RUN python3 packaging/licenses.py "$(rustc --print host-tuple)" >/release/LICENSE-DEPENDENCIES
+
+# A build context of the same name replaces this stage, and then nothing is compiled.
+FROM scratch AS release
+COPY --from=build /release /
 
 FROM debian:bookworm-slim
-RUN useradd --system --uid 10001 --home-dir /data slipring && install -d -o slipring -m 700 /data
 # Backups in a bucket go over https.
-COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /src/target/release/slipring-node /src/target/release/slipring-admin /usr/local/bin/
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+RUN useradd --system --uid 10001 --home-dir /data slipring && install -d -o slipring -m 700 /data
+COPY --from=release /bin/slipring-node /bin/slipring-admin /usr/local/bin/
+COPY --from=release /LICENSE /LICENSE-DEPENDENCIES /usr/share/doc/slipring/
 USER slipring
 ENV SLIPRING__NODE__DATA_DIR=/data
-# With --in-memory, serve HTTP on all addresses, because a published port cannot reach loopback.
+# With --in-memory or the flags of DynamoDB Local, serve HTTP on all addresses, because a published
+# port cannot reach loopback.
 ENV SLIPRING_IN_MEMORY_HOST=0.0.0.0
 VOLUME /data
 EXPOSE 7400 8000

@@ -1,0 +1,62 @@
+"use strict";
+
+const { spawn } = require("node:child_process");
+const { once } = require("node:events");
+const { Agent, request } = require("node:http");
+const { createInterface } = require("node:readline");
+const { text } = require("node:stream/consumers");
+
+/** @type {typeof import("./types").programPath} */
+function programPath(name = "slipring-node") {
+  const platformPackage = `slipring-${process.platform}-${process.arch}`;
+  try {
+    return require.resolve(`${platformPackage}/programs/${name}`);
+  } catch (cause) {
+    const platforms = "Linux with glibc and macOS, on x64 and arm64";
+    throw new Error(`${name} needs the package ${platformPackage}. There are packages for ${platforms}`, { cause });
+  }
+}
+
+/** @type {typeof import("./types").start} */
+async function start({ seed, args = [] } = {}) {
+  const flags = ["--in-memory", "--port", "0", "--with-parent", ...args];
+  if (seed !== undefined) flags.push("--seed", seed);
+  const env = { SLIPRING__LOG__FILTER: "error", ...process.env };
+  const child = spawn(programPath(), flags, { env, stdio: ["ignore", "pipe", "inherit"] });
+
+  const exited = once(child, "exit");
+  const failed = exited.then(([code, signal]) => {
+    throw new Error(`slipring-node ended with ${code ?? signal} before it served: see standard error`);
+  });
+  const ready = once(createInterface(child.stdout), "line");
+  const [line] = await Promise.race([ready, failed]);
+  const { endpoint, bridge } = JSON.parse(line);
+
+  // A node that nobody stops must not keep this process alive.
+  child.stdout.destroy();
+  child.unref();
+
+  return {
+    endpoint,
+    bridge,
+    reset: () => post(`${endpoint}/testing/reset`, {}),
+    inject: (fault) => post(`${endpoint}/testing/faults`, fault),
+    async stop() {
+      child.ref();
+      child.kill("SIGKILL");
+      await exited;
+    },
+  };
+}
+
+/** @type {(url: string, body: object) => Promise<void>} */
+async function post(url, body) {
+  // The global agent may use a proxy.
+  const sent = request(url, { method: "POST", headers: { "Content-Type": "application/json" }, agent: new Agent() });
+  sent.end(JSON.stringify(body));
+  const [response] = await once(sent, "response");
+  const answer = await text(response);
+  if (response.statusCode !== 200) throw new Error(JSON.parse(answer).message);
+}
+
+module.exports = { programPath, start };

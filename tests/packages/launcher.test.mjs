@@ -1,0 +1,94 @@
+// Tests of the installed npm package, as an ES module. The script `npm` runs them.
+
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import http from "node:http";
+import { test } from "node:test";
+
+import { DynamoDB } from "@aws-sdk/client-dynamodb";
+import { programPath, start } from "slipring";
+
+const PATIENCE_MS = 60_000;
+
+function client({ endpoint }) {
+  const credentials = { accessKeyId: "test", secretAccessKey: "test" };
+  return new DynamoDB({ endpoint, credentials, region: "us-east-1", maxAttempts: 1 });
+}
+
+async function tables(node) {
+  const { TableNames } = await client(node).listTables();
+  return TableNames;
+}
+
+/** Returns when the program has ended, and so has every node that shares its standard error. */
+function run(program, ...args) {
+  const { error, status, signal, stdout, stderr } = spawnSync(program, args, { encoding: "utf8", timeout: PATIENCE_MS });
+  assert.ifError(error);
+  return { status, signal, stdout, stderr };
+}
+
+test("each node has its own tables", async () => {
+  const [empty, seeded] = await Promise.all([start(), start({ seed: "seed" })]);
+  assert.deepEqual(await tables(empty), []);
+  assert.deepEqual(await tables(seeded), ["orders"]);
+});
+
+test("a failed start says why", () => {
+  const { stderr } = run("node", "-e", "require('slipring').start({ args: ['--config', 'missing.toml'] })");
+  assert.match(stderr, /missing\.toml.*ended with 2/s);
+});
+
+test("a stopped node is gone, and can be stopped again", { timeout: PATIENCE_MS }, async () => {
+  const node = await start();
+  await node.stop();
+  await assert.rejects(tables(node), { code: "ECONNREFUSED" });
+  await node.stop();
+});
+
+test("a node ends with a runner that forgets it", () => {
+  assert.equal(run("node", "-e", "require('slipring').start()").status, 0);
+});
+
+test("a node ends with a killed runner", () => {
+  const script = "require('slipring').start().then(() => process.kill(process.pid, 'SIGKILL'))";
+  assert.equal(run("node", "-e", script).signal, "SIGKILL");
+});
+
+test("a reset brings the seed back and uses no proxy", async ({ mock }) => {
+  mock.method(http.globalAgent, "addRequest", () => assert.fail("the global agent may use a proxy"));
+  const node = await start({ seed: "seed" });
+  await client(node).deleteTable({ TableName: "orders" });
+  await node.reset();
+  assert.deepEqual(await tables(node), ["orders"]);
+});
+
+test("an injected fault fails the next request", async () => {
+  const node = await start({ seed: "seed" });
+  await node.inject({ kind: "throttle", table: "orders" });
+  await assert.rejects(client(node).scan({ TableName: "orders" }), /Throttling|ThroughputExceeded/);
+  await client(node).scan({ TableName: "orders" });
+});
+
+test("a refused fault throws the message of the node", async () => {
+  const node = await start();
+  await assert.rejects(node.inject({ kind: "earthquake" }), /earthquake/);
+});
+
+for (const name of ["slipring-node", "slipring-admin"]) {
+  test(`the command ${name} has the output and the exit code of its program`, () => {
+    for (const flag of ["--version", "--no such flag"]) {
+      assert.deepEqual(run(`node_modules/.bin/${name}`, flag), run(programPath(name), flag));
+    }
+  });
+}
+
+for (const [signal, expectedCode] of Object.entries({ SIGTERM: 0, SIGKILL: null })) {
+  test(`${signal} for the command ends the node`, { timeout: PATIENCE_MS }, async () => {
+    const command = spawn("node_modules/.bin/slipring-node", ["--in-memory", "--port", "0"]);
+    await once(command.stdout, "data");
+    command.kill(signal);
+    const [code] = await once(command, "close");
+    assert.equal(code, expectedCode);
+  });
+}

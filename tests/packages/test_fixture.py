@@ -1,0 +1,81 @@
+"""Tests of the installed wheel. The script `python` runs them."""
+
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import boto3
+import pytest
+import slipring
+from botocore.config import Config
+from botocore.exceptions import EndpointConnectionError
+
+
+def client(node):
+    session = boto3.Session("test", "test", region_name="us-east-1")
+    config = Config(retries={"total_max_attempts": 1}, proxies={})
+    return session.client("dynamodb", endpoint_url=node.endpoint, config=config)
+
+
+def tables(node):
+    return client(node).list_tables()["TableNames"]
+
+
+@pytest.fixture
+def seeded():
+    with slipring.start(Path("seed")) as node:
+        yield node
+
+
+def test_each_node_has_its_own_tables(slipring_node, seeded):
+    assert tables(slipring_node) == []
+    assert tables(seeded) == ["orders"]
+
+
+def test_the_admin_program_reaches_the_bridge(seeded):
+    command = [slipring.program_path("slipring-admin"), "--connect", seeded.bridge, "tables"]
+    assert b"orders" in subprocess.check_output(command)
+
+
+def test_a_failed_start_says_why(capfd):
+    with pytest.raises(RuntimeError, match="ended with 2"), slipring.start(args=["--config", "missing.toml"]):
+        pass
+    assert "missing.toml" in capfd.readouterr().err
+
+
+def test_a_node_ends_with_its_block():
+    with slipring.start() as node:
+        assert tables(node) == []
+    with pytest.raises(EndpointConnectionError):
+        tables(node)
+
+
+def test_a_node_ends_with_a_killed_runner():
+    script = "import os, slipring\nwith slipring.start(): os.kill(os.getpid(), 9)"
+    # The node shares the runner's standard error, so this returns only when both have ended.
+    runner = subprocess.run([sys.executable, "-c", script], stderr=subprocess.PIPE, timeout=60, check=False)
+    assert runner.returncode == -9
+
+
+def test_a_reset_brings_the_seed_back_and_uses_no_proxy(seeded, monkeypatch):
+    client(seeded).delete_table(TableName="orders")
+    with socket.socket() as deaf_proxy:
+        deaf_proxy.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{deaf_proxy.getsockname()[1]}")
+        monkeypatch.setenv("no_proxy", "")
+        seeded.reset()
+    assert tables(seeded) == ["orders"]
+
+
+def test_an_injected_fault_fails_the_next_request(seeded):
+    dynamodb = client(seeded)
+    seeded.inject({"kind": "throttle", "table": "orders"})
+    with pytest.raises(dynamodb.exceptions.ClientError, match="Throttling|ThroughputExceeded"):
+        dynamodb.scan(TableName="orders")
+    assert dynamodb.scan(TableName="orders")["Count"] == 3
+
+
+def test_a_refused_fault_raises_the_message_of_the_node(slipring_node):
+    with pytest.raises(RuntimeError, match="earthquake"):
+        slipring_node.inject({"kind": "earthquake"})
