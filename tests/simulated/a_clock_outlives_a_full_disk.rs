@@ -5,7 +5,7 @@ use slipring::sim::{Defect, Plan, Scene, Seen, play};
 
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn the_next_life_mints_later() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(1, (1, 1, 1), false);

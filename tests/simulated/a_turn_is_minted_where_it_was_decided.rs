@@ -8,7 +8,7 @@ use slipring::item::{AttributeValue, Item, KeyValue, TableSchema};
 use slipring::messages::TraceId;
 use slipring::messages::modify::WriteSequenced;
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn the_sequencer_mints_also_where_another_clock_was_ahead() {
     on_one_thread(async {
         let cluster = VirtualCluster::start(3, (3, 2, 2), false);

@@ -38,7 +38,7 @@ fn only(value: &str) -> BTreeSet<Vec<String>> {
     [vec![value.to_owned()]].into()
 }
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn a_put_wins_over_one_before_it_by_a_node_whose_clock_is_ahead() {
     on_one_thread(async {
         let cluster = started();
@@ -58,7 +58,7 @@ async fn a_put_wins_over_one_before_it_by_a_node_whose_clock_is_ahead() {
     .await;
 }
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_outranked_is_not_acknowledged_before_it_wins() {
     on_one_thread(async {
         let cluster = started();
@@ -81,7 +81,7 @@ async fn what_is_outranked_is_not_acknowledged_before_it_wins() {
     .await;
 }
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn puts_at_once_are_all_acknowledged_and_one_stays() {
     on_one_thread(async {
         let cluster = started();
@@ -102,7 +102,7 @@ async fn puts_at_once_are_all_acknowledged_and_one_stays() {
 
 /// Otherwise a write would rank below the version that it supersedes, and copies could drop each
 /// other in a circle.
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_never_stamps_a_write_with_an_older_tenure_than_it_holds() {
     on_one_thread(async {
         let cluster = started();
@@ -130,7 +130,7 @@ async fn a_replica_never_stamps_a_write_with_an_older_tenure_than_it_holds() {
     .await;
 }
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn a_put_wins_over_one_before_it_in_a_ring_that_its_node_has_not_heard_of() {
     on_one_thread(async {
         // Whether its own copy says so, or the other replicas.

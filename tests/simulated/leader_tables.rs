@@ -498,7 +498,7 @@ fn a_log_is_deleted_although_the_disk_is_full() {
 }
 
 /// A request without a reply would keep its node from stopping.
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn a_step_is_answered_although_its_table_is_dropped_meanwhile() {
     on_one_thread(async {
         let (cluster, name) = (VirtualCluster::start(1, (1, 1, 1), false), TableName::new(TABLE).expect("a name"));

@@ -30,7 +30,7 @@ async fn read(
     answer.await.expect("an answer")
 }
 
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_promised_outlives_the_process() {
     on_one_thread(async {
         let mut cluster = VirtualCluster::start(1, (1, 1, 1), false);
@@ -54,7 +54,7 @@ async fn written(cluster: &VirtualCluster, value: &str) -> Siblings {
 }
 
 /// The former sequencer still counts its write, so the new one must not decide without it.
-#[actix::test]
+#[tokio::test(start_paused = true)]
 async fn a_binding_read_shows_a_write_that_is_on_its_way_to_the_disk() {
     on_one_thread(async {
         let mut source = VirtualCluster::start(1, (1, 1, 1), false);
