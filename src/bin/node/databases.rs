@@ -64,7 +64,7 @@ impl DatabaseFactory {
 
     async fn load_seed(&self, database: &Database) -> Result<(), String> {
         let Some(seed) = &self.seed else { return Ok(()) };
-        // The node stays ready, so the seed reports its progress to nobody.
+        // A separate `Health` keeps `/health` at 200 while the seed loads.
         let health = &Health::starting();
         let secret = self.blueprint.secret.clone();
         let target = SeedTarget { stores: &database.stores, bridge: database.bridge.clone(), secret, health };
