@@ -67,9 +67,9 @@ impl MetadataLog {
         self.in_force.announced(self.told.revision());
     }
 
-    /// Asks the peers for newer metadata if this node knows no leader.
+    /// Asks the peers for newer metadata if this node knows no leader, or cannot write its log.
     pub(super) fn ask_around(&mut self, ctx: &Context<Self>) {
-        if self.group.role() == LogRole::Leaderless {
+        if self.group.role() == LogRole::Leaderless || self.disk.is_stalled() {
             self.catch_up(ctx);
         }
     }
@@ -120,7 +120,7 @@ impl Handler<CaughtUp> for MetadataLog {
         if self.told.revision() > before {
             self.metrics.metadata.taken_over.inc();
             let (revision, log_behind) = (self.told.revision(), self.log_behind());
-            info!(%peer, epoch = revision, log_behind, "the leader is unreachable: adopted newer metadata from a peer");
+            info!(%peer, epoch = revision, log_behind, "this node's log is behind: adopted newer metadata from a peer");
         }
     }
 }

@@ -14,7 +14,9 @@ use actix::Message;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
+use crate::actors::sequencer::disk_watch::STALLED_AFTER;
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
@@ -45,9 +47,9 @@ pub(crate) struct LoadedLog {
 pub(crate) struct LogOnDisk {
     committer: Box<dyn Committer>,
     last_ticket: u64,
-    /// The batches to write, the oldest first. The first is in flight if `writing` is set.
+    /// The batches to write, the oldest first. The first is in flight if `writing_since` is set.
     queue: VecDeque<Queued>,
-    writing: bool,
+    writing_since: Option<Instant>,
     /// The entries that are on the disk now.
     on_disk: Extent,
     /// The entries that will be on disk once the whole queue is written.
@@ -79,7 +81,7 @@ impl LogOnDisk {
     ) -> Result<(Self, LoadedLog), ReadError> {
         let (found, is_damaged) = read_log(storage)?;
         let (queue, on_disk) = (VecDeque::new(), found.extent);
-        let mut disk = Self { committer, last_ticket: 0, queue, writing: false, on_disk, entries: on_disk };
+        let mut disk = Self { committer, last_ticket: 0, queue, writing_since: None, on_disk, entries: on_disk };
         let own_id = read::<u64>(storage, ID_KEY)?;
         let id = own_id.unwrap_or(directory);
         // All founders start with the same log. If only the first one had it, no other could lead
@@ -126,7 +128,7 @@ impl LogOnDisk {
     /// batch deletes every entry that is on disk or in flight, because a leftover entry would not
     /// match the new ones at the next start.
     fn without_entries(&mut self, id: u64) -> Batch {
-        self.queue.truncate(usize::from(self.writing));
+        self.queue.truncate(usize::from(self.writing_since.is_some()));
         self.queue.iter_mut().for_each(|queued| queued.then = None);
         let mut batch = Batch::default();
         batch.demand_sync();
@@ -189,20 +191,25 @@ impl LogOnDisk {
     /// Submits the next batch, unless one is in flight. A later batch must not reach the disk after
     /// an earlier one was refused.
     pub(crate) fn write_next(&mut self) {
-        if self.writing {
+        if self.writing_since.is_some() {
             return;
         }
         if let Some(Queued { batch, .. }) = self.queue.front() {
             self.last_ticket += 1;
-            self.writing = true;
+            self.writing_since = Some(Instant::now());
             self.committer.submit(self.last_ticket, batch.clone());
         }
+    }
+
+    /// Whether the disk has not returned from a write. The log applies nothing meanwhile.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.writing_since.is_some_and(|since| since.elapsed() >= STALLED_AFTER)
     }
 
     /// Handles the outcome of a batch, and returns its `then`. A refused batch returns `None`, and
     /// the next [`write_next`](Self::write_next) retries it.
     pub(crate) fn written(&mut self, outcome: &CommitOutcome) -> Option<u64> {
-        self.writing = false;
+        self.writing_since = None;
         if outcome.result.is_err() {
             return None;
         }

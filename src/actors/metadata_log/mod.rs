@@ -330,6 +330,7 @@ impl MetadataLog {
         if matches!(&*self.leader.borrow(), Leader::Peer(leader) if seems_down(leader)) {
             self.group.suspect_leader();
         }
+        self.resign_if_stalled();
         self.group.tick();
         self.raise_feature_level();
         self.disk.write_next();
@@ -338,6 +339,19 @@ impl MetadataLog {
             overdue.answers.give(overdue.at, Err(ProposeError::Unknown));
         }
         self.go_on(ctx);
+    }
+
+    /// A leader whose disk hangs still sends heartbeats, but can answer no proposal.
+    fn resign_if_stalled(&mut self) {
+        let has_successor = self.group.electorate().voters.len() > 2;
+        if self.group.role() != LogRole::Leader || !has_successor || !self.disk.is_stalled() {
+            return;
+        }
+        warn!("handing over the leadership of the metadata log because the disk is stalled");
+        self.group.resign();
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            waiting.answers.give(waiting.at, Err(ProposeError::Unknown));
+        }
     }
 
     /// As the leader, records this version's feature level once all members have it.

@@ -11,7 +11,7 @@ use crate::metrics::Metrics;
 use crate::storage::{CommitterSource, Readers};
 
 /// A disk counts as stalled while a read or a write has taken this long.
-const STALLED_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// A write may need a takeover, an entry and a record, each behind another sync.
 const SYNCS_PER_REQUEST_MAX: u32 = 6;

@@ -145,6 +145,26 @@ fn a_cluster_goes_on_without_a_node_whose_syncs_hang() {
 }
 
 #[test]
+fn tables_are_created_while_the_disk_of_the_metadata_leader_hangs() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let library = compiled(folder.path(), include_str!("slow_disk.c"));
+    let mut cluster = Cluster::prepare(3, &[]);
+    for node in &mut cluster.nodes {
+        let switch = folder.path().join(&node.name);
+        node.environment.extend([("LD_PRELOAD".to_owned(), library.clone()), ("SYNCS_HANG".to_owned(), switch)]);
+    }
+    cluster.start_all();
+    create_table(&cluster.nodes[0].http, "before");
+    let leader = ask(&cluster.nodes[0], &["metadata"])["leader"].clone();
+    let sick = cluster.nodes.iter().find(|node| leader == node.name).expect("a leader");
+    let healthy = cluster.nodes.iter().find(|node| leader != node.name).expect("a follower");
+
+    std::fs::write(folder.path().join(&sick.name), "").expect("a file");
+    ask(healthy, &["create", TABLE, "--key", "id"]);
+    sick.wait_until("knows the table", || ask(sick, &["tables"]).to_string().contains(TABLE));
+}
+
+#[test]
 fn a_query_by_index_omits_no_item_that_a_disk_fails_to_read() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (cluster, failing) = filled(folder.path(), "READS_FAIL", 3, 0, &[]);
