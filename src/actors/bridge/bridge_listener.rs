@@ -37,6 +37,10 @@ use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accep
 use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::transport::{Acceptor, ByteStream};
 
+/// A node that has left still coordinates requests until its clients have noticed. It keeps its
+/// connections for this time, which covers the default notice of a stop and a request after it.
+const LEAVING_GRACE: Duration = Duration::from_secs(4);
+
 /// A connection that has not introduced itself within this time is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -187,6 +191,8 @@ struct PeerConnection {
     member: MemberAddress,
     /// Notified when the peer is no longer a member.
     sent_away: Notify,
+    /// The peer has left after handing its partitions over, and was not given up for dead.
+    has_handed_over: Cell<bool>,
 }
 
 impl ListenerState {
@@ -194,7 +200,14 @@ impl ListenerState {
     fn follow(&self, view: Arc<View>) {
         let guests = self.guests.borrow();
         let gone = guests.iter().filter(|guest| !view.is_member(&guest.member.member.id));
-        gone.for_each(|guest| guest.sent_away.notify_one());
+        for guest in gone {
+            let before = self.view.borrow();
+            let node = &guest.member.member.id;
+            if before.is_member(node) && !before.topology.nodes().contains(node) {
+                guest.has_handed_over.set(true);
+            }
+            guest.sent_away.notify_one();
+        }
         self.view.replace(view);
     }
 
@@ -360,9 +373,10 @@ async fn silence(heard: &Cell<Instant>) {
 
 /// Returns when the peer is no longer a member. Never returns for clients and admins.
 async fn sent_away(guest: Option<&Registered<'_>>) {
-    match guest {
-        Some(registered) => registered.guest.sent_away.notified().await,
-        None => std::future::pending().await,
+    let Some(Registered { guest, .. }) = guest else { return std::future::pending().await };
+    guest.sent_away.notified().await;
+    if guest.has_handed_over.get() {
+        tokio::time::sleep(LEAVING_GRACE).await;
     }
 }
 
@@ -432,7 +446,11 @@ struct Registered<'a> {
 
 impl<'a> Registered<'a> {
     fn enter(state: &'a ListenerState, member: &MemberAddress, directory: u64) -> Self {
-        let guest = Rc::new(PeerConnection { member: member.clone(), sent_away: Notify::new() });
+        let guest = Rc::new(PeerConnection {
+            member: member.clone(),
+            sent_away: Notify::new(),
+            has_handed_over: Cell::new(false),
+        });
         state.guests.borrow_mut().push(Rc::clone(&guest));
         // The peer may have left the cluster during the handshake.
         let view = state.view.borrow();

@@ -38,11 +38,12 @@ fn a_restarted_node_is_ready_only_once_its_peers_reach_it() {
 }
 
 #[test]
-fn a_node_that_has_left_gives_notice_before_it_stops() {
+fn a_node_that_has_left_serves_while_it_gives_notice() {
     let mut cluster = Cluster::start_with(4, &[("ring.partitions", "16"), ("limits.stop_notice_ms", "3000")]);
     ask(&cluster.nodes[0], &["cluster", "leave", "n3"]);
     ask(&cluster.nodes[0], &["cluster", "commit"]);
     cluster.nodes[3].wait_until("says that it stops", || answers(&cluster.nodes[3], "stopping"));
+    ask(&cluster.nodes[3], &["put", "kv", "late", "{}"]);
     assert_eq!(cluster.nodes[3].wait_until_ended(), Some(0));
 }
 
