@@ -16,12 +16,14 @@ fn idle_clients_do_not_end_a_node_that_may_open_few_files() {
     node.adopt(process);
     node.wait_until_ready();
     let mut working = Connection::open(&node.http).expect("the first client");
+    // After a second, a connection without a successful request would make way for a new one.
+    assert_eq!(working.ask("PUT /kv/kv/first", "", "{}").expect("an answer").status, 200);
     let (mut idle, mut refused) = (Vec::new(), 0);
     for _ in 0..400 {
         // Far beyond the limit, the node does not even accept a connection.
         let Ok(mut client) = Connection::open(&node.http) else { continue };
-        match client.ask("GET /kv/kv/nothing", "", "") {
-            Ok(answer) if answer.status == 404 => idle.push(client),
+        match client.ask("GET /kv/kv/first", "", "") {
+            Ok(answer) if answer.status == 200 => idle.push(client),
             Ok(answer) => {
                 assert!(answer.status == 429 && answer.body.contains("limits.connections"), "{answer:?}");
                 refused += 1;
