@@ -38,7 +38,9 @@ impl Environment {
         }
         environment.create();
         let mut install = Command::new(environment.python());
-        install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"]).arg(&requirements);
+        // The tests import few of the modules, and compiling all of them takes most of the time.
+        install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
+        install.arg("-r").arg(&requirements);
         succeed(install, "pip cannot install the requirements: is there a network?");
         std::fs::write(&installed, wanted).expect("the environment can be written to");
         environment
