@@ -124,6 +124,7 @@ impl Blueprint {
             topology: Arc::clone(metadata.topology()),
             quorum,
             sloppy: replication.sloppy,
+            feature_level: metadata.feature_level(),
             reachable: [local.clone()].into(),
             local,
             tables: Arc::new(metadata.tables().to_vec()),

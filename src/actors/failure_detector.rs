@@ -374,6 +374,7 @@ mod tests {
             topology: Arc::new(crate::dynamo::ring::topology::Topology::settled(claim(None, &plain, 8, 1).unwrap())),
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         }))

@@ -385,6 +385,7 @@ mod tests {
             members: Arc::new(Vec::new()),
             quorum: Quorum::new(3, 2, 2).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
             tables: Arc::new(vec![careful]),
         }

@@ -33,7 +33,9 @@ mod program;
 mod repl;
 pub mod view;
 
-pub use cli::{archive_command, command, json_text, parse, statement_text, stream_command, usage, words};
+pub use cli::{
+    archive_command, command, history_command, json_text, parse, statement_text, stream_command, usage, words,
+};
 pub use commands::import;
 pub use commands::run::with_key;
 pub use commands::tables::new_table;

@@ -103,6 +103,7 @@ mod tests {
             members: Arc::default(),
             quorum: Quorum::new(3, 2, w).unwrap(),
             sloppy,
+            feature_level: Default::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         });

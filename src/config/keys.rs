@@ -171,6 +171,10 @@ declare_config! {
         simulations: u64 = 0,
             unit "simulations", within Rule::Integer { min: 0, max: 64 },
             choose "Each one is a process of low priority that can keep four cores busy. The playground allows two.";
+        /// The overview advises adding a node when every node has been this busy for five minutes.
+        busy_percent: u64 = 75,
+            unit "% of a core for each worker", within Rule::Integer { min: 1, max: 1_000 },
+            choose "Leave room for the others to carry the load of a node that fails.";
         /// The time after which a simulation is stopped.
         simulation_timeout_s: u64 = 120,
             unit "s", within Rule::Integer { min: 1, max: 3_600 },

@@ -9,7 +9,7 @@ use super::html::outcome::{Detail, Outcome};
 use super::html::parts::command;
 use super::jobs::Job;
 use super::permissions::needs;
-use super::playground::Order;
+use super::playground::{Order, Playground, ShopOrder};
 use super::visit::{Problem, Visit};
 use crate::admin::answer::Format;
 use crate::admin::blocks::Block;
@@ -54,18 +54,9 @@ pub(super) async fn preview(visit: &Visit) -> Result<Reply, Problem> {
     Ok(Reply::html(html! { div.check { (command(&line)) } }))
 }
 
-pub(super) fn show_job(visit: &Visit) -> Result<Reply, Problem> {
-    let detail = if visit.query.get("all").is_some() { Detail::All } else { Detail::Sentences };
-    Ok(reply_about(visit, &*find_job(visit)?, detail))
-}
-
 pub(super) fn add_job(visit: &Visit, line: CommandLine) -> Result<Rc<Job>, Problem> {
-    visit.state.jobs.add(visit.key_id(), line).map_err(|busy| Problem::Refused(busy.to_string()))
-}
-
-pub(super) fn find_job(visit: &Visit) -> Result<Rc<Job>, Problem> {
-    let unknown = "the outcome of this command is not known any more, perhaps because the node has restarted";
-    visit.state.jobs.find(visit.key_id(), visit.query.text("id")).ok_or_else(|| Problem::Refused(unknown.to_owned()))
+    let node = visit.state.parts.config.node.name.as_str();
+    visit.state.jobs.add(node, visit.key_id(), line).map_err(|busy| Problem::Refused(busy.to_string()))
 }
 
 pub(super) fn reply_about(visit: &Visit, job: &Job, detail: Detail) -> Reply {
@@ -88,8 +79,16 @@ pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
         "add" => (Order::Add, "a new node is starting: join it to give it a share of the data".to_owned()),
         "kill" => (Order::Kill(node.to_owned()), format!("`{node}` was killed with `kill -9`")),
         "start" => (Order::Start(node.to_owned()), format!("`{node}` is starting")),
+        "load-shop" => return order_shop(playground, ShopOrder::Load, "the example shop is loaded").await,
+        "send-traffic" => return order_shop(playground, ShopOrder::SendTraffic, "the traffic has begun").await,
+        "stop-traffic" => return order_shop(playground, ShopOrder::StopTraffic, "the traffic has stopped").await,
         _ => return Err(refused("the playground can add, kill and start a node")),
     };
     playground.ask(order).await.map_err(Problem::Refused)?;
     Ok(Outcome::of_blocks(&[Block::Line(done)]).reply())
+}
+
+async fn order_shop(playground: &Playground, order: ShopOrder, done: &str) -> Result<Reply, Problem> {
+    playground.ask_shop(order).await.map_err(Problem::Refused)?;
+    Ok(Outcome::of_blocks(&[Block::line(done)]).reply())
 }

@@ -5,6 +5,7 @@
 //! | `command` | fixed words, such as `index create` or `--full` |
 //! | `argument` | the next positional argument |
 //! | `--name` | an option, which is left out if its value is empty |
+//! | `--name...` | the same option for each word of the value |
 //! | `:` and `=` | appends this sign and the value to the option before it, as in `--key id:N` |
 //! | `line` | a whole command or a statement, as typed in a session |
 
@@ -14,10 +15,7 @@ use super::fields::Fields;
 use crate::admin::command::Command;
 use crate::admin::parse::{Request, parse_words, words_of};
 use crate::admin::usage::UsageError;
-use crate::admin::view::units::shortened;
-
-/// A longer word is shortened for display.
-const WORD_CHARS_MAX: usize = 300;
+use crate::admin::words;
 
 /// The words of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,8 +51,9 @@ impl CommandLine {
         for (name, value) in fields.iter() {
             match (name, options.last_mut()) {
                 (":" | "=", Some((_, last))) if !last.is_empty() && !value.is_empty() => last.extend([name, value]),
-                ("=", _) if !value.is_empty() => {
-                    return Err(UsageError::Arguments { text: "to use a new name, also enter the table".to_owned() });
+                _ if name.starts_with("--") && name.ends_with("...") => {
+                    let name = name.trim_end_matches('.');
+                    options.extend(values_of(name, value)?.into_iter().map(|value| (name, value)));
                 }
                 _ if name.starts_with("--") => options.push((name, value.to_owned())),
                 _ => {}
@@ -85,11 +84,19 @@ impl From<&str> for CommandLine {
 impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("slipring-admin")?;
-        self.0.iter().try_for_each(|word| write!(f, " {}", quoted(&shortened(word, WORD_CHARS_MAX))))
+        self.0.iter().try_for_each(|word| write!(f, " {}", quoted(word)))
     }
 }
 
-fn quoted(word: &str) -> String {
+/// Splits a list of values. It may have been pasted from a command line, with the option's name.
+fn values_of(option: &str, list: &str) -> Result<Vec<String>, UsageError> {
+    let prefix = format!("{option}=");
+    let values = words::split(list)?.into_iter().filter(|word| word != option);
+    Ok(values.map(|word| word.trim_start_matches(&prefix).trim_end_matches(',').to_owned()).collect())
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:,/=@+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()
@@ -113,7 +120,9 @@ mod tests {
         let form = b"command=backup+create&argument=it's&command=--full";
         let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
         assert_eq!(line.to_string(), r"slipring-admin backup create 'it'\''s' --full");
-        assert!(CommandLine::of_form(&Fields::parse(b"command=backup+restore&argument=b&--table=&%3D=copy")).is_err());
+        let form = b"command=x&--table=a&%3D=b&--table=&%3D=unchecked&--type...=a:N,+--type+'b+c':JSON";
+        let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
+        assert_eq!(line.to_string(), "slipring-admin x --table a=b --type a:N --type 'b c:JSON'");
     }
 
     fn text() -> impl Strategy<Value = String> {

@@ -9,7 +9,7 @@ use crate::http::relay::Chunks;
 pub(crate) struct Fields(Vec<(String, String)>);
 
 /// No form has more fields, and each costs more memory than its bytes.
-const FIELDS_MAX: usize = 256;
+const FIELDS_MAX: usize = 4_096;
 
 impl Fields {
     pub(crate) fn parse(encoded: &[u8]) -> Self {

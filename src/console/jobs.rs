@@ -23,9 +23,14 @@ const KEPT_MAX: usize = 32;
 const QUICK: Duration = Duration::from_millis(1500);
 
 #[derive(Default)]
-pub(crate) struct Jobs(RefCell<VecDeque<Rc<Job>>>);
+pub(crate) struct Jobs {
+    jobs: RefCell<VecDeque<Rc<Job>>>,
+    /// The files that are being downloaded. They outlive their jobs.
+    downloads: RefCell<VecDeque<(String, Chunks)>>,
+}
 
 pub(crate) struct Job {
+    /// A random part, a dot, and the name of the node.
     pub(crate) id: String,
     /// The id of the access key that has started the job. No other key can see it.
     owner: String,
@@ -43,8 +48,8 @@ pub(crate) struct Busy;
 
 impl Jobs {
     /// Registers a job, which must then be [run](Job::run).
-    pub(crate) fn add(&self, owner: &str, line: CommandLine) -> Result<Rc<Job>, Busy> {
-        let mut jobs = self.0.borrow_mut();
+    pub(crate) fn add(&self, node: &str, owner: &str, line: CommandLine) -> Result<Rc<Job>, Busy> {
+        let mut jobs = self.jobs.borrow_mut();
         let is_running = |job: &Rc<Job>| job.result.borrow().is_none();
         if jobs.iter().filter(|job| is_running(job)).count() >= RUNNING_MAX {
             return Err(Busy);
@@ -52,19 +57,33 @@ impl Jobs {
         if let Some(oldest) = jobs.iter().position(|job| !is_running(job)).filter(|_| jobs.len() >= KEPT_MAX) {
             jobs.remove(oldest);
         }
-        let (id, (report, result, download)) = (uuid::Uuid::new_v4().simple().to_string(), Default::default());
+        let id = format!("{}.{node}", uuid::Uuid::new_v4().simple());
+        let (report, result, download) = Default::default();
         let job = Rc::new(Job { id, owner: owner.to_owned(), line, report, result, download });
         jobs.push_back(Rc::clone(&job));
         Ok(job)
     }
 
     pub(crate) fn find(&self, owner: &str, id: &str) -> Option<Rc<Job>> {
-        self.0.borrow().iter().find(|job| job.id == id && job.owner == owner).cloned()
+        self.jobs.borrow().iter().find(|job| job.id == id && job.owner == owner).cloned()
+    }
+
+    /// Keeps a download until its next chunk is asked for. One that was abandoned gives way.
+    pub(crate) fn keep_download(&self, id: &str, chunks: Chunks) {
+        let mut downloads = self.downloads.borrow_mut();
+        downloads.push_front((id.to_owned(), chunks));
+        downloads.truncate(2 * RUNNING_MAX);
+    }
+
+    pub(crate) fn take_download(&self, id: &str) -> Option<Chunks> {
+        let mut downloads = self.downloads.borrow_mut();
+        let at = downloads.iter().position(|(own, _)| own == id)?;
+        downloads.remove(at).map(|(_, chunks)| chunks)
     }
 
     /// Forgets a job whose result has been shown, because a result may be large.
     pub(crate) fn forget_if_ended(&self, job: &Job) {
-        self.0.borrow_mut().retain(|kept| kept.id != job.id || !kept.has_ended());
+        self.jobs.borrow_mut().retain(|kept| kept.id != job.id || !kept.has_ended());
     }
 }
 

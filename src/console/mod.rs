@@ -16,21 +16,26 @@
 //! | `state`, `visit` | what all requests share; one request |
 //! | `fields`, `command_line` | the fields of a form, and the command that they spell |
 //! | `actions`, `transfers`, `jobs` | run commands, imports and exports in the background |
+//! | `job_requests` | follows a job through any node |
 //! | `items` | pages of items, and saving without overwriting another client's change |
-//! | `survey`, `traffic`, `recent` | the metrics of all members, and the history of the charts |
+//! | `code`, `difference` | a request as a program; what differs between two items |
+//! | `survey`, `recent` | the consoles and the backup schedules of all members |
 //! | `advice` | what the overview recommends |
-//! | `playground` | the orders to kill, start and add the playground's nodes |
+//! | `playground` | the orders to kill, start and add the playground's nodes; its example shop |
 //! | `simulator` | the page that runs experiments, with or without a node |
 //! | `pages`, `html`, `assets` | the pages; their parts; the stylesheet and the scripts |
 
 mod actions;
 mod advice;
 mod assets;
+mod code;
 mod command_line;
+mod difference;
 mod fields;
 mod gate;
 mod html;
 mod items;
+mod job_requests;
 mod jobs;
 mod pages;
 mod permissions;
@@ -42,26 +47,28 @@ pub mod simulator;
 mod state;
 mod survey;
 mod ticket;
-mod traffic;
 mod transfers;
 mod visit;
 
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
+use actix::Recipient;
 use actix_rt::Arbiter;
 use actix_web::http::Method;
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 pub use self::routes::addresses;
 pub use self::state::ConsoleParts;
 use self::state::{Clock, State};
 use crate::http::Relay;
 use crate::http::relay::Exchange;
+use crate::messages::console::{AttachConsole, JobQuestion};
 
 /// A running console.
 pub struct Console {
     relay: Relay,
+    job_questions: UnboundedSender<JobQuestion>,
     clock: Arc<OnceLock<Clock>>,
 }
 
@@ -70,8 +77,13 @@ impl Console {
     pub fn start(parts: ConsoleParts) -> std::io::Result<Self> {
         parts.metrics.console.publish(parts.config.console_url());
         let ((sender, exchanges), clock) = (unbounded_channel(), Arc::default());
-        let console = Self { relay: Relay(sender), clock: Arc::clone(&clock) };
-        Arbiter::try_new()?.spawn_fn(|| drop(actix_rt::spawn(serve(State::new(parts, clock), exchanges))));
+        let (job_questions, questions) = unbounded_channel();
+        let console = Self { relay: Relay(sender), job_questions, clock: Arc::clone(&clock) };
+        Arbiter::try_new()?.spawn_fn(|| {
+            let state = Rc::new(State::new(parts, clock));
+            actix_rt::spawn(job_requests::serve_members(Rc::clone(&state), questions));
+            actix_rt::spawn(serve(state, exchanges));
+        });
         Ok(console)
     }
 
@@ -80,14 +92,18 @@ impl Console {
         self.relay.clone()
     }
 
+    /// Lets the consoles of other members ask this one about its jobs.
+    pub fn attach_to(&self, relay: &Recipient<AttachConsole>) {
+        relay.do_send(AttachConsole(self.job_questions.clone()));
+    }
+
     /// Replaces the system's clock by the cluster's, once the node serves.
     pub fn use_clock(&self, clock: Clock) {
         self.clock.get_or_init(|| clock);
     }
 }
 
-async fn serve(state: State, mut exchanges: UnboundedReceiver<Exchange>) {
-    let state = Rc::new(state);
+async fn serve(state: Rc<State>, mut exchanges: UnboundedReceiver<Exchange>) {
     while let Some(Exchange { request, body, mut reply }) = exchanges.recv().await {
         let (state, only_reads) = (Rc::clone(&state), request.method != Method::POST);
         actix_rt::spawn(async move {

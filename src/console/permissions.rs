@@ -48,13 +48,14 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         Command::Describe { table } => (Role::Read, only(table)),
         Command::Scan(scan) => (Role::Read, only(&scan.table)),
         Command::Query(query) | Command::Explain(query) => (Role::Read, only(&query.table)),
+        Command::Count(count) => (Role::Read, only(&count.table)),
         Command::Get(get) => (Role::Read, only(&get.key.table)),
         Command::Where(key) => (Role::Read, only(&key.table)),
         Command::Put(put) => (Role::Write, only(&put.key.table)),
         Command::Delete(delete) => (Role::Write, only(&delete.key.table)),
         Command::Create(create) => (Role::Admin, only(&create.table)),
         Command::Alter(alter) => (Role::Admin, only(&alter.table)),
-        Command::Drop(drop) => (Role::Admin, only(&drop.table)),
+        Command::Drop(drop) | Command::Truncate(drop) => (Role::Admin, only(&drop.table)),
         Command::Restore(restore) => (Role::Admin, Scope::Tables(vec![&restore.table, &restore.target])),
         Command::Index(IndexCommand::List { table }) => (Role::Read, Scope::Tables(Vec::from_iter(table.as_deref()))),
         Command::Index(IndexCommand::Create(create)) => (Role::Admin, only(&create.name.table)),
@@ -79,6 +80,8 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         | Command::Hints
         | Command::Tombstones
         | Command::Top(_)
+        | Command::History(_)
+        | Command::Events(_)
         | Command::Metrics { .. }
         | Command::Task(TaskCommand::Show { .. })
         | Command::Cluster(ClusterCommand::Plan)

@@ -3,12 +3,14 @@
 use actix_web::http::StatusCode;
 use actix_web::http::header::{self, HeaderName};
 use bytes::Bytes;
-use maud::Markup;
+use maud::{Markup, html};
 
 use crate::http::relay::{Reply, ReplyBody};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 impl Reply {
     pub(super) fn new(content_type: &str, body: ReplyBody) -> Self {
@@ -25,7 +27,12 @@ impl Reply {
     }
 
     pub(super) fn html(markup: Markup) -> Self {
-        Self::new("text/html; charset=utf-8", ReplyBody::Whole(markup.into_string().into()))
+        Self::new(HTML, ReplyBody::Whole(markup.into_string().into()))
+    }
+
+    /// The content of an element with `data-load`.
+    pub(super) fn fragment(content: &Markup) -> Self {
+        Self::html(html! { div.fragment { (content) } })
     }
 
     pub(super) fn empty(status: StatusCode) -> Self {

@@ -10,9 +10,10 @@ use futures_util::future::LocalBoxFuture;
 
 use super::html::layout::{self, Page};
 use super::html::outcome::Outcome;
+use super::pages::frame;
 use super::state::State;
 use super::visit::{Problem, Visit};
-use super::{actions, assets, gate, items, pages, transfers};
+use super::{actions, assets, gate, items, job_requests, pages, transfers};
 use crate::config::{Role, Scope};
 use crate::http::relay::{Chunks, Reply, Request};
 
@@ -37,8 +38,9 @@ enum Needs {
     Cluster(Role),
 }
 
-const ROUTES: [(&str, Needs, Serves); 29] = [
+const ROUTES: [(&str, Needs, Serves); 35] = [
     ("", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::overview::show(it)))),
+    ("history", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::history::show(it)))),
     ("items", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::items::show(it)))),
     ("item", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::item::show(it)))),
     ("tables", Needs::Key, Serves::Page(|it| Box::pin(pages::tables::list(it)))),
@@ -61,9 +63,13 @@ const ROUTES: [(&str, Needs, Serves); 29] = [
         Needs::Cluster(Role::Read),
         Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) })),
     ),
-    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(Reply::html(layout::peers(it).await)) }))),
-    ("job", Needs::Key, Serves::Get(|it| Box::pin(async { actions::show_job(it) }))),
-    ("download", Needs::Key, Serves::Get(|it| Box::pin(async { transfers::download(it) }))),
+    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(Reply::html(frame::peers(it).await)) }))),
+    ("size", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::sizes::show(it)))),
+    ("replicas", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::item::show_replicas(it)))),
+    ("record", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::stream::show_record(it)))),
+    ("restorable", Needs::Cluster(Role::Read), Serves::Get(|it| Box::pin(pages::backups::show_restorable(it)))),
+    ("job", Needs::Key, Serves::Get(|it| Box::pin(job_requests::show(it)))),
+    ("download", Needs::Key, Serves::Get(|it| Box::pin(job_requests::download(it)))),
     ("run", Needs::Key, Serves::Post(|it| Box::pin(actions::run(it)))),
     ("preview", Needs::Key, Serves::Post(|it| Box::pin(actions::preview(it)))),
     ("check", Needs::Table(Role::Read), Serves::Post(|it| Box::pin(items::editing::check(it)))),
@@ -71,6 +77,7 @@ const ROUTES: [(&str, Needs, Serves); 29] = [
     ("export", Needs::Table(Role::Read), Serves::Post(|it| Box::pin(transfers::export(it)))),
     ("save", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::save(it)))),
     ("delete", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::delete(it)))),
+    ("delete-items", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::delete_selected(it)))),
     ("import", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(transfers::import(it)))),
     ("playground", Needs::Cluster(Role::Admin), Serves::Post(|it| Box::pin(actions::order(it)))),
     ("sign-in", Needs::Nothing, Serves::Post(|it| Box::pin(pages::sign_in::enter(it)))),
@@ -115,10 +122,10 @@ async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
     }
     match serves {
         Serves::Page(handler) => {
-            let (page, peers) = tokio::join!(admitted(visit, needs, *handler), layout::peers(visit));
+            let (page, peers) = tokio::join!(admitted(visit, needs, *handler), frame::peers(visit));
             let status = page.as_ref().map_or_else(|problem| status_of(visit, problem), |_| StatusCode::OK);
-            let page = page.unwrap_or_else(|problem| Page::of_problem(&problem));
-            Reply::html(layout::page(visit, &page, &peers)).with_status(status)
+            let page = page.unwrap_or_else(|problem| frame::of_problem(&problem));
+            Reply::html(frame::page(visit, &page, &peers)).with_status(status)
         }
         Serves::Get(handler) | Serves::Post(handler) => admitted(visit, needs, *handler)
             .await

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use tokio::time::Instant;
 
-use super::traffic::{Counters, Traffic};
 use crate::admin::connection::session::Session;
 use crate::admin::view::metrics::MetricsView;
 use crate::messages::admin::{DescribeNodes, ReadMetrics};
@@ -17,15 +15,14 @@ pub(crate) struct Survey {
     pub(crate) schedules: BTreeMap<String, u64>,
     /// The members that have not answered.
     pub(crate) silent: Vec<String>,
-    pub(crate) traffic: Traffic,
 }
 
 impl Survey {
     /// Returns `None` if the node itself does not answer.
-    pub(crate) async fn take(session: &Session, previous: Option<&Self>) -> Option<Self> {
-        let (members, at) = (session.link.ask(&DescribeNodes).await.ok()?, Instant::now());
+    pub(crate) async fn take(session: &Session) -> Option<Self> {
+        let members = session.link.ask(&DescribeNodes).await.ok()?;
         let expositions = join_all(members.iter().map(|member| session.ask_member(member, &ReadMetrics))).await;
-        let (mut consoles, mut schedules, mut counters) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (mut consoles, mut schedules) = (BTreeMap::new(), BTreeMap::new());
         let mut silent = Vec::new();
         for (member, exposition) in members.iter().zip(expositions) {
             let name = member.name.to_string();
@@ -39,9 +36,7 @@ impl Survey {
             consoles.extend(url.filter(|url| is_web(url) && !member.this_node).map(|url| (name.clone(), url)));
             let period_s = samples("slipring_backup_interval_seconds").pop().and_then(|it| it.value.parse().ok());
             schedules.extend(period_s.filter(|period_s| *period_s > 0).map(|period_s| (name.clone(), period_s)));
-            counters.insert(name, Counters::of(&samples("slipring_request")));
         }
-        let traffic = previous.map(|previous| previous.traffic.clone()).unwrap_or_default().after(counters, at);
-        Some(Self { consoles, schedules, silent, traffic })
+        Some(Self { consoles, schedules, silent })
     }
 }

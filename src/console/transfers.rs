@@ -5,12 +5,11 @@ use std::io::{self, Write};
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix_web::http::header;
 use bytes::Bytes;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc::Sender;
 
-use super::actions::{add_job, find_job, reply_about};
+use super::actions::{add_job, reply_about};
 use super::command_line::CommandLine;
 use super::html::outcome::Detail;
 use super::visit::{Problem, Visit};
@@ -19,13 +18,16 @@ use crate::admin::command::Command;
 use crate::admin::commands::export::stream;
 use crate::admin::commands::import::{Upload, load};
 use crate::admin::view::units::bytes;
-use crate::http::relay::{Chunks, Reply, ReplyBody};
+use crate::http::relay::{Chunks, Reply};
 use crate::messages::admin::DescribeStatus;
 
 /// Larger files need `slipring-admin import`, which takes no memory or disk space from a node.
 pub(super) const UPLOAD_BYTES_MAX: u64 = 256 << 20;
 
 const RECORDS_MAX: usize = 2_000_000;
+
+/// A chunk may have to pass through another node, in one frame.
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// An export fails if the browser takes nothing for this long.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,7 +69,7 @@ async fn receive(visit: &Visit) -> Result<std::fs::File, Problem> {
     Ok(file.into_std().await)
 }
 
-/// Starts an export, which then waits for its [`download`].
+/// Starts an export, which then waits for its download.
 pub(super) async fn export(visit: &Visit) -> Result<Reply, Problem> {
     let line = CommandLine::of_form(&visit.form().await?)?;
     let arguments = match line.command()? {
@@ -90,13 +92,6 @@ pub(super) async fn export(visit: &Visit) -> Result<Reply, Problem> {
     Ok(reply_about(visit, &job, Detail::Sentences))
 }
 
-pub(super) fn download(visit: &Visit) -> Result<Reply, Problem> {
-    let taken = || Problem::Refused("this file was downloaded already: export the table again".to_owned());
-    let (name, chunks) = find_job(visit)?.download.take().ok_or_else(taken)?;
-    let reply = Reply::new("application/octet-stream", ReplyBody::Streamed(chunks));
-    Ok(reply.with_header(header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")))
-}
-
 /// The router has checked the rights only on the table of the address.
 fn is_checked(visit: &Visit, table: &str) -> bool {
     visit.query.get("table") == Some(table)
@@ -113,8 +108,10 @@ struct Written(Rc<RefCell<Vec<u8>>>);
 impl Written {
     async fn send(&self, sender: &Sender<Option<Bytes>>) -> io::Result<()> {
         let written = self.0.take();
-        // An empty chunk would end the response.
-        if written.is_empty() { Ok(()) } else { send(sender, Some(written.into())).await }
+        for chunk in written.chunks(CHUNK_BYTES) {
+            send(sender, Some(Bytes::copy_from_slice(chunk))).await?;
+        }
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tracing::info;
 
+use super::code::Endpoint;
 use super::command_line::CommandLine;
 use super::fields::Fields;
 use super::permissions::{NotOffered, needs};
@@ -20,6 +21,7 @@ use crate::admin::connection::item_room::ItemRoom;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
+use crate::admin::view::units::shortened;
 use crate::config::{AccessKeyPair, Denial, Rights, Role, Scope};
 use crate::http::relay::{Chunks, Request};
 use crate::item::TableBinding;
@@ -38,6 +40,8 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// The limit for a visitor who has not signed in.
 const SIGN_IN_BYTES_MAX: usize = 16 << 10;
+
+const AUDITED_CHARS_MAX: usize = 2_000;
 
 /// Why a request was not carried out, or not completely.
 #[derive(Debug, Error)]
@@ -141,9 +145,19 @@ impl Visit {
         session
     }
 
+    /// Returns the address at which the visitor's programs reach the DynamoDB API.
+    pub(crate) fn endpoint(&self) -> Endpoint {
+        let own = self.state.parts.config.console_url();
+        let is_secure = self.request.header("x-forwarded-proto").unwrap_or(&own).starts_with("https");
+        let scheme = if is_secure { "https" } else { "http" };
+        let url = self.request.header("host").map_or(own, |host| format!("{scheme}://{host}"));
+        Endpoint { url, needs_key: !self.keys.is_empty() }
+    }
+
     /// Logs an administrative action.
     pub(crate) fn audit(&self, action: &str) {
         let key = self.key.as_ref().map(|key| key.id.as_str());
+        let action = shortened(action, AUDITED_CHARS_MAX);
         info!(target: AUDIT, action, key, address = self.request.address, "an administrative action was requested");
     }
 
@@ -178,8 +192,8 @@ impl Visit {
 
     /// Returns what the members have reported, about `max_age` ago at most.
     pub(crate) async fn survey(&self, max_age: Duration) -> Option<Rc<Survey>> {
-        let (session, previous) = (self.state.session(), self.state.survey.latest());
-        self.state.survey.get(max_age, async move { Survey::take(&session, previous.as_deref()).await }).await
+        let session = self.state.session();
+        self.state.survey.get(max_age, async move { Survey::take(&session).await }).await
     }
 
     /// Takes the body, which can be read only once.

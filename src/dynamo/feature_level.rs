@@ -25,7 +25,7 @@ impl FeatureLevel {
     pub(crate) const SAFE_SHRINKING: Self = Self(2);
 
     /// Version 0.4.0, with transaction records in leader logs, substitute leaders, progress reports
-    /// of replicas, and the loss of several nodes at once.
+    /// of replicas, `ConfirmWrite`, and the loss of several nodes at once.
     pub(crate) const FAILURE_RECOVERY: Self = Self(3);
 
     /// The level of this version.

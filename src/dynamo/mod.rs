@@ -6,6 +6,7 @@ pub mod failure_detection;
 pub(crate) mod fair_share;
 pub mod feature_level;
 pub mod hints;
+pub(crate) mod history;
 pub mod indexes;
 pub mod key_range;
 pub mod latency;

@@ -14,8 +14,9 @@ use super::Admission;
 use super::dynamodb::ApiError;
 use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 use crate::config::AccessKeyPair;
+use crate::dynamo::history::counts::{Ending, RequestKind};
 use crate::memory::{Memory, Permit, Tenant};
-use crate::metrics::{Metrics, SecurityMetrics, TableMetrics};
+use crate::metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
 use crate::system::AUDIT;
 
 /// A worker logs one refused signature in this time, and counts all.
@@ -35,6 +36,7 @@ pub(super) struct Entrance {
     pub(super) memory: Memory,
     pub(super) security: SecurityMetrics,
     tables: TableMetrics,
+    meter: RequestMeter,
     /// By the table and the operation, and by the outcome.
     counters: RefCell<BTreeMap<(Tenant, &'static str), Counter>>,
     known_removals: Cell<u64>,
@@ -53,6 +55,7 @@ impl Entrance {
             memory: admission.memory.clone(),
             security: metrics.security.clone(),
             tables: metrics.tables.clone(),
+            meter: metrics.history.meter(),
             counters: RefCell::default(),
             known_removals: Cell::new(0),
             last_logged: Cell::new(None),
@@ -116,14 +119,9 @@ impl Entrance {
         Running { values, timeout: self.memory.request_timeout }
     }
 
-    pub(super) fn count(
-        &self,
-        table: &str,
-        operation: &'static str,
-        status: u16,
-        is_throttled: bool,
-        exists: impl Fn(&str) -> bool,
-    ) {
+    pub(super) fn count(&self, answered: Answered<'_>, exists: impl Fn(&str) -> bool) {
+        self.meter.count(answered.table, answered.kind(), answered.took);
+        let Answered { table, operation, status, is_throttled, .. } = answered;
         let table = if exists(table) { table } else { "" };
         let outcome = match status {
             _ if is_throttled => "throttled",
@@ -141,6 +139,31 @@ impl Entrance {
         }
         let counter = counters.entry((Tenant::of(table, operation), outcome));
         counter.or_insert_with(|| self.tables.counter(table, operation, outcome, exists)).inc();
+    }
+}
+
+/// A request with its outcome, as the metrics and the history count it.
+#[derive(Clone, Copy)]
+pub(super) struct Answered<'a> {
+    /// As the client has named it. It need not exist.
+    pub(super) table: &'a str,
+    pub(super) operation: &'static str,
+    pub(super) is_read: bool,
+    pub(super) status: u16,
+    pub(super) error: Option<&'static str>,
+    pub(super) is_throttled: bool,
+    pub(super) took: Option<Duration>,
+}
+
+impl Answered<'_> {
+    fn kind(&self) -> RequestKind {
+        let ending = match self.error {
+            None => Ending::Ok,
+            Some(_) if self.is_throttled || self.status >= 500 => Ending::Failed,
+            Some(_) => Ending::Rejected,
+        };
+        let error = self.error.unwrap_or_default().into();
+        RequestKind { operation: self.operation.into(), is_read: self.is_read, ending, error }
     }
 }
 

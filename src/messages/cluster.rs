@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::client::TableRefusal;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
@@ -96,6 +97,8 @@ pub struct View {
     pub quorum: Quorum,
     /// Whether fallbacks may stand in.
     pub sloppy: bool,
+    /// What all members understand.
+    pub feature_level: FeatureLevel,
     /// The nodes that can be reached now, this one included.
     pub reachable: BTreeSet<NodeId>,
     /// The tables, in the order of their names. They include the hidden ones.

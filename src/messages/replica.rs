@@ -4,6 +4,7 @@
 //!  CoordinateWrite   to one replica: mint a dot, apply the change, and return the result,
 //!                    which is not durable yet
 //!  WriteReplica      to every replica, including the minting one: store this, reply when durable
+//!  ConfirmWrite      to the minting replica: reply when the copy is durable, with its fingerprint
 //!  ReadReplica       return the copy
 //!  CompareReplica    return the copy, unless it equals the sender's
 //!  ScanReplica       return a slice of a table in a partition
@@ -72,6 +73,25 @@ pub struct CoordinateWrite {
     /// because a sequenced write is never minted on another node.
     #[serde(skip)]
     pub is_sequenced: bool,
+}
+
+/// Waits until the replica's present copy of a key is durable, and returns its fingerprint.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Fingerprint, WriteReplicaError>")]
+#[non_exhaustive]
+pub struct ConfirmWrite {
+    pub trace: TraceId,
+    /// The ring epoch that the sender knows.
+    pub epoch: u64,
+    pub key: RecordKey,
+    pub slot: Slot,
+}
+
+impl ConfirmWrite {
+    /// Returns the request that follows this write.
+    pub fn of(write: &CoordinateWrite) -> Self {
+        Self { trace: write.trace, epoch: write.epoch, key: write.key.clone(), slot: write.slot.clone() }
+    }
 }
 
 /// Why no dot was minted. Nothing was applied on this replica unless the variant says otherwise.

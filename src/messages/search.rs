@@ -91,6 +91,11 @@ impl Search {
         (Self { table, condition, access, index_keys, descends, place: SearchPlace::Begin }, plan.considered)
     }
 
+    /// Names the table by its binding.
+    pub(crate) fn bound_to(self, table: String) -> Self {
+        Self { table, ..self }
+    }
+
     /// Returns the access path.
     #[must_use]
     pub fn access(&self) -> &Access {

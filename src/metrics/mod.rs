@@ -12,6 +12,7 @@ mod detection;
 mod disk;
 mod garbage;
 mod health;
+mod history;
 mod indexes;
 mod kv;
 mod leaders;
@@ -60,6 +61,7 @@ pub(crate) use console::ConsoleMetrics;
 pub use detection::DetectionMetrics;
 use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;
+pub(crate) use history::RequestMeter;
 pub use indexes::{IndexLabels, IndexMetrics};
 pub use kv::KvMetrics;
 pub(crate) use leaders::LeaderMetrics;
@@ -110,7 +112,7 @@ pub enum Outcome {
 impl Outcome {
     const ALL: [Self; 4] = [Self::Ok, Self::QuorumNotReached, Self::Invalid, Self::Overloaded];
 
-    const fn label(self) -> &'static str {
+    pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::QuorumNotReached => "quorum_not_reached",
@@ -160,7 +162,7 @@ impl Outcome {
         }
     }
 
-    fn of_read_error(error: &GetError) -> Self {
+    pub(crate) fn of_read_error(error: &GetError) -> Self {
         match error {
             GetError::QuorumNotReached { .. } | GetError::Damaged | GetError::Unavailable { .. } => {
                 Self::QuorumNotReached
@@ -318,6 +320,7 @@ pub struct Registered {
     /// TLS and access keys.
     pub security: SecurityMetrics,
     pub(crate) health: health::HealthMetrics,
+    pub(crate) history: history::HistoryMetrics,
     pub(crate) memory: memory::MemoryMetrics,
     pub(crate) tables: TableMetrics,
     pub repair: RepairMetrics,
@@ -404,8 +407,6 @@ impl Metrics {
         );
         let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
         registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
-        let indexes = IndexMetrics::new(&mut registry);
-        let backups = BackupMetrics::new(&mut registry);
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -447,8 +448,8 @@ impl Metrics {
             shed,
             stale_epochs,
             garbage: GarbageMetrics::new(&mut registry),
-            indexes,
-            backups,
+            indexes: IndexMetrics::new(&mut registry),
+            backups: BackupMetrics::new(&mut registry),
             metadata: MetadataMetrics::new(&mut registry),
             ring: RingMetrics::new(&mut registry),
             load: LoadMetrics::new(&mut registry),
@@ -468,6 +469,7 @@ impl Metrics {
             refused_connections,
             disk: DiskMetrics::new(&mut registry),
             health: health::HealthMetrics::new(&mut registry),
+            history: history::HistoryMetrics::new(&mut registry),
             memory: memory::MemoryMetrics::new(&mut registry),
             tables: TableMetrics::new(&mut registry),
             registry: Mutex::new(registry),
@@ -541,6 +543,7 @@ impl Metrics {
 
     /// Records the used and free disk space.
     pub fn disk(&self, used_bytes: u64, free_bytes: u64, read_only: bool) {
+        self.history.disk_used_bytes.store(used_bytes, Ordering::Relaxed);
         self.disk.room(used_bytes, free_bytes, read_only);
     }
 

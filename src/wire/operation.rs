@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::handshake::Role;
 use crate::messages::{
-    admin, archive, backup, balancing, client, detection, garbage, health, hints, index, leaders, lives, load,
-    metadata, modify, repair, replica, ring, statement, streams, transaction,
+    admin, archive, backup, balancing, client, console, detection, garbage, health, hints, history, index, leaders,
+    lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction,
 };
 
 /// A message that travels over the bridge.
@@ -254,4 +254,10 @@ operations! {
     RunStatement = 130 for Admin, statement::RunStatement => statement::StatementPage, statement::StatementFailure;
     /// The warnings of a node, with their codes.
     DescribeHealth = 140 for Admin, health::DescribeHealth => health::HealthReport, admin::AdminError;
+    /// Wait until a minted write is durable.
+    ConfirmWrite = 141 for Peer, replica::ConfirmWrite => crate::dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
+    /// Read the recent requests and events of a node.
+    ReadHistory = 142 for Admin, history::ReadHistory => history::NodeHistory, admin::AdminError;
+    /// Read a job of the node's console.
+    ReadJob = 143 for Admin, console::ReadJob => console::JobReply, admin::AdminError;
 }

@@ -67,3 +67,6 @@ export async function createPeople() {
   admin("index", "create", "people", "by-city", "--key", "city", "--sort", "age:N");
   await eventually("the index is built", () => admin("index", "list", "people").includes("active"));
 }
+
+/** Text that breaks out of HTML, of strings in three languages, and of a line. */
+export const HOSTILE = `</pre><img src=x onerror=alert(1)>"'\`$(exit 1)\${1}\\ é\u2028`;

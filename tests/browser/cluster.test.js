@@ -61,8 +61,11 @@ inBrowser("a killed node shows on every page, and catches up when it is started"
   await tab.inspect("nodes degraded");
 
   await tab.open("item", { table: "kv", key: "while-down" });
-  await tab.follow("Save");
+  await tab.editor.fill('{"draft": true}');
+  admin("put", "kv", "while-down", "{}");
   await tab.sees("hint for c", "#replicas");
+  assert.equal(await tab.editor.inputValue(), '{"draft": true}');
+  tab.page.once("dialog", (question) => question.accept());
   await tab.open("ring", { table: "people", key: "user-001" });
   await tab.sees("unreachable", "#where-a-key-lives");
   await tab.inspect("ring degraded");
@@ -122,8 +125,10 @@ inBrowser("nodes join, are balanced, are replaced and leave, by plan and commit"
   };
   await tab.open("nodes");
   await add("d");
-  await tab.succeeds("Join d");
+  await tab.press("Join d");
   await tab.sees("join", "#plan");
+  const [toast, button] = [await tab.page.locator(".toast").boundingBox(), await tab.control("Commit").boundingBox()];
+  assert.ok(toast.x + toast.width < button.x, "the toast can cover Commit");
   assert.equal(members(), "a b c");
   await tab.inspect("nodes plan");
   await commit(tab);
@@ -145,4 +150,6 @@ inBrowser("nodes join, are balanced, are replaced and leave, by plan and commit"
   await commit(tab);
   await eventually("c and d are gone", () => members() === "a b e");
   assert.equal(stored("people", "user-059")[0].age, 79);
+  await tab.open("history");
+  await tab.sees(/Node d left.*All partitions have moved.*began to move.*Node d joined/s, "#events");
 });

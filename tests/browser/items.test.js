@@ -10,7 +10,7 @@ await createPeople();
 const TABLES = ["leader", "lww", "siblings"].map((mode) => `in-${mode}`);
 TABLES.forEach((table) => admin("create", table, "--key", "id", "--mode", table.slice(3)));
 
-const keysShown = (tab) => tab.texts(".items td:first-child a");
+const keysShown = (tab) => tab.texts(".items td a");
 
 inBrowser("an item is put with a time to live, got, and deleted", async (tab) => {
   await tab.open("items", { table: "in-leader" });
@@ -28,7 +28,7 @@ inBrowser("an item is put with a time to live, got, and deleted", async (tab) =>
   assert.deepEqual(stored("in-leader", "note 1"), [{ id: "note 1", text: "hello" }]);
 
   await tab.open("items", { table: "in-leader" });
-  await tab.fill({ "Get by id": "note 1" });
+  await tab.fill({ "Partition key: id (S)": "note 1" });
   await tab.follow("Get");
   await tab.sees(/expires in (59 min|1 h)/);
   await tab.inspect("item");
@@ -158,6 +158,7 @@ for (const table of TABLES) {
     await tab.press("Cancel");
     await tab.press("Save");
     await tab.sees(/Nothing was saved, because another client has changed the item.*"by": "other"/s);
+    assert.deepEqual(await tab.texts("#draft .change :is(del, ins)"), ['"other"', '"me"']);
     assert.equal(await tab.editor.inputValue(), '{"by": "me"}');
     assert.deepEqual(stored(table, "shared"), [{ id: "shared", by: "other" }]);
     if (table === "in-leader") await tab.inspect("item conflict");
@@ -190,7 +191,7 @@ inBrowser("keys, values, names and errors stay text", async (tab) => {
     await tab.open("items", { table: "hostile" });
     if (at === 0) await tab.inspect("items hostile");
     await isText();
-    await Promise.all([tab.page.waitForEvent("load"), tab.page.locator(".items a").nth(at).click()]);
+    await Promise.all([tab.page.waitForEvent("load"), tab.page.locator(".items td a").nth(at).click()]);
     const item = JSON.parse(await tab.editor.inputValue());
     assert.equal(item[`${item[markup]}!`], markup);
     await isText();

@@ -28,7 +28,7 @@ inBrowser("a setup runs, gets a fault, and is repeated by its link", async (tab)
   await tab.follow("Your own setup");
   await finished(tab);
   const setup = { Name: "=first", Nodes: "4", "Read quorum (R)": "1", Latency: "Normal", "Packet loss (%)": "2" };
-  await run(tab, { ...setup, Key: "<b>k</b>", Value: "<img src=x>", GETs: "15", PUTs: "15", Seed: "7" });
+  await run(tab, { ...setup, Key: "<b>k</b>", Value: "<img src=x>", GETs: "15", PUTs: "15", Attempts: "1", Seed: "7" });
   assert.match((await verdicts(tab))["last get"], /^#\d+ “<img src=x>”/);
   const counts = (await rowsShown(tab)).slice(1).map((row) => row.slice(1, 4));
   assert.deepEqual(counts, [["get", "15", "0"], ["put", "15", "0"]]);
@@ -46,6 +46,9 @@ inBrowser("a setup runs, gets a fault, and is repeated by its link", async (tab)
 
   const [link, rows] = [tab.page.url(), await rowsShown(tab)];
   assert.equal((await tab.texts(".figure:first-child .lines li")).length, 3);
+  assert.deepEqual(await tab.texts(".comparison td:first-child"), ["3", "3", "2", "2", "1", "1"]);
+  const [form, plot] = await Promise.all(["#setup", ".figure"].map((it) => tab.page.locator(it).first().boundingBox()));
+  assert.ok(plot.x > form.x + form.width, "the plot is not beside the form");
   await run(tab, {}, "Clear earlier runs");
   assert.deepEqual(await tab.texts(".figure:first-child .lines li"), ["1. =first (N 3, R 1, W 2, siblings, 1 fault)"]);
   await run(tab, {}, `Remove: Kill n2 at ${at} ms, for 1000 ms`);
@@ -95,6 +98,20 @@ inBrowser("the timeline is stepped by button, key and click", async (tab) => {
     await stepTo(tab, sentence);
     await tab.sees(state, "#n2-state");
   }
+});
+
+inBrowser("the first lesson plays by itself, and its client survives the default fault", async (tab) => {
+  await tab.open("simulator");
+  await finished(tab);
+  assert.deepEqual((await tab.page.locator(".step text").allTextContents()).slice(0, 3), ["put", "store", "store"]);
+  await tab.press("Play");
+  await tab.sees("c0 asks n0 to put", CURRENT);
+  await tab.press("Stop");
+  await stepTo(tab, "is in partition");
+  await run(tab, {}, "Kill");
+  await stepTo(tab, "c0 tries n1 instead");
+  await stepTo(tab, "the put is acknowledged");
+  assert.equal(await tab.page.locator("#errors").count(), 0);
 });
 
 const LESSONS = {

@@ -2,7 +2,7 @@
 // request to a host that is not a node.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { after, test } from "node:test";
 
@@ -101,6 +101,21 @@ class Tab {
     assert.match(text, /^Done/);
     await this.page.locator(".toast").evaluateAll((toasts) => toasts.forEach((it) => it.remove()));
     return text;
+  }
+
+  /** Picks an option from a list that opens another page at once. */
+  async choose(values) {
+    await Promise.all([this.page.waitForEvent("load"), this.fill(values)]);
+  }
+
+  unfold(summary) {
+    return this.page.locator("summary", { hasText: summary }).first().click();
+  }
+
+  /** Presses a button that starts an export, and returns the file and the report. */
+  async downloads(button) {
+    const [download, report] = await Promise.all([this.page.waitForEvent("download"), this.succeeds(button)]);
+    return { content: readFileSync(await download.path(), "utf8"), report };
   }
 
   /** Waits until a part of the page has this text. */

@@ -61,9 +61,9 @@ inBrowser("a stream is turned on, watched and turned off", async (tab) => {
   await tab.follow("Watch the changes");
   await tab.sees(/no records/i, "#newest-records");
   admin("put", "tickets", "t-1", '{"title": "<b>The printer is on fire</b>"}');
-  await tab.sees("<b>The printer is on fire</b>", row("INSERT"));
+  await tab.sees("<b>The printer is on fire</b>", ".record:has-text('INSERT')");
   admin("put", "tickets", "t-1", '{"title": "The fire is out"}');
-  await tab.sees("The fire is out", row("MODIFY"));
+  await tab.sees("The fire is out", ".record:has-text('MODIFY')");
   await tab.inspect("stream");
   await tab.follow("← Table tickets");
   await tab.submit({ opener: "Turn the stream off", button: "Turn off" });
@@ -81,13 +81,16 @@ inBrowser("a backup is created, verified, restored and deleted", async (tab) => 
   admin("delete", "people", "user-007");
 
   await tab.press("Restore", row("nightly"));
-  await tab.fill({ Table: "people" });
+  assert.equal(await tab.field("New name of people").inputValue(), "people-restored");
+  await tab.fill({ "New name of people": "people" });
   await tab.press("Restore");
   await tab.sees("people", "dialog .error");
   await tab.inspect("restore refused");
-  await tab.fill({ "New name": "people-then" });
+  await tab.press("Cancel");
+  await tab.press("Restore", row("nightly"));
+  await tab.field("New name of people").waitFor();
   await tab.succeeds("Restore");
-  assert.deepEqual([stored("people", "user-007").length, stored("people-then", "user-007").length], [0, 1]);
+  assert.deepEqual([stored("people", "user-007").length, stored("people-restored", "user-007").length], [0, 1]);
 
   await tab.submit({ opener: "Archive a table", values: { Table: "people" }, button: "Turn on" });
   await eventually("the archive has its base", () => ask("archive", "list")[0].spans.length > 0);

@@ -301,6 +301,7 @@ fn view() -> View {
         members: Arc::new(vec![MemberAddress { member, address: "n0:7400".to_owned() }]),
         quorum: Quorum::new(1, 1, 1).expect("a quorum"),
         sloppy: true,
+        feature_level: Default::default(),
         reachable: [id].into(),
         tables: Arc::new(vec![table]),
     }

@@ -38,6 +38,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     transaction::TransactGet,
     index::QueryIndex,
     replica::CoordinateWrite,
+    replica::ConfirmWrite,
     replica::WriteReplica,
     replica::ReadReplica,
     replica::ScanReplica,

@@ -14,6 +14,7 @@ mod console;
 mod dynamodb;
 mod failures;
 mod fault_proxy;
+mod haproxy;
 mod history;
 mod hostile;
 mod http_client;

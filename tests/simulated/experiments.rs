@@ -68,15 +68,19 @@ fn every_published_file_runs_and_is_drawn() {
 }
 
 #[test]
-fn the_means_with_one_copy_are_at_the_floor_of_the_topology() {
-    let outcome = only(load("quorums.toml"), &["R=1 W=3", "R=3 W=1"]).run(1).expect("a run");
+fn the_four_means_of_the_quorum_experiment_are_at_their_floors() {
+    let outcome = load("quorums.toml").run(1).expect("a run");
     let [few_reads, few_writes] = &trials(outcome)[..] else { panic!("two cases") };
-    for (name, figures, floor_ms) in
-        [("get with R = 1", &few_reads.get, 20.0), ("put with W = 1", &few_writes.put, 21.0)]
-    {
+    // A call takes 10 ms, and half of the coordinators store no copy.
+    let table = [
+        ("get with R = 1", &few_reads.get, 15.0),
+        ("put with W = 3", &few_reads.put, 25.0),
+        ("get with R = 3", &few_writes.get, 20.0),
+        ("put with W = 1", &few_writes.put, 15.0),
+    ];
+    for (name, figures, floor_ms) in table {
         assert_eq!((figures.sample.summary().count, figures.failed), (1_000, 0), "{name}");
-        // One round trip of the client, and one sync for the put.
-        assert_eq!(figures.floor_ms, floor_ms, "{name}");
+        assert!((figures.floor_ms - floor_ms).abs() < 0.5, "{name}: the floor is {} ms", figures.floor_ms);
         let over_percent = figures.over_floor_percent().expect("a floor");
         assert!((0.0..=AT_THE_FLOOR_PERCENT).contains(&over_percent), "{name}: {over_percent} % over the floor");
     }
@@ -86,8 +90,9 @@ fn the_means_with_one_copy_are_at_the_floor_of_the_topology() {
 /// vary.
 #[test]
 fn nothing_is_faster_than_its_floor() {
-    let outcome = load("quorums.toml").shortened(200).run(3).expect("a run");
-    for trial in trials(outcome) {
+    let steady = load("quorums.toml").shortened(200).run(3).expect("a run");
+    let varying = only(load("faults.toml"), &["nothing"]).shortened(200).run(3).expect("a run");
+    for trial in [steady, varying].into_iter().flat_map(trials) {
         for figures in [&trial.get, &trial.put] {
             let summary = figures.sample.summary();
             let chance_ms = 3.0 * summary.deviation / (summary.count as f64).sqrt() + 1e-9;
@@ -208,7 +213,7 @@ fn a_wrong_file_says_where_and_what_would_be_right() {
         ),
         (
             "[plot]\nkind = \"lines\"\npanels = [\"gets\"]",
-            "e.toml:3: plot.panels = \"gets\" is not allowed: must be \"get_mean_ms\" or \"put_mean_ms\" or \"get_p99_ms\" or \"put_p99_ms\" or \"gets_per_second\" or \"puts_per_second\" or \"busiest_node\" or \"failed_percent\"",
+            "e.toml:3: plot.panels = \"gets\" is not allowed: must be \"get_mean_ms\" or \"put_mean_ms\" or \"get_p99_ms\" or \"put_p99_ms\" or \"gets_per_second\" or \"puts_per_second\" or \"busiest_node\" or \"failed_percent\" or \"stale_percent\"",
         ),
         (
             "[experiment]\nkind = \"balance\"\n[balance]\npartitions = [64, 100]",

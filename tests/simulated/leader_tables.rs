@@ -436,18 +436,32 @@ fn a_counter_stays_exact_while_n_goes_from_three_to_one_and_back() {
         let [leader, ..] = replicas(scene).await;
         count_up(scene, leader, KEY, [1]).await;
         let mut count = 1;
+        let mut unknown_outcomes = 0;
+        // A write that races a step of the move may get no verdict. It takes effect once or never.
+        let mut count_on = async |scene: &mut Scene, node| match increment(scene, node, TABLE, KEY).await {
+            Ok(counted) => {
+                count += 1;
+                assert_eq!(counted, count);
+            }
+            Err(error) => {
+                assert!(error.contains("the write may survive"), "{error}");
+                unknown_outcomes += 1;
+                let stored = counted(scene, node).await.expect("the counter is read");
+                assert!(stored == count || stored == count + 1, "{stored} after {count}");
+                count = stored;
+            }
+        };
         for n in [1, 3] {
             change_tables(scene, alter(QuorumChoice::Exactly(n), QuorumChoice::Keep)).await;
             assert!(partitions_move(scene).await, "N = {n} needs a move");
             let mut nodes = (0..3).cycle().take(10 * LOOKS_MAX);
             while partitions_move(scene).await {
-                count += 1;
-                count_up(scene, nodes.next().expect("the move ends"), KEY, [count]).await;
+                count_on(scene, nodes.next().expect("the move ends")).await;
                 scene.wait(Duration::from_millis(100)).await;
             }
-            count += 1;
-            count_up(scene, leader, KEY, [count]).await;
+            count_on(scene, leader).await;
         }
+        assert!(unknown_outcomes <= 1, "{unknown_outcomes} writes got no verdict");
         // The count must have reached the replicas that have come back.
         scene.crash(leader).await;
         scene.settle().await;

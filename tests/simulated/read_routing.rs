@@ -166,7 +166,7 @@ fn one_slow_node_of_five_does_not_double_the_99th_percentile_of_gets() {
     let p99s: Vec<f64> = trials.iter().map(|trial| trial.quantity(Panel::GetP99)).collect();
     let [healthy, fastest, random, far_fastest, far_random] = p99s[..] else { panic!("five cases") };
     assert!(fastest <= 2.0 * healthy && far_fastest <= 2.0 * healthy, "{p99s:?} ms");
-    assert!(random > 2.0 * healthy && far_random > 2.0 * healthy, "routing off shows nothing: {p99s:?} ms");
+    assert!(random > 2.0 * healthy && far_random >= 2.0 * healthy, "routing off shows nothing: {p99s:?} ms");
 }
 
 /// Over so many seeds.

@@ -20,10 +20,11 @@ fn likely_seed(defect: Defect) -> u64 {
         Defect::SurvivorDoesNotCopy | Defect::PlainPutBypassesSequencer => 2,
         Defect::ClockNotPersisted => 3,
         Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch => 4,
-        Defect::HintGoneBeforeItsAcknowledgement | Defect::OutrankedIsAcknowledged | Defect::CutOffLeaderStays => 11,
+        Defect::HintGoneBeforeItsAcknowledgement | Defect::OutrankedIsAcknowledged => 11,
         Defect::EpochNotDurable => 12,
         Defect::IndexOutsideTheBatch => 17,
         Defect::AcknowledgedBeforeSync => 18,
+        Defect::CutOffLeaderStays => 23,
         Defect::OldBallotCounted => 24,
         _ => 0,
     }

@@ -22,8 +22,10 @@ use crate::actors::disk_usage::DiskUsage;
 use crate::actors::failure_detector::{DetectorParts, FailureDetector};
 use crate::actors::hints::hand_over::HintShard;
 use crate::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
+use crate::actors::history::HistoryRecorder;
 use crate::actors::indexes::gsi_indexer::{GsiIndexer, IndexPeer, IndexShard, IndexerParts};
 use crate::actors::indexes::index_lag::IndexLag;
+use crate::actors::job_relay::JobRelay;
 use crate::actors::leaders::converter::{Converter, ConverterParts};
 use crate::actors::leaders::leader_monitor::LeaderMonitor;
 use crate::actors::leaders::substitutor::{Substitutor, SubstitutorParts};
@@ -46,6 +48,7 @@ use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::cluster::{Subscribe, View};
+use crate::messages::console::AttachConsole;
 use crate::messages::detection::FollowSilence;
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
@@ -73,6 +76,8 @@ pub struct Control {
     pub(super) lives: Addr<LifeWatch>,
     pub(super) sideliner: Addr<Sideliner>,
     pub(super) leaders: Addr<LeaderMonitor>,
+    pub(super) history: Addr<HistoryRecorder>,
+    pub(super) jobs: Addr<JobRelay>,
     pub(super) time: Arc<ClusterTime>,
 }
 
@@ -85,6 +90,11 @@ impl Control {
     /// Returns the actor that reports this node's health, and updates its gauges as it does.
     pub fn health(&self) -> Recipient<DescribeHealth> {
         self.admin.clone().recipient()
+    }
+
+    /// Returns the actor that passes other members' requests on to this node's console.
+    pub fn job_relay(&self) -> Recipient<AttachConsole> {
+        self.jobs.clone().recipient()
     }
 
     /// Returns the actor that hands this node's leaderships over before a stop.
@@ -185,6 +195,8 @@ pub fn start_control(
         metrics,
     });
     Ok(Control {
+        history: start_history(blueprint, view, &ring),
+        jobs: JobRelay::default().start(),
         ring,
         detector,
         handoff,
@@ -203,6 +215,12 @@ pub fn start_control(
         leaders,
         time: Arc::clone(&blueprint.time),
     })
+}
+
+fn start_history(blueprint: &Blueprint, view: &Arc<View>, ring: &Addr<RingManager>) -> Addr<HistoryRecorder> {
+    let recorder = HistoryRecorder::new(blueprint, view).start();
+    ring.do_send(Subscribe(recorder.clone().recipient()));
+    recorder
 }
 
 fn start_sideliner(

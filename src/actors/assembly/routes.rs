@@ -5,6 +5,7 @@ use actix::{Actor, Addr, Handler, Message, Recipient};
 
 use super::Foundation;
 use super::control::Control;
+use crate::actors::bridge::counting::{of_transact_get, of_transact_write};
 use crate::actors::bridge::routes::Routes;
 use crate::actors::client_recipients::ClientRecipients;
 use crate::actors::coordinator::coordination::any_shard;
@@ -18,10 +19,12 @@ use crate::messages::backup::{
 };
 use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
+use crate::messages::console::ReadJob;
 use crate::messages::detection::{DescribeLinks, Gossip};
 use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
+use crate::messages::history::ReadHistory;
 use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
 use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
 use crate::messages::lives::ReadLives;
@@ -31,12 +34,13 @@ use crate::messages::metadata::{
 };
 use crate::messages::modify::{Modify, SequenceModify};
 use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
-use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
+use crate::messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
 use crate::messages::statement::RunStatement;
 use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::metrics::{Outcome, RequestMeter};
 
 pub(super) fn routes(
     foundation: &Foundation,
@@ -48,16 +52,7 @@ pub(super) fn routes(
     let Foundation { shards, sequencers, control, .. } = foundation;
     let Control { admin, backups, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
     let Control { planner, repair, ring, transfer, .. } = control;
-    let routes = Routes::default()
-        .together::<Put>(clients.put.clone())
-        .together::<Get>(clients.get.clone())
-        .each::<Delete>(clients.delete.clone())
-        .each::<Scan>(clients.scan.clone())
-        .each::<Query>(clients.query.clone())
-        .each::<QueryIndex>(clients.query_index.clone())
-        .each::<Modify>(clients.modify.clone())
-        .each::<TransactWrite>(clients.transact_write.clone())
-        .each::<TransactGet>(clients.transact_get.clone())
+    let routes = of_clients(clients, foundation.blueprint.metrics.history.meter())
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
         .each::<DescribeTables>(coordinator.clone())
@@ -65,6 +60,7 @@ pub(super) fn routes(
         .each::<DescribeStreams>(streams.describe.clone())
         .writes::<CoordinateWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
         .writes::<WriteReplica>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
+        .writes::<ConfirmWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
         .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
         .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
         .by_partition::<ScanReplica>(all(shards), |request| request.partition)
@@ -112,6 +108,8 @@ pub(super) fn routes(
         .each::<RunStatement>(statements.clone())
         .each::<DescribeStatus>(admin.clone())
         .each::<DescribeHealth>(admin.clone())
+        .each::<ReadHistory>(control.history.clone())
+        .each::<ReadJob>(control.jobs.clone())
         .each::<ReadMetrics>(admin.clone())
         .each::<DescribeNodes>(ring.clone())
         .each::<DescribeRing>(ring.clone())
@@ -135,6 +133,19 @@ pub(super) fn routes(
         .each::<DescribeTasks>(transfer.clone());
     debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
     routes
+}
+
+fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {
+    Routes::counting_with(meter)
+        .together_counted::<Put>(&clients.put, |put| &put.table, Outcome::of_put)
+        .together_counted::<Get>(&clients.get, |get| &get.table, Outcome::of_get)
+        .each_counted::<Delete>(&clients.delete, |delete| &delete.table, Outcome::of_put)
+        .each_counted::<Scan>(&clients.scan, |scan| &scan.table, Outcome::of_get)
+        .each_counted::<Query>(&clients.query, |query| &query.table, Outcome::of_get)
+        .each_counted::<QueryIndex>(&clients.query_index, |query| &query.table, Outcome::of_index_query)
+        .each_counted::<Modify>(&clients.modify, |modify| &modify.table, Outcome::of_modify)
+        .each_counted::<TransactWrite>(&clients.transact_write, |_| "", of_transact_write)
+        .each_counted::<TransactGet>(&clients.transact_get, |_| "", of_transact_get)
 }
 
 /// The actors as receivers of one message.

@@ -14,6 +14,7 @@ use super::take_backup::{BackupRequest, Origin, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{BackupName, Catalog, Folder, FolderError, check, delete_backup, delete_own_left_over};
+use crate::dynamo::history::events::{Event, EventKind};
 use crate::item::{RestoreSource, TableSchema};
 use crate::messages::admin::AdminError;
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
@@ -37,6 +38,11 @@ pub(super) async fn run_task(
         backups.note_backup(tables, outcome.as_ref().err());
     }
     health::publish(backups);
+    let text = match &outcome {
+        Ok(_) => format!("finished: {}", describe(&task)),
+        Err(error) => format!("failed to {}: {error}", describe(&task)),
+    };
+    backups.parts.metrics.history.record(Event { at_ms: backups.now_ms(), kind: EventKind::Backup, text });
     match &outcome {
         Ok(summary) => info!(backup = %summary.name, task = describe(&task), "backup task finished"),
         Err(error) => warn!(task = describe(&task), %error, "backup task failed"),

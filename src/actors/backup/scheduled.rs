@@ -135,6 +135,7 @@ pub(super) mod tests {
             topology: Arc::new(Topology::settled(claim(None, &[member], 8, 1).unwrap())),
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: [local].into(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };

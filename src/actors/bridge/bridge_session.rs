@@ -107,6 +107,7 @@ impl BridgeSession {
         self.intake.left(&frame);
         if matches!(outcome, Err(Shortage::Busy(_))) {
             self.surroundings.throttled.inc();
+            self.surroundings.routes.count_throttled(operation, &frame);
         }
         match outcome {
             Ok(grant) => {

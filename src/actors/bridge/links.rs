@@ -262,6 +262,7 @@ mod tests {
             members: Arc::new(members),
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         })

@@ -3,6 +3,7 @@
 mod audit;
 pub mod bridge_listener;
 pub mod bridge_session;
+pub(crate) mod counting;
 mod demands;
 pub(super) mod farewell;
 mod intake;

@@ -6,17 +6,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use actix::Recipient;
 use actix::dev::RecipientRequest;
 use futures_util::future::LocalBoxFuture;
+use tokio::time::Instant;
 use tracing::warn;
 
+use super::counting::{Counting, count};
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::memory::Grant;
 use crate::messages::together::{Answers, Together};
+use crate::metrics::{Outcome, RequestMeter};
 use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
+use crate::wire::outline::Outline;
 
 /// Why a connection is closed. Nothing of the frame was acted on.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +37,10 @@ pub(super) enum Misbehaviour {
 
 /// Where the operations of a connection go, on the worker that serves it.
 #[derive(Default)]
-pub struct Routes(BTreeMap<Operation, Box<dyn Route>>);
+pub struct Routes {
+    routes: BTreeMap<Operation, Box<dyn Route>>,
+    meter: RequestMeter,
+}
 
 /// Takes the requests of one operation that came in one read.
 trait Route {
@@ -41,10 +48,42 @@ trait Route {
 }
 
 impl Routes {
+    pub(crate) fn counting_with(meter: RequestMeter) -> Self {
+        Self { routes: BTreeMap::new(), meter }
+    }
+
+    /// Like [`each`](Self::each), for a client's requests, which count in the node's history.
+    pub(crate) fn each_counted<M: BridgeRequest>(
+        self,
+        receiver: &Recipient<M>,
+        table: fn(&M) -> &str,
+        outcome: fn(&M::Result) -> Outcome,
+    ) -> Self {
+        let counting = Some(Arc::new(Counting { meter: self.meter.clone(), table, outcome }));
+        self.with::<M>(Each { receiver: receiver.clone(), counting })
+    }
+
+    /// Like [`together`](Self::together), for a client's requests.
+    pub(crate) fn together_counted<M: BridgeRequest>(
+        self,
+        receiver: &Recipient<Together<M>>,
+        table: fn(&M) -> &str,
+        outcome: fn(&M::Result) -> Outcome,
+    ) -> Self {
+        let counting = Some(Arc::new(Counting { meter: self.meter.clone(), table, outcome }));
+        self.with::<M>(Several { counting, ..Several::to([receiver.clone()], |_| PartitionId(0)) })
+    }
+
+    /// Counts a request that was refused for lack of memory.
+    pub(super) fn count_throttled(&self, operation: Operation, frame: &Frame) {
+        let table = Outline::of(&frame.payload).table.unwrap_or_default();
+        count(&self.meter, operation, table, Outcome::Overloaded, None);
+    }
+
     /// Each request is a message of its own.
     #[must_use]
     pub fn each<M: BridgeRequest>(self, receiver: impl Into<Recipient<M>>) -> Self {
-        self.with::<M>(Each(receiver.into()))
+        self.with::<M>(Each { receiver: receiver.into(), counting: None })
     }
 
     /// Requests that arrived in one read become one message.
@@ -87,20 +126,20 @@ impl Routes {
     }
 
     fn with<M: BridgeRequest>(mut self, route: impl Route + 'static) -> Self {
-        self.0.insert(M::OPERATION, Box::new(route));
+        self.routes.insert(M::OPERATION, Box::new(route));
         self
     }
 
     /// Operations that no actor receives.
     pub fn missing(&self) -> Vec<Operation> {
-        Operation::ALL.iter().copied().filter(|operation| !self.0.contains_key(operation)).collect()
+        Operation::ALL.iter().copied().filter(|operation| !self.routes.contains_key(operation)).collect()
     }
 
     /// Dispatches the requests of one read, ordered by operation.
     pub(super) fn pass_on(&self, requests: Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for (operation, frames) in requests.0 {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
-            self.0.get(&operation).ok_or(unknown)?.pass_on(frames, role, outbox)?;
+            self.routes.get(&operation).ok_or(unknown)?.pass_on(frames, role, outbox)?;
         }
         Ok(())
     }
@@ -130,11 +169,21 @@ pub(super) fn operation_of(frame: &Frame, role: &Role) -> Result<Operation, Misb
 struct Running {
     id: u64,
     grant: Mutex<Grant>,
+    /// The table and the arrival of a request that is counted.
+    counted: Option<(String, Instant)>,
 }
 
 impl Running {
-    fn new(frame: &Frame, grant: Grant) -> Self {
-        Self { id: frame.id, grant: Mutex::new(grant) }
+    fn new<M: BridgeRequest>(frame: &Frame, grant: Grant, message: &M, counting: Option<&Counting<M>>) -> Self {
+        let counted = counting.map(|counting| ((counting.table)(message).to_owned(), Instant::now()));
+        Self { id: frame.id, grant: Mutex::new(grant), counted }
+    }
+
+    fn end<M: BridgeRequest>(&self, outbox: &Outbox, answer: &M::Result, counting: Option<&Counting<M>>) {
+        if let (Some(counting), Some((table, arrived))) = (counting, &self.counted) {
+            count(&counting.meter, M::OPERATION, table, (counting.outcome)(answer), Some(arrived.elapsed()));
+        }
+        self.reply(outbox, M::OPERATION, answer);
     }
 
     /// The memory for the reply stays reserved until the other side has taken it.
@@ -152,21 +201,30 @@ fn spawn_boxed(task: LocalBoxFuture<'static, ()>) {
     actix::spawn(task);
 }
 
-struct Each<M: BridgeRequest>(Recipient<M>);
+struct Each<M: BridgeRequest> {
+    receiver: Recipient<M>,
+    counting: Option<Arc<Counting<M>>>,
+}
 
 impl<M: BridgeRequest> Route for Each<M> {
     fn pass_on(&self, frames: Vec<(&Frame, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for (frame, grant) in frames {
             let message: M = frame.decode()?;
-            spawn_boxed(Box::pin(answer(self.0.send(message), outbox.clone(), Running::new(frame, grant))));
+            let running = Running::new(frame, grant, &message, self.counting.as_deref());
+            spawn_boxed(Box::pin(answer(self.receiver.send(message), outbox.clone(), running, self.counting.clone())));
         }
         Ok(())
     }
 }
 
-async fn answer<M: BridgeRequest>(asked: RecipientRequest<M>, outbox: Outbox, running: Running) {
+async fn answer<M: BridgeRequest>(
+    asked: RecipientRequest<M>,
+    outbox: Outbox,
+    running: Running,
+    counting: Option<Arc<Counting<M>>>,
+) {
     match asked.await {
-        Ok(answer) => running.reply(&outbox, M::OPERATION, &answer),
+        Ok(answer) => running.end(&outbox, &answer, counting.as_deref()),
         Err(_) => outbox.close(),
     }
 }
@@ -177,11 +235,12 @@ struct Several<M: BridgeRequest> {
     /// The sender that a request names, where it names one.
     sender: Option<fn(&M) -> &NodeId>,
     gate: Option<Arc<WriteGate>>,
+    counting: Option<Arc<Counting<M>>>,
 }
 
 impl<M: BridgeRequest> Several<M> {
     fn to(receivers: impl IntoIterator<Item = Recipient<Together<M>>>, partition: fn(&M) -> PartitionId) -> Self {
-        Self { receivers: receivers.into_iter().collect(), partition, sender: None, gate: None }
+        Self { receivers: receivers.into_iter().collect(), partition, sender: None, gate: None, counting: None }
     }
 }
 
@@ -196,7 +255,7 @@ impl<M: BridgeRequest> Route for Several<M> {
             }
             let receiver = (self.partition)(&message).shard_of(self.receivers.len());
             let (running, requests) = &mut by_receiver[receiver];
-            running.push(Running::new(frame, grant));
+            running.push(Running::new(frame, grant, &message, self.counting.as_deref()));
             requests.push(message);
         }
         for (receiver, (running, requests)) in self.receivers.iter().zip(by_receiver) {
@@ -204,7 +263,9 @@ impl<M: BridgeRequest> Route for Several<M> {
                 continue;
             }
             let replies = outbox.clone();
-            let answers = Answers::new(move |at: usize, answer| running[at].reply(&replies, M::OPERATION, &answer));
+            let counting = self.counting.clone();
+            let answers =
+                Answers::new(move |at: usize, answer| running[at].end(&replies, &answer, counting.as_deref()));
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());

@@ -7,6 +7,7 @@
 //! table with siblings then keeps its dot. A write to an `lww` table gets a new dot, as it does
 //! when a replica already holds a later timestamp.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 
@@ -15,6 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep_until;
 use tracing::debug;
 
+use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, nearest, slot, slot_of};
@@ -33,7 +35,8 @@ use crate::dynamo::versions::version::VersionVector;
 use crate::item::{Conflict, TableSchema};
 use crate::messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
 use crate::messages::replica::{
-    CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica, WriteReplicaError,
+    ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica,
+    WriteReplicaError,
 };
 use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
@@ -171,6 +174,9 @@ struct Acknowledgement {
     way_back: UnboundedSender<Acknowledgement>,
 }
 
+/// By the place of their write.
+type Confirmations = BTreeMap<usize, Confirmation>;
+
 type Tally = WriteTally<WriteReplicaError>;
 
 pub(crate) async fn coordinate_puts(
@@ -193,13 +199,21 @@ pub(crate) async fn coordinate_puts(
 }
 
 /// Writes to all replicas once the writes have their dots, and answers the clients.
-async fn replicate(cx: Rc<Coordination>, list: PreferenceList, minted: Vec<Minted>, answers: PutAnswers) {
+async fn replicate(
+    cx: Rc<Coordination>,
+    list: PreferenceList,
+    minted: Vec<Minted>,
+    confirmations: Confirmations,
+    answers: PutAnswers,
+) {
     let count = |minted: &Minted| Count {
         tally: Tally::of_list(minted.one.quorum.w(), cx.view.sloppy, &list),
         outranked: None,
     };
     let mut counts: Vec<Count> = minted.iter().map(count).collect();
-    let mut acknowledgements = write_everywhere(&cx, &list, &minted);
+    let (heard, mut acknowledgements) = unbounded_channel();
+    count_confirmations(&list, &minted, confirmations, &heard);
+    write_everywhere(&cx, &list, &minted, heard);
     let mut unanswered = minted.len();
     let mut deadline = pin!(sleep_until(cx.deadline));
     while unanswered > 0 {
@@ -265,7 +279,7 @@ fn replicate_in_newer_ring(
         match one.write.conflict {
             // A new tenure may have begun, and this dot would lose to its writes.
             Conflict::Lww if one.write.decided_in.is_none() => retry_with_new_dot(&cx, one, answers),
-            _ => replicate(cx, one.list.clone(), vec![Minted { one, ..minted }], answers).await,
+            _ => replicate(cx, one.list.clone(), vec![Minted { one, ..minted }], Confirmations::new(), answers).await,
         }
     });
     actix::spawn(again);
@@ -325,7 +339,7 @@ async fn replicate_as_it_is(
     let one = PlacedWrite::new(&cx, 0, write);
     let (quorum, list, by) = (one.quorum, one.list.clone(), cx.view.local.clone());
     let (answers, answer) = Answers::to_one();
-    actix::spawn(replicate(cx, list, vec![Minted { one, siblings, by, insists }], answers));
+    actix::spawn(replicate(cx, list, vec![Minted { one, siblings, by, insists }], Confirmations::new(), answers));
     // With too few replicas, the channel closes without an answer.
     answer.await.unwrap_or_else(|_| Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown)))
 }
@@ -369,9 +383,16 @@ async fn mint_at(
 ) -> Vec<Unminted> {
     let Some((first, _)) = writes.first() else { return writes };
     let recipient = cx.replicas.of(&replica.node, first.write.key.partition()).map(|r| &r.coordinate);
+    let to_confirm: Vec<(usize, ConfirmWrite)> = writes
+        .iter()
+        .filter(|(one, _)| Confirmation::saves_time(cx, &replica.node, one.quorum))
+        .map(|(one, _)| (one.place, ConfirmWrite::of(&coordinate_write(cx, replica, &one.write))))
+        .collect();
     let requests =
         writes.into_iter().map(|(one, failures)| (coordinate_write(cx, replica, &one.write), (one, failures)));
     let (mut waves, mut open) = (Waves::ask(recipient, requests), Vec::new());
+    let ask = |(place, request)| (place, Confirmation::ask(cx, &replica.node, request));
+    let mut confirmations: Confirmations = to_confirm.into_iter().map(ask).collect();
     while let Some(wave) = waves.next_before(cx.deadline).await {
         let mut minted = Vec::with_capacity(wave.len());
         for ((one, mut failures), outcome) in wave {
@@ -397,7 +418,8 @@ async fn mint_at(
                 }
             }
         }
-        actix::spawn(replicate(Rc::clone(cx), list.clone(), minted, answers.clone()));
+        let of_wave = minted.iter().filter_map(|minted| confirmations.remove_entry(&minted.one.place)).collect();
+        actix::spawn(replicate(Rc::clone(cx), list.clone(), minted, of_wave, answers.clone()));
     }
     open
 }
@@ -463,9 +485,13 @@ fn coordinate_write(cx: &Coordination, replica: &Replica, write: &KeyWrite) -> C
 
 /// Sends the minted writes to every replica in the list, including the minting one. Stores local
 /// hints for the absent primaries that have no fallback.
-fn write_everywhere(cx: &Coordination, list: &PreferenceList, minted: &[Minted]) -> UnboundedReceiver<Acknowledgement> {
-    let (heard, acknowledgements) = unbounded_channel();
-    let Some(first) = minted.first() else { return acknowledgements };
+fn write_everywhere(
+    cx: &Coordination,
+    list: &PreferenceList,
+    minted: &[Minted],
+    heard: UnboundedSender<Acknowledgement>,
+) {
+    let Some(first) = minted.first() else { return };
     for absent in list.absent() {
         keep_hints(cx, absent, minted.iter());
     }
@@ -481,7 +507,26 @@ fn write_everywhere(cx: &Coordination, list: &PreferenceList, minted: &[Minted])
         let answers = Answers::new(move |at, outcome| acknowledge(&heard, replica, at, outcome));
         send_to(cx, node, first.one.write.key.partition(), Together { requests, answers });
     }
-    acknowledgements
+}
+
+/// Takes each confirmation that proves its write for the acknowledgement of the minting replica.
+fn count_confirmations(
+    list: &PreferenceList,
+    minted: &[Minted],
+    mut confirmations: Confirmations,
+    heard: &UnboundedSender<Acknowledgement>,
+) {
+    for (at, minted) in minted.iter().enumerate() {
+        let Some(confirmation) = confirmations.remove(&minted.one.place) else { continue };
+        let Some(replica) = list.replicas().iter().position(|replica| replica.node == minted.by) else { continue };
+        let proven = confirmation.proves(minted.siblings.fingerprint());
+        let heard = heard.clone();
+        actix::spawn(async move {
+            if proven.await {
+                acknowledge(&heard, replica, at, Ok(()));
+            }
+        });
+    }
 }
 
 fn acknowledge(

@@ -29,7 +29,9 @@ use crate::messages::cluster::{View, WallClock};
 use crate::messages::index::ReadIndex;
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
-use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica};
+use crate::messages::replica::{
+    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica,
+};
 use crate::messages::together::Together;
 use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
@@ -41,6 +43,7 @@ pub struct ReplicaRecipients {
     pub coordinate: Recipient<Together<CoordinateWrite>>,
     /// Merges and stores minted writes.
     pub write: Recipient<Together<WriteReplica>>,
+    pub confirm: Recipient<Together<ConfirmWrite>>,
     pub read: Recipient<Together<ReadReplica>>,
     /// Returns a copy only if it differs from a fingerprint.
     pub compare: Recipient<Together<CompareReplica>>,
@@ -55,12 +58,14 @@ impl ReplicaRecipients {
         A: Actor
             + Handler<Together<CoordinateWrite>>
             + Handler<Together<WriteReplica>>
+            + Handler<Together<ConfirmWrite>>
             + Handler<Together<ReadReplica>>
             + Handler<Together<CompareReplica>>
             + Handler<Together<ScanReplica>>
             + Handler<Together<ReadIndex>>,
         A::Context: ToEnvelope<A, Together<CoordinateWrite>>
             + ToEnvelope<A, Together<WriteReplica>>
+            + ToEnvelope<A, Together<ConfirmWrite>>
             + ToEnvelope<A, Together<ReadReplica>>
             + ToEnvelope<A, Together<CompareReplica>>
             + ToEnvelope<A, Together<ScanReplica>>
@@ -70,6 +75,7 @@ impl ReplicaRecipients {
             coordinate: address.clone().recipient(),
             write: address.clone().recipient(),
             read: address.clone().recipient(),
+            confirm: address.clone().recipient(),
             compare: address.clone().recipient(),
             scan: address.clone().recipient(),
             index: address.clone().recipient(),

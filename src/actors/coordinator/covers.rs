@@ -87,6 +87,7 @@ mod tests {
                 ),
                 quorum: Quorum::new(3, 2, 2).unwrap(),
                 sloppy: false,
+                feature_level: Default::default(),
                 reachable: members.iter().map(|member| member.id.clone()).collect(),
                 tables: Arc::default(),
             };

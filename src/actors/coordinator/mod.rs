@@ -1,5 +1,6 @@
 //! Coordinates client reads and writes, from the request to the reply.
 
+mod confirmations;
 pub(super) mod coordinate_get;
 pub(super) mod coordinate_gets;
 pub(super) mod coordinate_index;

@@ -151,7 +151,9 @@ impl Handler<MetadataChanged> for RingManager {
             (metadata.tables() == self.view.tables.as_slice(), members == *self.view.members);
         let topology = metadata.topology();
         self.metrics.ring.knows(topology.epoch());
-        if same_tables && same_members && topology.epoch() == self.view.topology.epoch() {
+        let feature_level = metadata.feature_level();
+        let same_level = feature_level == self.view.feature_level;
+        if same_tables && same_members && same_level && topology.epoch() == self.view.topology.epoch() {
             return;
         }
         if !same_tables {
@@ -164,7 +166,13 @@ impl Handler<MetadataChanged> for RingManager {
             self.left.do_send(LeftCluster);
         }
         let (tables, members) = (Arc::new(metadata.tables().to_vec()), Arc::new(members));
-        self.publish(View { tables, members, topology: Arc::clone(topology), ..View::clone(&self.view) });
+        self.publish(View {
+            tables,
+            members,
+            feature_level,
+            topology: Arc::clone(topology),
+            ..View::clone(&self.view)
+        });
     }
 }
 
@@ -256,6 +264,7 @@ mod tests {
             topology: Arc::new(Topology::settled(claim(None, &plain, 8, 2).unwrap())),
             quorum: Quorum::new(2, 1, 1).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: [node("a")].into(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };

@@ -11,6 +11,7 @@ use super::ring::BindingRead;
 use super::slices::{Scanned, read_slice};
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::messages::TraceId;
 use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
 use crate::messages::together::{Answers, Together};
@@ -106,7 +107,10 @@ impl Node {
                     && node.logs.are_kept_for(&scan.table);
                 node.check_scan(&scan).map(|()| ScanSlice { has_gaps, ..slice })
             });
-            node.records.load().count_scan(partition, &slice);
+            // The periodic sweeps would make an idle cluster look busy.
+            if trace != TraceId::BACKGROUND {
+                node.records.load().count_scan(partition, &slice);
+            }
             reply.give(slice);
         });
     }

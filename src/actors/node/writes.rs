@@ -12,13 +12,14 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::hlc::{HlcTime, TooFarAhead};
 use crate::dynamo::versions::minter::Ground;
 use crate::dynamo::versions::precedence::{Objection, later_tenure, objection};
-use crate::dynamo::versions::siblings::Siblings;
+use crate::dynamo::versions::siblings::{Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::{Conflict, Key};
 use crate::messages::replica::{
-    CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica, WriteReplicaError,
+    ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
+    WriteReplicaError,
 };
-use crate::messages::together::Together;
+use crate::messages::together::{Answers, Together};
 use crate::metrics::HintLoss;
 
 impl Node {
@@ -157,6 +158,15 @@ impl Node {
         Ok(Some(self.records.pending().last_ticket()))
     }
 
+    /// Returns the fingerprint of the latest copy, which may not be durable yet.
+    fn fingerprint(&mut self, asked: &ConfirmWrite, latest: Found) -> Result<Fingerprint, WriteReplicaError> {
+        if let Some(stale) = self.ring.refuses(asked.key.partition(), asked.epoch) {
+            return Err(stale.into());
+        }
+        let base = self.records.write_base(latest).map_err(WriteReplicaError::Storage)?;
+        Ok(base.record.siblings.fingerprint())
+    }
+
     fn store(&mut self, key: &RecordKey, slot: &Slot, base: &Siblings, record: StoredRecord) {
         let since_ms = record.born.unix_ms();
         let bytes = self.records.store(StorageKey::of(key, slot), base, record);
@@ -200,6 +210,28 @@ impl Handler<Together<WriteReplica>> for Node {
             self.with_latest(key, demand, move |node, latest| match node.merge(write, latest) {
                 Ok(Some(ticket)) => node.records.acknowledge(ticket, acknowledgement),
                 outcome => acknowledgement.give(outcome.map(drop)),
+            });
+        }
+        self.finish();
+    }
+}
+
+impl Handler<Together<ConfirmWrite>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ConfirmWrite>, _: &mut Self::Context) {
+        for (at, asked) in requests.into_iter().enumerate() {
+            let key = StorageKey::of(&asked.key, &asked.slot);
+            let answers = answers.clone();
+            self.with_latest(key.clone(), Demand::of(asked.trace, 0), move |node, latest| {
+                let ticket = node.records.pending().ticket(&key);
+                match (node.fingerprint(&asked, latest), ticket) {
+                    (Ok(fingerprint), Some(ticket)) => {
+                        let confirm = move |at, synced: Result<(), _>| answers.give(at, synced.map(|()| fingerprint));
+                        node.records.acknowledge(ticket, Answers::new(confirm).to(at));
+                    }
+                    (outcome, _) => answers.give(at, outcome),
+                }
             });
         }
         self.finish();

@@ -180,6 +180,7 @@ mod tests {
             members: Arc::default(),
             quorum: Quorum::new(3, 2, 2).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: reachable.iter().copied().map(node).collect(),
             tables: Arc::default(),
         };

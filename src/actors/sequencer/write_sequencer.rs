@@ -451,6 +451,7 @@ mod tests {
             members: Arc::new(members.iter().map(address).collect()),
             quorum: Quorum::new(2, 1, 1).unwrap(),
             sloppy: true,
+            feature_level: Default::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
             tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),
         })

@@ -254,6 +254,7 @@ mod tests {
             members: Arc::default(),
             quorum: Quorum::new(2, 2, 2).unwrap(),
             sloppy: false,
+            feature_level: Default::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect(),
             tables: Arc::new(vec![TableSchema::kv().for_its_stream(TableId(2), settings)]),
         };

@@ -87,7 +87,7 @@ impl TransactionRecovery {
         let mut cursor = ScanCursor { partition, after: None };
         loop {
             let scan = Scan {
-                trace: TraceId::default(),
+                trace: TraceId::BACKGROUND,
                 table: table.name.to_string(),
                 limit: SLICE,
                 until: Some(PartitionId(partition.0 + 1)),

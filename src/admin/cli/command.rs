@@ -4,19 +4,18 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
-use encoding_rs::Encoding;
 
 use super::archive_command::{ArchiveCommand, RestoreArguments};
+pub use super::file_command::{ExportArguments, ExportForm, ImportArguments};
 use super::help_texts::{
     ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
     LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, STREAM_HELP,
     TASK_HELP, TOP_HELP,
 };
+use super::history_command::{EventsArguments, HistoryArguments};
 use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
 pub use super::task_name::TaskName;
-use crate::admin::files::column_type::TypedColumn;
-use crate::admin::files::encoding;
 use crate::item::{KeyKind, Mode};
 
 /// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
@@ -101,6 +100,9 @@ pub enum Command {
     /// Show which index a query uses, and how many items it reads
     #[command(after_help = "Example:\n  explain people 'city = \"Oslo\" and age > 30'")]
     Explain(QueryArguments),
+    /// Count the items that match a condition, and add up their sizes
+    #[command(after_help = "Examples:\n  count people\n  count people 'city = \"Oslo\"'")]
+    Count(CountArguments),
     /// Run a PartiQL statement: SELECT, INSERT, UPDATE or DELETE
     #[command(after_help = SQL_HELP)]
     Sql(SqlArguments),
@@ -163,6 +165,10 @@ pub enum Command {
     /// Permanently delete a table and all its items
     #[command(after_help = "Example:\n  drop orders --confirm orders")]
     Drop(DropArguments),
+    /// Delete all items of a table one by one, and keep the table
+    #[command(after_help = "Items that clients write meanwhile may stay. A stream gets a record for each item.\n\n\
+                            Example:\n  truncate orders --confirm orders")]
+    Truncate(DropArguments),
     /// Show the voters and the state of the metadata log
     #[command(after_help = "Example:\n  metadata")]
     Metadata,
@@ -187,6 +193,12 @@ pub enum Command {
     /// Show the busiest keys, partitions or nodes
     #[command(after_help = TOP_HELP)]
     Top(TopArguments),
+    /// Show the cluster's requests and errors of up to a day, by table and operation
+    #[command(after_help = "Examples:\n  history\n  history orders --last 5m")]
+    History(HistoryArguments),
+    /// List what has happened to nodes, leaders, tables and backups
+    #[command(after_help = "Examples:\n  events\n  events --last 1h")]
+    Events(EventsArguments),
     /// Import a JSON or CSV file into a table; it is safe to repeat
     #[command(after_help = IMPORT_HELP)]
     Import(ImportArguments),
@@ -383,6 +395,19 @@ pub struct QueryArguments {
     /// The maximum number of items to show
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub limit: u32,
+}
+
+/// The arguments of `count`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct CountArguments {
+    /// The table
+    pub table: String,
+    /// The condition, as for `query` [default: all items]
+    pub condition: Option<String>,
+    /// Count only the items in this index
+    #[arg(long, value_name = "NAME")]
+    pub index: Option<String>,
 }
 
 /// What to do with indexes.
@@ -621,7 +646,7 @@ pub enum ExpiredItems {
     Hidden,
 }
 
-/// The arguments of `drop`.
+/// The arguments of `drop` and `truncate`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct DropArguments {
     /// The table
@@ -679,72 +704,6 @@ pub struct DeleteArguments {
     pub w: Option<u8>,
 }
 
-/// The arguments of `import`.
-#[derive(Clone, Debug, PartialEq, Args)]
-pub struct ImportArguments {
-    /// The table
-    pub table: String,
-    /// The file, or `-` for the standard input
-    pub file: PathBuf,
-    /// The attribute of the records that becomes the partition key [default: the one with the key's
-    /// name]
-    #[arg(long, value_name = "ATTR")]
-    pub key: Option<String>,
-    /// The encoding of the file, such as `windows-1252` [default: UTF-8, or what the file marks]
-    #[arg(long, value_name = "NAME", value_parser = encoding::named)]
-    pub encoding: Option<&'static Encoding>,
-    /// The type of a column of CSV: S, N, B, BOOL, JSON, or DYNAMODB for the lists, maps and sets
-    /// of the AWS console [default: as the table declares, or S]
-    #[arg(long = "type", value_name = "COLUMN:TYPE")]
-    pub types: Vec<TypedColumn>,
-    /// The decimal mark of the numbers in CSV, whose thousands may then be grouped
-    #[arg(long, value_name = "MARK", value_parser = [".", ","])]
-    pub decimal_mark: Option<String>,
-    /// Keep the apostrophe of a CSV cell such as `'=1+1`
-    #[arg(long)]
-    pub bare_cells: bool,
-    /// How many records are written concurrently
-    #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
-    pub concurrency: u16,
-    /// How long to retry each record while nodes are down or busy
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    pub retry_for: u64,
-}
-
-/// The arguments of `export`.
-#[derive(Clone, Debug, PartialEq, Args)]
-pub struct ExportArguments {
-    /// The table
-    pub table: String,
-    /// Write to this file, which appears once it is complete [default: the standard output]
-    pub file: Option<PathBuf>,
-    /// How items are written [default: by the file's name, else `lines`]
-    #[arg(long, value_enum, value_name = "FORM")]
-    pub form: Option<ExportForm>,
-    /// Rename the partition key to this attribute, the inverse of `import --key`
-    #[arg(long, value_name = "ATTR")]
-    pub key: Option<String>,
-    /// Write no apostrophe before CSV cells that a spreadsheet would take for formulas
-    #[arg(long)]
-    pub bare_cells: bool,
-    /// How long to retry while nodes are down or busy
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    pub retry_for: u64,
-}
-
-/// How `export` writes items.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ExportForm {
-    /// JSON Lines
-    Lines,
-    /// Lines of DynamoDB JSON, as in an export to S3
-    Dynamodb,
-    /// Comma-separated values with a header row (`.csv`)
-    Csv,
-    /// Tab-separated values with a header row (`.tsv`)
-    Tsv,
-}
-
 /// The arguments of `watch`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct WatchArguments {
@@ -780,7 +739,7 @@ impl Command {
             || matches!(self, Self::Archive(command) if *command != ArchiveCommand::List)
             || changes_members
             || matches!(self, Self::Sql(sql) if !sql.statement.parsed.is_read())
-            || matches!(self, Self::Put(_) | Self::Delete(_) | Self::Import(_) | Self::Restore(_))
+            || matches!(self, Self::Put(_) | Self::Delete(_) | Self::Truncate(_) | Self::Import(_) | Self::Restore(_))
     }
 
     /// Whether `watch` may repeat it.

@@ -33,7 +33,7 @@ Examples:
 pub(crate) const QUERY_HELP: &str = "\
 Put strings in quotes, and attribute names with special characters in backquotes. The operators are = != < <= > >=, \
 `between A and B`, `in (A, B)`, `begins_with(NAME, TEXT)`, `contains(NAME, VALUE)`, `attribute_exists(NAME)`, `and`, \
-`or` and `not`.
+`or` and `not`. A binary value is written as b64\"AP8=\".
 
 Examples:
   query people 'city = \"Oslo\" and age > 30'

@@ -2,7 +2,9 @@
 
 pub mod archive_command;
 pub mod command;
+mod file_command;
 pub(super) mod help_texts;
+pub mod history_command;
 pub mod json_text;
 pub mod parse;
 pub mod statement_text;

@@ -9,10 +9,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::import::progress::Progress;
+use super::matches::Matches;
 use crate::admin::answer::{Answer, Format, View, output_failure};
 use crate::admin::blocks::Block;
 use crate::admin::cli::command::{ExportArguments, ExportForm};
-use crate::admin::connection::retry::{persist, send};
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
@@ -24,10 +24,6 @@ use crate::admin::files::rename::rename;
 use crate::admin::view::units::count;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::{Item, TableSchema};
-use crate::messages::client::{Scan, ScanCursor, ScanReply};
-
-/// How many items one request asks for.
-const SLICE_ITEMS: u32 = 500;
 
 /// How many skipped items are reported individually.
 const REPORTED_MAX: u64 = 20;
@@ -65,7 +61,6 @@ impl ExportView {
 /// Writes a table to a file, or to standard output. A failed export leaves no partial file.
 pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
-    let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
     let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
     // Attribute a failed write to the file. A closed pipe needs no message.
     let failure = |failure: Failure| match failure {
@@ -97,7 +92,6 @@ pub(crate) async fn stream(
     drain: impl AsyncFnMut() -> io::Result<()>,
 ) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
-    let arguments = &ExportArguments { table: session.bind(&table).await?, ..arguments.clone() };
     let done = copy(session, arguments, out, drain, &table).await?;
     Ok(Answer::of(&done, Format::default()).exit(done.exit()))
 }
@@ -115,6 +109,8 @@ async fn copy<W: Write>(
     mut drain: impl AsyncFnMut() -> io::Result<()>,
     table: &TableSchema,
 ) -> Result<ExportView, Failure> {
+    let mut matches = Matches::of(session, table, arguments.condition.clone(), arguments.index.clone()).await?;
+    matches.retry_for = Duration::from_secs(arguments.retry_for);
     let key = &table.partition_key.name;
     let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);
     let (form, is_packed) = form_of(arguments);
@@ -123,14 +119,13 @@ async fn copy<W: Write>(
         ExportForm::Dynamodb => Form::DynamoDb,
         ExportForm::Csv | ExportForm::Tsv => Form::Columns {
             separator: if form == ExportForm::Csv { b',' } else { b'\t' },
-            names: columns(session, arguments, table, &keys).await?,
+            names: columns(session, matches.clone(), table, &keys).await?,
             formulas: Formulas::of(arguments.bare_cells),
         },
     };
     let mut items = Items::new(session, Output::begin(out, form, is_packed).map_err(output_failure)?, keys);
     let progress = Progress::reporting_to(session.report.clone(), "exported", None);
-    let mut slices = Slices::new(session, arguments);
-    while let Some(slice) = slices.next().await? {
+    while let Some(slice) = matches.next().await? {
         for versions in &slice {
             items.write(versions)?;
         }
@@ -157,14 +152,13 @@ fn form_of(arguments: &ExportArguments) -> (ExportForm, bool) {
 /// types, this also prints the `import` options that restore them.
 async fn columns(
     session: &Session,
-    arguments: &ExportArguments,
+    mut matches: Matches<'_>,
     table: &TableSchema,
     [key, rename_to]: &[String; 2],
 ) -> Result<Vec<String>, Failure> {
     // A column that mixes texts with other values has no type.
     let mut types: BTreeMap<String, Option<ColumnType>> = BTreeMap::new();
-    let mut slices = Slices::new(session, arguments);
-    while let Some(slice) = slices.next().await? {
+    while let Some(slice) = matches.next().await? {
         for version in slice.iter().flatten() {
             for (name, value) in Item::from_bytes(version.value.as_deref().unwrap_or_default())? {
                 let kind = ColumnType::of(&value);
@@ -187,37 +181,6 @@ fn notes_on_types(types: &BTreeMap<String, Option<ColumnType>>, table: &TableSch
         format!("the columns {mixed:?} mix texts with other values, which JSON Lines keeps apart and CSV does not");
     let options = options.map(|options| format!("to get the types back, import the file with `{options}`"));
     options.into_iter().chain(Some(lossy).filter(|_| !mixed.is_empty()))
-}
-
-/// Reads a table page by page.
-struct Slices<'a> {
-    session: &'a Session,
-    arguments: &'a ExportArguments,
-    /// The cursor of the next page, or `None` after the last page.
-    cursor: Option<Option<ScanCursor>>,
-}
-
-impl<'a> Slices<'a> {
-    fn new(session: &'a Session, arguments: &'a ExportArguments) -> Self {
-        Self { session, arguments, cursor: Some(None) }
-    }
-
-    async fn next(&mut self) -> Result<Option<Vec<Vec<Version>>>, Failure> {
-        let Some(cursor) = self.cursor.take() else { return Ok(None) };
-        let message = Scan {
-            trace: self.session.trace(),
-            table: self.arguments.table.clone(),
-            cursor,
-            until: None,
-            limit: SLICE_ITEMS,
-            r: None,
-            timeout_ms: self.session.timeout_ms,
-        };
-        let time = Duration::from_secs(self.arguments.retry_for);
-        let ScanReply { items, next } = persist(time, || send(&self.session.link, &message)).await?;
-        self.cursor = next.map(Some);
-        Ok(Some(items))
-    }
 }
 
 struct Items<'a, W: Write> {

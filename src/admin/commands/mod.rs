@@ -2,10 +2,13 @@
 
 pub(super) mod archives;
 pub(crate) mod backups;
+pub(crate) mod count;
 pub(crate) mod export;
+pub(crate) mod history;
 pub mod import;
 pub(super) mod indexes;
 pub(super) mod leaders;
+mod matches;
 pub(crate) mod members;
 pub(crate) mod query;
 pub(super) mod repair;
@@ -18,3 +21,4 @@ pub(crate) mod streams;
 pub(super) mod tables;
 pub(crate) mod tasks;
 pub(super) mod top;
+mod truncate;

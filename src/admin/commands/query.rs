@@ -186,7 +186,7 @@ pub(crate) fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(S
     let (search, considered) = Search::new(table, &condition, arguments.index.as_deref(), arguments.descending);
     if arguments.descending && *search.access() == Access::Scan {
         let text =
-            "--descending: items have an order only by a partition key or an index; --index names one".to_owned();
+            "items have an order only by a partition key or an index, so a descending query needs one".to_owned();
         return Err(UsageError::Arguments { text }.into());
     }
     Ok((search, considered))

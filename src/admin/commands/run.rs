@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use super::{
-    archives, backups, export, import, indexes, leaders, members, query, repair, scan, security, sql, status, streams,
-    tables, tasks, top,
+    archives, backups, count, export, history, import, indexes, leaders, members, query, repair, scan, security, sql,
+    status, streams, tables, tasks, top, truncate,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -64,6 +64,10 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Scan(arguments) => scan::run(session, arguments, format).await,
         Command::Query(arguments) => query::run(session, arguments, format).await,
         Command::Explain(arguments) => query::explain(session, arguments, format).await,
+        Command::Count(arguments) => count::run(session, arguments, format).await,
+        Command::Truncate(arguments) => truncate::run(session, arguments, format).await,
+        Command::History(arguments) => history::run(session, arguments, format).await,
+        Command::Events(arguments) => history::events(session, arguments, format).await,
         Command::Sql(arguments) => sql::run(session, arguments, format).await,
         Command::Index(command) => indexes::run(session, command, format).await,
         Command::Backup(command) => backups::run(session, command, format).await,

@@ -66,7 +66,6 @@ pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format:
     let table = session.table(&arguments.table).await?;
     let streams = of_table(session, &table).await?;
     let newest = streams.last().ok_or_else(|| Failure::NoStream { table: arguments.table.clone() })?;
-    let unavailable = |reason| CallError::Refused(StreamError::Read(GetError::Unavailable { reason }));
     let place = match &arguments.from {
         Some(StreamFrom::Oldest) => StreamPlace::oldest(newest),
         Some(StreamFrom::Place(place)) if streams.iter().any(|stream| place.is_in(stream)) => place.clone(),
@@ -84,6 +83,38 @@ pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format:
         view.0.iter().try_for_each(|record| print(&record.line(format.json)))?;
     }
     reader.print_rest(arguments.follow, format).await
+}
+
+fn unavailable(reason: String) -> CallError<StreamError> {
+    CallError::Refused(StreamError::Read(GetError::Unavailable { reason }))
+}
+
+async fn newest_stream(session: &Session, table: &TableSchema) -> Result<StreamDescription, Failure> {
+    of_table(session, table).await?.pop().ok_or_else(|| Failure::NoStream { table: table.name.to_string() })
+}
+
+/// Returns the last records of a table's newest stream, the oldest of them first.
+pub(crate) async fn last_records(
+    session: &Session,
+    table: &TableSchema,
+    count: u32,
+) -> Result<Vec<RecordView>, Failure> {
+    let place = StreamPlace::before_last(&newest_stream(session, table).await?, count.into()).map_err(unavailable)?;
+    Reader { session, table, place }.last(count as usize).await
+}
+
+/// Returns one record of a table's newest stream, if it is still there.
+pub(crate) async fn record(
+    session: &Session,
+    table: &TableSchema,
+    shard: u16,
+    number: u64,
+) -> Result<Option<RecordView>, Failure> {
+    let reads = StreamPlace::oldest(&newest_stream(session, table).await?).reads(1);
+    let Some(read) = reads.into_iter().find(|read| read.shard == shard) else { return Ok(None) };
+    let page = session.link.ask(&ReadStream { start: StreamStart::At(number), ..read }).await?;
+    let found = page.records.iter().find(|record| record.number == number);
+    Ok(found.map(|record| RecordView::new(table, shard, record, String::new())).transpose()?)
 }
 
 /// Reads the shards of one stream from a place on.

@@ -5,6 +5,7 @@ pub mod archive;
 pub mod backup;
 pub mod cluster;
 pub mod hints;
+pub(crate) mod history;
 pub mod index;
 pub mod item;
 pub mod leaders;

@@ -106,16 +106,16 @@ impl View for StreamsView {
 /// One record, with its items in plain JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct RecordView {
-    shard: u16,
-    number: u64,
-    time: String,
+    pub(crate) shard: u16,
+    pub(crate) number: u64,
+    pub(crate) time: String,
     /// `INSERT`, `MODIFY` or `REMOVE`.
     event: &'static str,
     /// Whether the item was removed because its time to live had ended.
     expired: bool,
-    key: Value,
-    old: Option<Value>,
-    new: Option<Value>,
+    pub(crate) key: Value,
+    pub(crate) old: Option<Value>,
+    pub(crate) new: Option<Value>,
     /// The value of `--from` that goes on after this record.
     place: String,
 }
@@ -134,7 +134,7 @@ impl RecordView {
         Ok(Self { shard, number, time, event, expired, key, old, new, place })
     }
 
-    fn event(&self) -> &'static str {
+    pub(crate) fn event(&self) -> &'static str {
         if self.expired { "REMOVE (expired)" } else { self.event }
     }
 
@@ -154,26 +154,7 @@ impl RecordView {
 pub(crate) struct RecordsView(pub(crate) Vec<RecordView>);
 
 impl View for RecordsView {
-    /// The console shows the newest record on top, where a live view needs no scrolling.
-    fn blocks(&self) -> Vec<Block> {
-        if self.0.is_empty() {
-            return vec![Block::line("no records")];
-        }
-        let mut grid = Grid::new(&["TIME", "EVENT", "KEY", "OLD IMAGE", "NEW IMAGE"]);
-        let image = |image: &Option<Value>| image.as_ref().map_or_else(|| "-".to_owned(), shortened);
-        for record in self.0.iter().rev() {
-            let (time, event) = (record.time.clone(), record.event().to_owned());
-            grid.row([time, event, shortened(&record.key), image(&record.old), image(&record.new)].map(Cell::new));
-        }
-        vec![grid.into()]
-    }
-
     fn text(&self, _: Paint) -> String {
         if self.0.is_empty() { "no records\n".to_owned() } else { self.0.iter().map(|it| it.line(false)).collect() }
     }
-}
-
-fn shortened(item: &Value) -> String {
-    const CHARS_MAX: usize = 120;
-    super::units::shortened(&item.to_string(), CHARS_MAX)
 }

@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use slipring::console::playground::{Order, OrderReply, PlaygroundNode, take_orders};
+use slipring::console::playground::{ExampleShop, Order, OrderReply, PlaygroundNode, take_orders_with_shop};
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::{complain, show};
@@ -144,7 +144,8 @@ async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, Stri
     saved.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
     wait_for_former_nodes(dir, plan.numbers.clone()).await;
     let (orders, ordered) = mpsc::unbounded_channel();
-    let starter = Starter { dir, ports, plan: &plan, orders };
+    let shop = ExampleShop::new().map_err(|error| error.to_string())?;
+    let starter = Starter { dir, ports, plan: &plan, orders, shop };
     for number in plan.numbers.clone() {
         nodes.0.push(Node { is_waiting: arguments.add, ..starter.start(number)? });
     }
@@ -203,6 +204,7 @@ struct Starter<'a> {
     ports: Ports,
     plan: &'a Plan,
     orders: mpsc::UnboundedSender<Ordered>,
+    shop: ExampleShop,
 }
 
 impl Starter<'_> {
@@ -216,7 +218,8 @@ impl Starter<'_> {
         std::fs::create_dir_all(dir)?;
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(dir, number))?;
         let (near, far) = UnixStream::pair()?;
-        tokio::spawn(take_orders(near, self.orders.clone()));
+        self.shop.add_node(ports.http_of(number));
+        tokio::spawn(take_orders_with_shop(near, self.orders.clone(), self.shop.clone()));
         Command::new(std::env::current_exe()?)
             .args(["--with-parent", "--in-playground"])
             .env("SLIPRING__NODE__NAME", name(number))

@@ -37,6 +37,7 @@ use slipring::http::store::Store;
 use slipring::http::{self, Admission, Database, Health, Hosts, Origins, Testing, Worker};
 use slipring::memory::Memory;
 use slipring::messages::cluster::{FoundedCluster, LeftCluster, MemberAddress, TakeLeave, View};
+use slipring::messages::console::AttachConsole;
 use slipring::messages::health::DescribeHealth;
 use slipring::messages::leaders::HandOverLeadership;
 use slipring::messages::lives::RunsTwice;
@@ -327,7 +328,7 @@ impl Opened {
         let rollback_guard = self.rollback_guard().await?;
         let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
         let starting = start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport);
-        let Started { stores, listeners, hand_over, reporter } = tokio::select! {
+        let Started { stores, listeners, hand_over, reporter, job_relay } = tokio::select! {
             biased;
             error = &mut rolled_back => return Err(error.into()),
             started = starting => started?,
@@ -350,7 +351,10 @@ impl Opened {
         actix_rt::spawn(refresh_health(reporter));
         self.follow_peers(&health, stores[0].views.clone());
         handles.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
-        console.inspect(|console| console.use_clock(Arc::clone(&blueprint.wall)));
+        if let Some(console) = console {
+            console.use_clock(Arc::clone(&blueprint.wall));
+            console.attach_to(&job_relay);
+        }
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
@@ -546,6 +550,7 @@ struct Started {
     listeners: Vec<Recipient<TakeLeave>>,
     hand_over: Recipient<HandOverLeadership>,
     reporter: Recipient<DescribeHealth>,
+    job_relay: Recipient<AttachConsole>,
 }
 
 /// Starts all shards, then the control actors on this thread, then the rest of each worker.
@@ -589,7 +594,14 @@ async fn start_actors(
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
-    Ok(Started { stores, listeners, hand_over: foundation.control.hand_over(), reporter: foundation.control.health() })
+    let control = &foundation.control;
+    Ok(Started {
+        stores,
+        listeners,
+        hand_over: control.hand_over(),
+        reporter: control.health(),
+        job_relay: control.job_relay(),
+    })
 }
 
 async fn on_worker<T: Send + 'static>(

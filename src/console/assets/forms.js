@@ -1,6 +1,7 @@
 // Opens dialogs, checks forms while they are edited, and sends them without leaving the page.
 
 import { one, parse } from "./dom.js";
+import { fill } from "./fragments.js";
 import { refresh } from "./live.js";
 import { carryOver, follow, ownOutcome, toast } from "./toasts.js";
 
@@ -21,11 +22,25 @@ export function fieldsOf(form, submitter) {
 }
 
 /**
+ * Parses the reply to a form. A refusal that is not the console's own comes from a proxy.
+ * @param {number} status
+ * @param {string} text
+ */
+function replyOf(status, text) {
+  const reply = parse(text);
+  if (status < 400 || status >= 500 || reply.querySelector(".outcome")) return reply;
+  const why = status === 413 ? "is too large for a proxy in front of the node" : "was refused on its way to the console";
+  reply.body.replaceChildren(ownOutcome("failed", "Failed", `The request ${why} (status ${status}). Nothing was done.`));
+  return reply;
+}
+
+/**
  * @param {string} address
  * @param {URLSearchParams} body
  */
 async function post(address, body) {
-  return parse(await (await fetch(address, { method: "POST", body })).text());
+  const response = await fetch(address, { method: "POST", body });
+  return replyOf(response.status, await response.text());
 }
 
 /**
@@ -42,7 +57,7 @@ function upload(address, file, result) {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.upload.onprogress = ({ loaded }) => (bar.value = loaded);
-    request.onload = () => resolve(parse(request.responseText));
+    request.onload = () => resolve(replyOf(request.status, request.responseText));
     request.onerror = reject;
     request.open("POST", address);
     request.send(file);
@@ -71,6 +86,10 @@ async function send(form, submitter) {
   const file = input?.files?.[0];
   if (file && file.size > Number(input.dataset.bytesMax)) {
     return ownOutcome("failed", "Failed", "This file is too large for the console. Use slipring-admin import.");
+  }
+  // Without a table, a restore would take all of them.
+  if (form.querySelector("[data-about]") && !form.querySelector("[data-about] :checked")) {
+    return ownOutcome("failed", "Failed", "Choose at least one table.");
   }
   const reply = file
     ? await upload(`${address}&${fields}`, file, one(form, ".result", Element))
@@ -124,7 +143,7 @@ async function submit(event) {
 }
 
 /** @param {HTMLButtonElement} opener */
-function open(opener) {
+async function open(opener) {
   const dialog = one(document, `#${opener.dataset.opens}-dialog`, HTMLDialogElement);
   const form = one(dialog, "form", HTMLFormElement);
   const subject = form.querySelector(".subject");
@@ -132,7 +151,10 @@ function open(opener) {
   form.reset();
   if (subject instanceof HTMLInputElement) subject.value = opener.value;
   form.querySelector(".result")?.replaceChildren();
+  const about = form.querySelector("[data-about]");
+  about?.replaceChildren("Loading…");
   dialog.showModal();
+  if (about) await fill(about, `${about.getAttribute("data-about")}?${new URLSearchParams({ subject: opener.value })}`);
   const first = form.querySelector("input:not([type=hidden], [readonly]), select") ?? form.querySelector(".cancel");
   if (first instanceof HTMLElement) first.focus();
   void check(form);
@@ -142,7 +164,7 @@ export function startForms() {
   document.addEventListener("submit", submit);
   document.addEventListener("click", ({ target }) => {
     if (!(target instanceof HTMLButtonElement)) return;
-    if (target.dataset.opens) open(target);
+    if (target.dataset.opens) void open(target);
     if (target.matches(".cancel")) target.closest("dialog")?.close();
   });
   document.addEventListener("input", ({ target }) => {

@@ -1,18 +1,31 @@
-// The query builder, paging backwards, and the editor. Items stay text here: `JSON.parse` would
+// The query form with its builder, and the editor. Items stay text here: `JSON.parse` would
 // round their numbers.
 
 import { one } from "./dom.js";
+import { startResults } from "./results.js";
 
 /** Attributes with these names need backquotes. */
 const KEYWORDS = ["and", "or", "not", "in", "between", "true", "false", "null"];
 
+/** @param {string} name */
+function quotedName(name) {
+  const isPlain = /^[A-Za-z_]\w*$/.test(name) && !KEYWORDS.includes(name.toLowerCase());
+  return isPlain ? name : `\`${name.replaceAll("`", "\\`")}\``;
+}
+
+/**
+ * Quotes each name in a path such as `address.lines[0]`.
+ * @param {string} path
+ */
+function quotedPath(path) {
+  return path.replace(/`[^`]*`|\[\d+\]|[^.[]+/g, (part) => (/^[`[]/.test(part) ? part : quotedName(part)));
+}
+
 /**
  * Returns one comparison in the language of `query`.
- * @param {{attribute: string, operator: string, type: string, value: string, upper: string}} parts
+ * @param {{name: string, operator: string, type: string, value: string, upper: string}} parts
  */
-function comparison({ attribute, operator, type, value, upper }) {
-  const isPlain = /^[A-Za-z_]\w*$/.test(attribute) && !KEYWORDS.includes(attribute.toLowerCase());
-  const name = isPlain ? attribute : `\`${attribute}\``;
+function comparison({ name, operator, type, value, upper }) {
   /** @param {string} text */
   const literal = (text) => (type === "S" ? `"${text.replace(/["\\]/g, "\\$&")}"` : text.trim());
   switch (operator) {
@@ -38,18 +51,21 @@ function startBuilder(builder) {
   const type = one(builder, "#type", HTMLSelectElement);
   const value = one(builder, "#value", HTMLInputElement);
   const upper = one(builder, "#upper", HTMLInputElement);
-  const condition = one(document, "[name=where]", HTMLInputElement);
+  const condition = one(document, "#query [name=where]", HTMLInputElement);
+  const column = () => [...builder.querySelectorAll("option")].find((it) => it.dataset.type && it.value === attribute.value);
   const add = () => {
     if (!attribute.value) return attribute.focus();
     const earlier = /\bor\b/i.test(condition.value) ? `(${condition.value})` : condition.value.trim();
-    const parts = { attribute: attribute.value, operator: operator.value, type: type.value };
+    // The name of a column may have a dot without being a path.
+    const name = column() ? quotedName(attribute.value) : quotedPath(attribute.value);
+    const parts = { name, operator: operator.value, type: type.value };
     const added = comparison({ ...parts, value: value.value, upper: upper.value });
     condition.value = earlier ? `${earlier} and ${added}` : added;
     attribute.value = value.value = upper.value = "";
     attribute.focus();
   };
   attribute.addEventListener("input", () => {
-    const known = [...builder.querySelectorAll("option")].find((it) => it.dataset.type && it.value === attribute.value);
+    const known = column();
     if (known) type.value = ["N", "BOOL"].find((name) => name === known.dataset.type) ?? "S";
   });
   operator.addEventListener("change", () => {
@@ -61,23 +77,33 @@ function startBuilder(builder) {
   condition.form?.addEventListener("submit", () => attribute.value && add());
 }
 
-/** Remembers from which page each page was reached, and the last list of each table. */
-function startPaging() {
-  const previous = document.getElementById("previous");
-  const known = sessionStorage.getItem(`before ${location.href}`);
-  if (previous instanceof HTMLAnchorElement && known) previous.href = known;
-  document.addEventListener("click", ({ target }) => {
-    if (target instanceof HTMLAnchorElement && target.id === "next") {
-      sessionStorage.setItem(`before ${target.href}`, location.href);
-    }
-  });
-  sessionStorage.setItem(`list ${one(document, "#query [name=table]", HTMLInputElement).value}`, location.href);
+/**
+ * Get needs the whole key.
+ * @param {HTMLButtonElement} get
+ */
+function startGet(get) {
+  const form = one(document, "#query", HTMLFormElement);
+  const update = () => {
+    const fields = new FormData(form);
+    get.disabled = !fields.get("key") || fields.get("sort") === "" || (fields.get("sort-is") ?? "=") !== "=";
+  };
+  form.addEventListener("input", update);
+  addEventListener("pageshow", update);
+}
+
+/** The link Items leads to the table that this tab has shown last. */
+function rememberTable() {
+  const table = new URLSearchParams(location.search).get("table") ?? sessionStorage.getItem("table");
+  if (!table) return;
+  sessionStorage.setItem("table", table);
+  one(document, "nav [href=items]", HTMLAnchorElement).search = String(new URLSearchParams({ recent: table }));
 }
 
 /** @param {HTMLFormElement} form */
 function startEditor(form) {
   const back = one(document, ".back a", HTMLAnchorElement);
   back.href = sessionStorage.getItem(`list ${new URLSearchParams(location.search).get("table")}`) ?? back.href;
+  document.querySelector("#delete-dialog form")?.setAttribute("data-then", back.href);
   let isEdited = false;
   form.addEventListener("input", () => (isEdited = true));
   document.addEventListener("saved", () => (isEdited = false));
@@ -98,7 +124,7 @@ function startEditor(form) {
 }
 
 /**
- * Opens a table as soon as it is picked, so that the list never names another table than the page acts on.
+ * Opens a table or index as soon as it is picked, so that the list never names another one than the page acts on.
  * @param {HTMLFormElement} form
  */
 function startChooser(form) {
@@ -109,12 +135,14 @@ function startChooser(form) {
 }
 
 export function startItems() {
-  const chooser = document.getElementById("chooser");
-  if (chooser instanceof HTMLFormElement) startChooser(chooser);
+  rememberTable();
+  [...document.forms].filter((form) => form.matches(".chooser")).forEach(startChooser);
+  const get = document.getElementById("get");
+  if (get instanceof HTMLButtonElement) startGet(get);
   const builder = document.getElementById("builder");
   if (builder) {
     startBuilder(builder);
-    startPaging();
+    startResults();
   }
   const draft = document.getElementById("draft");
   if (draft instanceof HTMLFormElement) startEditor(draft);

@@ -11,10 +11,13 @@ const SLOW_MS = 5000;
 let updatedAt = Date.now();
 let isPaused = false;
 let latestRequest = 0;
+let refreshing = 0;
 
 /** Brings the whole page up to date, for example after an action. */
-export function refresh() {
-  return update(location.href);
+export async function refresh() {
+  refreshing++;
+  document.dispatchEvent(new Event("acted"));
+  await update(location.href).finally(() => refreshing--);
 }
 
 /** @param {string} address */
@@ -32,8 +35,10 @@ async function update(address) {
   if (!isSignedOut) updatedAt = Date.now();
   for (const wanted of fresh.querySelectorAll(".live")) {
     const present = document.getElementById(wanted.id);
-    if (present) morph(present, wanted);
+    // New records would push an open one away.
+    if (present && !present.querySelector(".record[open]")) morph(present, wanted);
   }
+  document.dispatchEvent(new Event("updated"));
 }
 
 /** @param {boolean} isOffline */
@@ -62,7 +67,8 @@ async function poll() {
   for (;;) {
     const seconds = main.dataset.refresh;
     await new Promise((resolve) => setTimeout(resolve, 1000 * Number(seconds ?? PULSE_S)));
-    if (!document.hidden && !isPaused) await update(seconds ? location.href : "pulse");
+    if (document.hidden || isPaused || refreshing) continue;
+    await update(seconds ? (main.dataset.source ?? location.href) : "pulse");
   }
 }
 

@@ -8,7 +8,7 @@ use crate::http::relay::{Reply, ReplyBody, Request};
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The name, the type and the content of each file.
-const FILES: [(&str, &str, &str); 11] = [
+const FILES: [(&str, &str, &str); 14] = [
     ("console.css", "text/css; charset=utf-8", include_str!("console.css")),
     ("simulator.css", "text/css; charset=utf-8", include_str!("simulator.css")),
     ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
@@ -17,6 +17,9 @@ const FILES: [(&str, &str, &str); 11] = [
     ("live.js", SCRIPT, include_str!("live.js")),
     ("forms.js", SCRIPT, include_str!("forms.js")),
     ("toasts.js", SCRIPT, include_str!("toasts.js")),
+    ("fragments.js", SCRIPT, include_str!("fragments.js")),
+    ("programs.js", SCRIPT, include_str!("programs.js")),
+    ("results.js", SCRIPT, include_str!("results.js")),
     ("items.js", SCRIPT, include_str!("items.js")),
     ("simulator.js", SCRIPT, include_str!("simulator.js")),
     ("timeline.js", SCRIPT, include_str!("timeline.js")),

@@ -66,8 +66,8 @@ async function submit(form, event) {
   if (link !== location.href) history.pushState(null, "", link);
   const invalid = form.querySelector("[aria-invalid], div.problem");
   if (invalid instanceof HTMLElement) invalid.focus();
-  const shown = form.querySelector(event.submitter?.id === "run" ? "#failure .panel, #timeline" : "#failure .panel");
-  if (!invalid) shown?.scrollIntoView({ block: "nearest" });
+  const shown = event.submitter?.id === "run" ? form.querySelector("#latency-of-all-runs, #timeline") : null;
+  if (!invalid) (form.querySelector("#failure .panel") ?? shown)?.scrollIntoView({ block: "nearest" });
 }
 
 /** @param {HTMLFormElement} form */

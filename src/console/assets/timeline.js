@@ -6,6 +6,16 @@ import { one } from "./dom.js";
 const BEFORE = 2;
 const AFTER = 4;
 
+/** Play shows each step for this time. */
+const STEP_MS = 900;
+
+let player = 0;
+
+/** @param {SVGElement} step */
+function textOf(step) {
+  return one(step, "title", SVGElement).textContent;
+}
+
 function steps() {
   return [.../** @type {NodeListOf<SVGElement>} */ (document.querySelectorAll("#sequence .step"))];
 }
@@ -17,7 +27,7 @@ function steps() {
 function sentence(step, isCurrent) {
   const [item, time, text] = ["li", "span", "bdi"].map((name) => document.createElement(name));
   time.textContent = `${step.dataset.at} ms`;
-  text.textContent = step.textContent;
+  text.textContent = textOf(step);
   item.append(time, text);
   item.classList.toggle("remark", step.matches(".remark"));
   if (isCurrent) item.ariaCurrent = "step";
@@ -54,7 +64,7 @@ export function showStep(wanted) {
   if (!current) return;
   const cursor = one(document, "#cursor", HTMLInputElement);
   cursor.valueAsNumber = at;
-  cursor.ariaValueText = `${current.dataset.at} ms: ${current.textContent}`;
+  cursor.ariaValueText = `${current.dataset.at} ms: ${textOf(current)}`;
   all.forEach((step, index) => {
     step.classList.toggle("later", index > at);
     step.classList.toggle("current", index === at);
@@ -85,9 +95,30 @@ function choose({ clientX, clientY }, diagram) {
   if (node) one(document, "[name=fault-node]", HTMLSelectElement).value = node;
 }
 
+function position() {
+  return one(document, "#cursor", HTMLInputElement).valueAsNumber;
+}
+
+function stop() {
+  clearInterval(player);
+  player = 0;
+  document.getElementById("play")?.replaceChildren("Play");
+}
+
+/** At the end, Play starts again from the first step. */
+function play() {
+  const isAtEnd = () => position() >= steps().length - 1;
+  if (isAtEnd()) showStep(0);
+  one(document, "#play", HTMLElement).textContent = "Stop";
+  player = setInterval(() => {
+    showStep(position() + 1);
+    if (isAtEnd()) stop();
+  }, STEP_MS);
+}
+
 /** @param {HTMLFormElement} form */
 export function startTimeline(form) {
-  const position = () => one(form, "#cursor", HTMLInputElement).valueAsNumber;
+  form.addEventListener("submit", stop);
   form.addEventListener("input", ({ target }) => {
     if (target instanceof Element && target.id === "cursor") showStep(position());
   });
@@ -100,6 +131,8 @@ export function startTimeline(form) {
   });
   form.addEventListener("click", (event) => {
     if (!(event.target instanceof Element)) return;
+    if (event.target.id === "play" && !player) play();
+    else stop();
     if (event.target.id === "back") showStep(position() - 1);
     if (event.target.id === "forward") showStep(position() + 1);
     const diagram = event.target.closest("#sequence svg");

@@ -46,7 +46,7 @@ export function toast(outcome) {
   frame.prepend(outcome);
   toasts.querySelectorAll(".done").forEach((earlier) => earlier.parentElement?.remove());
   toasts.append(frame);
-  if (outcome.matches(".done") && !outcome.querySelector("pre")) {
+  if (outcome.matches(".done") && !outcome.querySelector("pre, .note code")) {
     setTimeout(() => frame.matches(":hover, :focus-within") || frame.remove(), SHOWN_MS);
   }
   void follow(outcome);

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 
 use super::parts::{phrase, sentence};
+use super::words::explanation;
 use crate::admin::blocks::{Block, Cell, Grid};
 use crate::admin::view::units::shortened;
 
@@ -12,7 +13,7 @@ const TEXT_CHARS_MAX: usize = 500_000;
 /// What a page adds to the rows of a grid. Both functions get the name in the row's first cell.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Rows<'a> {
-    /// Returns the address to which that name links.
+    /// Returns the address to which that name links. A remark such as `(other)` is no name.
     pub(crate) link: Option<&'a dyn Fn(&str) -> String>,
     /// Also gets the whole row, and returns its buttons.
     pub(crate) actions: Option<Actions<'a>>,
@@ -49,7 +50,7 @@ fn grid(grid: &Grid, rows: Rows<'_>) -> Markup {
                 tr {
                     @for (column, value) in row.iter().enumerate() {
                         td.number[is_number(column)].alarming[value.is_alarming] {
-                            @match rows.link.filter(|_| column == 0) {
+                            @match rows.link.filter(|_| column == 0 && !name.starts_with('(')) {
                                 Some(link) => a href=(link(name)) { (value.text) },
                                 None => { (bar(value)) bdi { (value.text) } },
                             }
@@ -60,6 +61,7 @@ fn grid(grid: &Grid, rows: Rows<'_>) -> Markup {
                 }
             } }
         } }
+        @for text in grid.header.iter().filter_map(|label| explanation(label)) { small { (text) } }
     }
 }
 

@@ -1,36 +1,16 @@
-//! The frame around every page.
-
-use std::time::Duration;
+//! A page, and the document around it.
 
 use maud::{DOCTYPE, Markup, html};
 
-use super::parts::{error, sentence};
-use crate::config::Role;
-use crate::console::visit::{Problem, Visit};
-
-/// The links to other members may be this old.
-const PEERS_AGE_MAX: Duration = Duration::from_secs(10);
-
-/// The label and the address of each section, and whether it shows the whole cluster.
-const SECTIONS: [(&str, &str, bool); 10] = [
-    ("Overview", "./", true),
-    ("Items", "items", false),
-    ("Tables", "tables", false),
-    ("Ring", "ring", true),
-    ("Nodes", "nodes", true),
-    ("Load", "load", true),
-    ("Repair", "repair", true),
-    ("Backups", "backups", true),
-    ("Command", "command", false),
-    ("Simulator", "simulator", true),
-];
+use super::parts::sentence;
 
 pub(crate) struct Page {
-    section: &'static str,
-    title: String,
-    content: Markup,
+    pub(crate) section: &'static str,
+    pub(crate) title: String,
+    pub(crate) content: Markup,
     /// How often the content is refreshed, if at all.
-    refresh_s: Option<u32>,
+    pub(crate) refresh_s: Option<u32>,
+    pub(crate) source: Option<String>,
 }
 
 impl Page {
@@ -41,7 +21,7 @@ impl Page {
 
     /// A page that changes only when the visitor does something.
     pub(crate) fn still(section: &'static str, content: Markup) -> Self {
-        Self { section, title: section.to_owned(), content, refresh_s: None }
+        Self { section, title: section.to_owned(), content, refresh_s: None, source: None }
     }
 
     pub(crate) fn titled(self, title: impl Into<String>) -> Self {
@@ -52,67 +32,9 @@ impl Page {
         Self { refresh_s: Some(seconds), ..self }
     }
 
-    /// The page comes back by itself if the problem passes.
-    pub(crate) fn of_problem(problem: &Problem) -> Self {
-        let is_transient = matches!(problem, Problem::Command(failure) if failure.is_transient());
-        let page = Self::still("", html! { section.panel { (error(problem)) } }).titled("This page cannot be shown");
-        Self { refresh_s: is_transient.then_some(2), ..page }
-    }
-}
-
-pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
-    let config = &visit.state.parts.config;
-    let body = html! {
-        a.skip href="#page" { "Skip to the content" }
-        header.top {
-            a.brand href="./" { (logo()) "Slipring" }
-            p.place { strong { (config.cluster.name) } " through " strong { (config.node.name) } }
-            div.tools {
-                @if page.refresh_s.is_some() {
-                    span #age { "live" }
-                    button #pause type="button" { "Pause" }
-                }
-                @if let Some(key) = &visit.key {
-                    span.visitor { bdi { (key.id) } " (" (key.rights.role()) ")" }
-                    form action="sign-out" method="post" { button { "Sign out" } }
-                }
-            }
-        }
-        nav aria-label="Sections" {
-            @for (label, address, _) in SECTIONS.iter().filter(|(.., needs_all)| !needs_all || visit.is(Role::Read)) {
-                a href=(address) aria-current=[(*label == page.section).then_some("page")] { (label) }
-            }
-        }
-        main.live #page tabindex="-1" "data-refresh"=[page.refresh_s] {
-            h1 { bdi { (page.title) } }
-            (page.content)
-        }
-        aside.notices aria-label="Notices" {
-            div #toasts role="status" {}
-            div #offline role="alert" hidden {
-                p { strong { "Node " (config.node.name) " does not answer." } " This page is " span #stale {} " old." }
-                (peers)
-            }
-            div #signed-out role="alert" hidden {
-                p {
-                    strong { "You are signed out." }
-                    " " a href="./" target="_blank" { "Sign in again" }
-                    " in a new tab."
-                }
-            }
-        }
-    };
-    document(&format!("{} · {}", page.title, config.cluster.name), "console", &body)
-}
-
-/// The other members' consoles, which a page offers when its own node has died.
-pub(crate) async fn peers(visit: &Visit) -> Markup {
-    let survey = visit.survey(PEERS_AGE_MAX).await;
-    let consoles = survey.iter().flat_map(|survey| &survey.consoles);
-    html! {
-        div.live.tools #peers {
-            @for (node, url) in consoles.take(6) { a.button href={ (url) "/console/" } { "Open it on " (node) } }
-        }
+    /// Keeps only those parts up to date that this address supplies.
+    pub(crate) fn refreshed_from(self, source: String) -> Self {
+        Self { source: Some(source), ..self.every(2) }
     }
 }
 
@@ -135,11 +57,11 @@ pub(crate) fn alone(title: &str, content: &Markup) -> Markup {
     document(title, "alone", &html! { main.panel { p.brand { (logo()) "Slipring" } h1 { (title) } (content) } })
 }
 
-fn logo() -> Markup {
+pub(crate) fn logo() -> Markup {
     html! { img src="icon.svg" alt="" width="24" height="24"; }
 }
 
-fn document(title: &str, class: &str, body: &Markup) -> Markup {
+pub(crate) fn document(title: &str, class: &str, body: &Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {

@@ -10,10 +10,14 @@
 //! | `.outcome` | in a reply to a form, is shown there if it failed, and else as a toast |
 //! | `data-opens` | opens that dialog, and copies the button's value into its `.subject` |
 //! | `data-check` | while the form is edited, that address supplies its `.check` |
+//! | `data-load` | that address supplies the content, once the element can be seen |
+//! | `data-about` | the same within a dialog, for the `subject` of its opener |
 //! | `data-then` | the page to show after a success |
 
 pub(super) mod blocks;
+pub(super) mod changes;
 pub(super) mod chart;
+pub(super) mod code;
 pub(crate) mod drawing;
 pub(super) mod forms;
 pub(super) mod layout;
@@ -21,3 +25,4 @@ pub(super) mod outcome;
 pub(super) mod panel;
 pub(super) mod parts;
 pub(super) mod ring;
+mod words;

@@ -43,6 +43,10 @@ impl Outcome {
         Self::new("done", blocks(output, Rows::default()))
     }
 
+    pub(crate) fn needing_attention(self) -> Self {
+        Self { state: "attention", ..self }
+    }
+
     pub(crate) fn failed(reason: &dyn Display) -> Self {
         Self::new("failed", error(reason))
     }
@@ -90,18 +94,22 @@ impl Outcome {
     }
 
     pub(crate) fn reply(self) -> Reply {
+        Reply::html(self.into_markup())
+    }
+
+    pub(crate) fn into_markup(self) -> Markup {
         let title = match self.state {
             "done" => "Done",
             "running" => "Running",
             "attention" => "Needs attention",
             _ => "Failed",
         };
-        Reply::html(html! {
+        html! {
             div.outcome.(self.state) "data-then"=[self.then] "data-poll"=[self.poll] "data-download"=[self.download] {
                 strong { (title) }
                 (self.body)
                 @if let Some(line) = &self.line { (command(line)) }
             }
-        })
+        }
     }
 }

@@ -2,14 +2,12 @@
 
 use maud::{Markup, html};
 
-use super::blocks::{Rows, blocks};
-use super::parts::{command, error, sentence};
+use super::parts::command;
 use crate::console::command_line::CommandLine;
-use crate::console::visit::Visit;
 
 pub(crate) struct Panel<'a> {
     title: &'a str,
-    line: Option<CommandLine>,
+    pub(crate) line: Option<CommandLine>,
     tools: Markup,
 }
 
@@ -35,21 +33,5 @@ impl<'a> Panel<'a> {
                 @if let Some(line) = &self.line { footer { (command(line)) } }
             }
         }
-    }
-
-    /// Fills the panel with the output of its command, or with the reason why that has failed.
-    pub(crate) async fn run(self, visit: &Visit) -> Markup {
-        self.run_with(visit, Rows::default()).await
-    }
-
-    pub(crate) async fn run_with(self, visit: &Visit, rows: Rows<'_>) -> Markup {
-        let body = match visit.run(&self.line.clone().unwrap_or_default()).await {
-            Ok(answer) => html! {
-                (blocks(&answer.blocks, rows))
-                @for note in &answer.notes { p.note { (sentence(note)) } }
-            },
-            Err(problem) => error(&problem),
-        };
-        self.around(&body)
     }
 }

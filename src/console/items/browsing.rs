@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
+use super::stored::tag_of;
 use crate::admin::command::QueryArguments;
 use crate::admin::commands::query::{SLICE, plan, read_slice};
 use crate::admin::commands::sql::Rows;
@@ -12,7 +13,7 @@ use crate::admin::failure::Failure;
 use crate::admin::statement_text::StatementText;
 use crate::console::visit::Problem;
 use crate::dynamo::ring::PartitionId;
-use crate::item::expression::Access;
+use crate::item::expression::{Access, Considered};
 use crate::item::{Item, Key, TableId, TableSchema};
 use crate::messages::admin::DescribeRing;
 use crate::messages::search::{Search, SearchPlace};
@@ -20,9 +21,21 @@ use crate::messages::search::{Search, SearchPlace};
 /// A page ends after this many items were read, however few have matched.
 const READ_MAX: usize = 3_000;
 
+pub(crate) struct Row {
+    /// The first matching sibling.
+    pub(crate) item: Item,
+    pub(crate) siblings: usize,
+    /// The [tag](super::stored::Stored::tag) of the key. The rows of a statement have none.
+    pub(crate) tag: Option<String>,
+}
+
+#[derive(Default)]
 pub(crate) struct ItemPage {
-    /// The first matching sibling of each key, and how many siblings the key has.
-    pub(crate) items: Vec<(Item, usize)>,
+    pub(crate) items: Vec<Row>,
+    /// How much of the table an unfinished scan has read.
+    pub(crate) scanned_percent: Option<usize>,
+    /// The indexes that would spare a scan, but might omit matching items.
+    pub(crate) sparse_indexes: Vec<Considered>,
     pub(crate) read: usize,
     /// `None` for a statement, whose way the node chooses.
     pub(crate) access: Option<Access>,
@@ -44,7 +57,7 @@ pub(crate) async fn browse(
     arguments: &QueryArguments,
     cursor: Option<&str>,
 ) -> Result<ItemPage, Problem> {
-    let (mut search, _) = plan(table, arguments)?;
+    let (mut search, mut considered) = plan(table, arguments)?;
     let partitions = session.link.ask(&DescribeRing).await?.owners.len();
     if let Some(cursor) = cursor {
         let outdated = "this page does not exist any more, because the table or its indexes have changed";
@@ -59,14 +72,15 @@ pub(crate) async fn browse(
         let mut left = found.items.len();
         for (place, versions) in found.items {
             (read, left) = (read + 1, left - 1);
-            let siblings = versions.len();
+            let siblings: Vec<_> = versions.iter().filter_map(|version| version.value.clone()).collect();
             let matches = search.matches(place.as_ref(), versions).map_err(Failure::from)?;
             let Some((version, item)) = matches.into_iter().next() else { continue };
             session.item_room.take(version.value.as_deref().unwrap_or_default())?;
             let is_last = items.len() + 1 == arguments.limit as usize || session.item_room.is_full();
             let is_full = is_last && (left > 0 || found.next.is_some());
             let after = is_full.then(|| search.place_after(table, partition_of, place.as_ref(), &item));
-            items.push((item, siblings));
+            let decoded = siblings.iter().filter_map(|value| Item::from_bytes(value).ok());
+            items.push(Row { item, siblings: siblings.len(), tag: Some(tag_of(decoded.map(|it| it.fingerprint()))) });
             if let Some(after) = after {
                 break 'page after;
             }
@@ -76,10 +90,17 @@ pub(crate) async fn browse(
             next => break next,
         }
     };
+    let scanned_percent = match &next {
+        Some(SearchPlace::Scanned(cursor)) => Some(cursor.partition.0 as usize * 100 / partitions),
+        _ => None,
+    };
+    considered.retain(|index| index.omits.is_some() && *search.access() == Access::Scan);
     let next =
         next.and_then(|place| rmp_serde::to_vec(&Cursor { table: table.id, index: index_of(&search), place }).ok());
     Ok(ItemPage {
         items,
+        scanned_percent,
+        sparse_indexes: considered,
         read,
         access: Some(search.access().clone()),
         next: next.map(|bytes| URL_SAFE_NO_PAD.encode(bytes)),
@@ -95,8 +116,8 @@ pub(crate) async fn selected(
 ) -> Result<ItemPage, Problem> {
     let is_enough = |rows: &Rows| rows.items.len() >= limit as usize || rows.read >= READ_MAX;
     let rows = Rows::fetch(session, statement, (cursor.map(str::to_owned), limit), is_enough).await?;
-    let items = rows.items.into_iter().map(|item| (item, 1)).collect();
-    Ok(ItemPage { items, read: rows.read, access: None, next: rows.next_token })
+    let items = rows.items.into_iter().map(|item| Row { item, siblings: 1, tag: None }).collect();
+    Ok(ItemPage { items, read: rows.read, next: rows.next_token, ..ItemPage::default() })
 }
 
 fn resume(search: &mut Search, table: &TableSchema, partitions: usize, cursor: &str) -> Option<()> {

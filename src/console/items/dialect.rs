@@ -31,8 +31,7 @@ impl Dialect {
             Self::Plain => item_to_json(item),
             Self::DynamoDb => item_to_dynamodb_json(item),
         };
-        let compact = json.to_string();
-        if compact.len() > INDENTED_BYTES_MAX { compact } else { format!("{json:#}") }
+        indented(&json)
     }
 
     pub(crate) fn read(self, text: &str) -> Result<Item, UsageError> {
@@ -46,6 +45,11 @@ impl Dialect {
             Self::DynamoDb => item_from_dynamodb_json(&json)?,
         })
     }
+}
+
+pub(crate) fn indented(json: &serde_json::Value) -> String {
+    let compact = json.to_string();
+    if compact.len() > INDENTED_BYTES_MAX { compact } else { format!("{json:#}") }
 }
 
 #[cfg(test)]

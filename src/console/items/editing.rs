@@ -20,16 +20,20 @@ use crate::admin::blocks::Block;
 use crate::admin::command::{KeyArguments, MAX_TTL_S};
 use crate::admin::connection::session::Session;
 use crate::admin::usage::UsageError;
-use crate::admin::view::units::bytes;
+use crate::admin::view::units::{bytes, count};
 use crate::admin::with_key;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::{Fields, address};
+use crate::console::html::changes::changes;
 use crate::console::html::forms::hidden;
 use crate::console::html::outcome::Outcome;
 use crate::console::html::parts::{command, error};
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
 use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
+
+/// How many differences a conflict lists.
+const CHANGES_MAX: usize = 50;
 
 /// The fields that say which item the editor shows. `stored` is `None` for a new item.
 pub(crate) fn identity(table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
@@ -96,11 +100,12 @@ pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
     if is_seen && stored.is_exactly(&item) && ttl_ms.is_none() {
         return Ok(said("the item is unchanged, so nothing was written").then(page).reply());
     }
-    let written = if is_seen { stored.replace(item, ttl_ms, visit.state.now_ms()).await? } else { Written::Refused };
+    let written =
+        if is_seen { stored.replace(item.clone(), ttl_ms, visit.state.now_ms()).await? } else { Written::Refused };
     let outcome = match written {
         Written::Alone => said("the item is saved"),
         Written::BesideAnother => said("the item is saved beside a version that another client has just written"),
-        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, "saved")),
+        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, Some(&item))),
     };
     Ok(outcome.of_command(line).then(page).reply())
 }
@@ -108,16 +113,54 @@ pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
 pub(crate) async fn delete(visit: &Visit) -> Result<Reply, Problem> {
     let (form, session) = (visit.form().await?, visit.session());
     let table = table_of(visit, &session, &form).await?;
-    let key = stored_key(&form).ok_or_else(|| Problem::Refused("the form names no item".to_owned()))?;
+    let key = stored_key(&form).ok_or_else(no_item)?;
     let stored = Stored::read(&session, &table, key.clone()).await?;
     let written = if stored.tag() == form.text("seen") { stored.delete().await? } else { Written::Refused };
     let outcome = match written {
-        Written::Alone => said("the item is deleted").then(address("items", &[("table", visit.table())])),
+        Written::Alone => said("the item is deleted"),
         Written::BesideAnother => said("the item is deleted, but a version that another client has just written stays")
             .then(item_address("item", &table, &key)),
-        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, "deleted")),
+        Written::Refused => return Ok(conflict(&Stored::read(&session, &table, key).await?, &form, None)),
     };
     Ok(outcome.of_command(key_line("delete", &table, &key, &[], &[])).reply())
+}
+
+/// Returns the word that selects an item, as the visitor sees it, for [`delete_selected`].
+pub(crate) fn selection(key: &Key, tag: &str) -> String {
+    format!("{}.{tag}", URL_SAFE_NO_PAD.encode(key.to_bytes()))
+}
+
+/// Deletes the `selected` items, except those that another client has changed.
+pub(crate) async fn delete_selected(visit: &Visit) -> Result<Reply, Problem> {
+    let (form, session) = (visit.form().await?, visit.session());
+    let table = table_of(visit, &session, &form).await?;
+    let delete = async |word: &str| -> Result<Written, Problem> {
+        let (key, seen) = word.split_once('.').unwrap_or_default();
+        let stored = Stored::read(&session, &table, decoded_key(key).ok_or_else(no_item)?).await?;
+        if stored.siblings.is_empty() {
+            return Ok(Written::Alone);
+        }
+        if stored.tag() == seen { stored.delete().await } else { Ok(Written::Refused) }
+    };
+    let (mut deleted, mut changed) = (0, 0);
+    for word in form.text("selected").split(' ') {
+        match delete(word).await {
+            Ok(Written::Alone) => deleted += 1,
+            Ok(Written::BesideAnother | Written::Refused) => changed += 1,
+            Err(problem) => {
+                return Err(Problem::Refused(format!("{} deleted, and then: {problem}", count(deleted, "item"))));
+            }
+        }
+    }
+    let done = format!("{} deleted", count(deleted, "item"));
+    Ok(match changed {
+        0 => said(&done).reply(),
+        _ => said(&format!("{done}; {changed} kept because of another client's changes")).needing_attention().reply(),
+    })
+}
+
+fn no_item() -> Problem {
+    Problem::Refused("the form names no item".to_owned())
 }
 
 fn said(text: &str) -> Outcome {
@@ -125,7 +168,8 @@ fn said(text: &str) -> Outcome {
 }
 
 /// Shows the other client's version beside the draft, with a button that replaces exactly that.
-fn conflict(stored: &Stored<'_>, form: &Fields, verb: &str) -> Reply {
+fn conflict(stored: &Stored<'_>, form: &Fields, draft: Option<&Item>) -> Reply {
+    let verb = if draft.is_some() { "saved" } else { "deleted" };
     let cause = match (form.text("seen"), stored.siblings.is_empty()) {
         ("absent", _) => "an item with this key exists",
         (_, true) => "another client has deleted the item, or it has expired",
@@ -133,8 +177,14 @@ fn conflict(stored: &Stored<'_>, form: &Fields, verb: &str) -> Reply {
     };
     let dialect = Dialect::named(form.text("dialect"));
     let theirs = html! {
-        @for (_, item) in &stored.siblings { p { "Stored now:" } pre tabindex="0" { (dialect.write(item)) } }
-        @if verb == "saved" { button.danger name="seen" value=(stored.tag()) { "Save my draft anyway" } }
+        @for (_, item) in &stored.siblings {
+            @if let Some(draft) = draft.filter(|draft| *draft != item) {
+                p { "Your draft would make these changes to the stored item:" }
+                (changes(Some(&item_to_json(item)), Some(&item_to_json(draft)), CHANGES_MAX))
+            }
+            p { "Stored now:" } pre tabindex="0" { (dialect.write(item)) }
+        }
+        @if draft.is_some() { button.danger name="seen" value=(stored.tag()) { "Save my draft anyway" } }
         @else if !stored.siblings.is_empty() {
             button.danger name="seen" value=(stored.tag()) { "Delete this version" }
         }
@@ -148,7 +198,11 @@ async fn table_of(visit: &Visit, session: &Session, form: &Fields) -> Result<Tab
 }
 
 fn stored_key(form: &Fields) -> Option<Key> {
-    Key::from_bytes(&URL_SAFE_NO_PAD.decode(form.get("stored-key")?).ok()?).ok()
+    decoded_key(form.get("stored-key")?)
+}
+
+fn decoded_key(text: &str) -> Option<Key> {
+    Key::from_bytes(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
 }
 
 fn draft(table: &TableSchema, form: &Fields) -> Result<(Key, Item), Problem> {

@@ -1,9 +1,11 @@
 //! Reads and writes items for the pages. An item reaches the browser only as text, and comes back
 //! as text, because JavaScript's numbers would round it.
 
+pub(super) mod api_request;
 pub(super) mod browsing;
 pub(super) mod dialect;
 pub(super) mod editing;
+pub(super) mod query;
 pub(super) mod stored;
 
 use super::fields::address;

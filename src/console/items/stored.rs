@@ -12,7 +12,7 @@ use crate::console::visit::Problem;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{DocumentPath, Test};
-use crate::item::{Action, Item, Key, Mode, Modification, Step, TableBinding, TableSchema};
+use crate::item::{Action, Fingerprint, Item, Key, Mode, Modification, Step, TableBinding, TableSchema};
 use crate::messages::client::{Delete, Get, Put};
 use crate::messages::modify::{Modify, ModifyError};
 
@@ -48,11 +48,7 @@ impl<'a> Stored<'a> {
 
     /// Returns a text that changes whenever the content of the siblings does.
     pub(crate) fn tag(&self) -> String {
-        let mut fingerprints: Vec<String> =
-            self.siblings.iter().map(|(_, item)| item.fingerprint().to_string()).collect();
-        fingerprints.sort_unstable();
-        fingerprints.dedup();
-        if fingerprints.is_empty() { "absent".to_owned() } else { fingerprints.join(".") }
+        tag_of(self.siblings.iter().map(|(_, item)| item.fingerprint()))
     }
 
     /// Returns the `--context` with which a `put` replaces the siblings. Empty if it needs none.
@@ -120,6 +116,13 @@ impl<'a> Stored<'a> {
             Err(error) => Err(Problem::Refused(error.to_string())),
         }
     }
+}
+
+pub(crate) fn tag_of(siblings: impl Iterator<Item = Fingerprint>) -> String {
+    let mut fingerprints: Vec<String> = siblings.map(|fingerprint| fingerprint.to_string()).collect();
+    fingerprints.sort_unstable();
+    fingerprints.dedup();
+    if fingerprints.is_empty() { "absent".to_owned() } else { fingerprints.join(".") }
 }
 
 /// No request with this name reaches a later table of the same name.

@@ -8,13 +8,15 @@ use crate::admin::blocks::{Block, Cell};
 use crate::admin::view::units::{count, duration, utc};
 use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::forms::{Dialog, button, field, flag, opener, select, subject};
+use crate::console::html::forms::{Dialog, button, field, flag, hidden, opener, select, subject};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, sentence};
 use crate::console::survey::Survey;
 use crate::console::visit::{Problem, Visit};
+use crate::http::relay::Reply;
 use crate::item::TableSchema;
+use crate::messages::backup::ListBackups;
 
 /// Listing backups and archives may take requests to a bucket.
 const REFRESH_S: u32 = 10;
@@ -101,17 +103,51 @@ fn backup_dialogs(tables: &[TableSchema], now: &str) -> Markup {
         (Dialog::new("restore", "Restore a backup", "backup restore").around("Restore", &html! {
             (subject("Backup"))
             p {
-                "A restore never overwrites items. If the table still exists, restore it under a new name. Expiry is \
-                 off in a restored table."
+                "A restore never overwrites items. It turns expiry by an attribute off, but a time to live that was \
+                 set on a write still applies."
             }
-            div.row {
-                (field("Table", "--table").placeholder("all tables")) (field("New name", "=").placeholder("the same"))
-            }
+            div "data-about"="restorable" {}
         }))
         (Dialog::new("delete", "Delete a backup", "backup delete").dangerous().around("Delete", &html! {
             (subject("Backup")) (field("Type its name to confirm", "--confirm").required())
         }))
     }
+}
+
+/// Lists the tables of a backup for the dialog that restores it.
+pub(crate) async fn show_restorable(visit: &Visit) -> Result<Reply, Problem> {
+    let session = visit.session();
+    let (backups, existing) = tokio::try_join!(session.link.ask(&ListBackups), session.tables())?;
+    let backup = backups.iter().find(|backup| backup.name == visit.query.text("subject"));
+    let backup = backup.ok_or_else(|| Problem::Refused("this backup does not exist any more".to_owned()))?;
+    let exists = |name: &str| existing.iter().any(|table| table.name.as_str() == name);
+    let is_taken = |name: &str| exists(name) || backup.tables.iter().any(|(table, _)| table == name);
+    Ok(Reply::fragment(&html! {
+        fieldset {
+            legend { "Tables, and the names that they get" }
+            @for (table, items) in &backup.tables { div.row {
+                @let name = if exists(table) { free_name(table, is_taken) } else { table.clone() };
+                // The name of an unchecked table goes to this empty option.
+                (hidden("--table", ""))
+                label.flag {
+                    input type="checkbox" name="--table" value=(table) checked[*items > 0 || !exists(table)];
+                    span { (table) " " small { (count(*items, "item")) } }
+                }
+                label { span.unseen { "New name of " (table) } input name="=" value=(name) autocomplete="off"; }
+            } }
+        }
+    }))
+}
+
+fn free_name(table: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = format!("{table}-restored");
+    for number in 2.. {
+        if !is_taken(&name) {
+            break;
+        }
+        name = format!("{table}-restored-{number}");
+    }
+    name
 }
 
 fn archive_dialogs(tables: &[TableSchema], now: &str) -> Markup {

@@ -2,49 +2,83 @@
 
 use maud::{Markup, html};
 
+use super::frame;
 use crate::admin::usage::UsageError;
 use crate::admin::view::units::{duration, shortened, utc};
 use crate::config::Role;
+use crate::console::code::ApiRequest;
 use crate::console::fields::address;
+use crate::console::html::code::programs;
 use crate::console::html::forms::{field, opener};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::command;
+use crate::console::items::api_request::is_served;
 use crate::console::items::dialect::Dialect;
 use crate::console::items::editing::{editor, identity, key_line, verdict};
 use crate::console::items::item_address;
 use crate::console::items::stored::Stored;
 use crate::console::visit::{Problem, Visit};
 use crate::dynamo::versions::siblings::Version;
+use crate::http::relay::Reply;
 use crate::item::expiry::attribute_expiry_ms;
-use crate::item::{Item, TableSchema};
+use crate::item::{Item, Key, TableSchema};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();
     let table = session.served_table(visit.table()).await?;
     let back =
         html! { p.back { a href=(address("items", &[("table", visit.table())])) { "← Items of " (table.name) } } };
-    let Some(key) = visit.query.get("key") else {
-        let content = html! { (back) (Panel::new("Editor").around(&form(visit, &table, None))) };
-        return Ok(Page::still("Items", content).titled(format!("New item in {}", table.name)));
+    let new_item = |draft: &Item| {
+        let content = html! { (back) (Panel::new("Editor").around(&form(visit, &table, None, draft))) };
+        Page::still("Items", content).titled(format!("New item in {}", table.name))
     };
-    let sort = visit.query.get("sort");
-    let title = shortened(&[Some(key), sort].into_iter().flatten().collect::<Vec<_>>().join(" / "), 80);
-    let key = table.key_from_text(key, sort).map_err(UsageError::from)?;
-    let ring = html! { a.button href=(item_address("ring", &table, &key)) { "Show on the ring" } };
-    let replicas = Panel::of("Replicas", key_line("where", &table, &key, &[], &[])).tools(visit.is(Role::Read), ring);
+    if visit.query.get("key").is_none() {
+        return Ok(new_item(&Item::default()));
+    }
+    let key = key_of(visit, &table)?;
     // The replicas are read first, because a get repairs them.
-    let replicas = replicas.run(visit).await;
-    let stored = Stored::read(&session, &table, key).await?;
+    let replicas = replicas(visit, &table, &key).await;
+    let stored = Stored::read(&session, &table, key.clone()).await?;
+    let (draft, key_attributes) = (first_draft(&table, &stored), table.key_attributes(&key));
+    if visit.query.get("duplicate").is_some() {
+        return Ok(new_item(&draft.into_iter().filter(|(name, _)| key_attributes.get(name).is_none()).collect()));
+    }
     let content = html! {
         (back)
         @if stored.siblings.len() > 1 { (siblings(visit, &stored)) }
         (Panel::new(if stored.siblings.len() > 1 { "Merge" } else { "Editor" })
-            .around(&form(visit, &table, Some(&stored))))
+            .around(&form(visit, &table, Some(&stored), &draft)))
         (replicas)
+        @if is_served(&table) {
+            section.panel { details #code {
+                summary { "Get this item in code" }
+                (programs(&ApiRequest::get_item(visit.table(), &key_attributes), &visit.endpoint()))
+            } }
+        }
         (delete_dialog(&table, &stored))
     };
-    Ok(Page::still("Items", content).titled(title))
+    let title = Vec::from_iter(["key", "sort"].into_iter().filter_map(|name| visit.query.get(name))).join(" / ");
+    // The rest of the page must keep showing the version that its forms replace.
+    Ok(Page::still("Items", content)
+        .titled(shortened(&title, 80))
+        .refreshed_from(item_address("replicas", &table, &key)))
+}
+
+fn key_of(visit: &Visit, table: &TableSchema) -> Result<Key, UsageError> {
+    Ok(table.key_from_text(visit.query.text("key"), visit.query.get("sort"))?)
+}
+
+pub(crate) async fn show_replicas(visit: &Visit) -> Result<Reply, Problem> {
+    let table = visit.session().served_table(visit.table()).await?;
+    let replicas = replicas(visit, &table, &key_of(visit, &table)?).await;
+    Ok(Reply::html(html! { (replicas) (frame::peers(visit).await) }))
+}
+
+async fn replicas(visit: &Visit, table: &TableSchema, key: &Key) -> Markup {
+    let ring = html! { a.button href=(item_address("ring", table, key)) { "Show on the ring" } };
+    let panel = Panel::of("Replicas", key_line("where", table, key, &[], &[])).tools(visit.is(Role::Read), ring);
+    html! { div.live #live-replicas { (panel.run(visit).await) } }
 }
 
 fn siblings(visit: &Visit, stored: &Stored<'_>) -> Markup {
@@ -74,12 +108,11 @@ fn first_draft(table: &TableSchema, stored: &Stored<'_>) -> Item {
     table.key_attributes(&stored.key).into_iter().chain(attributes).collect()
 }
 
-fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Markup {
+fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>, draft: &Item) -> Markup {
     let (name, may_write) = (table.name.as_str(), visit.is_on(Role::Write, &[visit.table()]));
     let [save, check] = ["save", "check"].map(|action| address(action, &[("table", name)]));
-    let draft = stored.map(|stored| first_draft(table, stored)).unwrap_or_default();
     let versions = stored.map(|stored| stored.siblings.as_slice());
-    let by_attribute_ms = attribute_expiry_ms(&draft, &table.settings, visit.state.now_ms());
+    let by_attribute_ms = attribute_expiry_ms(draft, &table.settings, visit.state.now_ms());
     let kept = if by_attribute_ms.or(stored.and_then(Stored::expires_at_ms)).is_some() { "unchanged" } else { "none" };
     html! {
         form.own #draft action=(save) method="post" "data-check"=(check) {
@@ -89,9 +122,10 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
             @match versions {
                 None => div.row {
                     @let key = &table.partition_key;
-                    (field(&format!("Partition key: {} ({})", key.name, key.kind), "key"))
+                    (field(&format!("Partition key: {} ({})", key.name, key.kind), "key").value(visit.query.text("key")))
                     @if let Some(sort) = &table.sort_key {
-                        (field(&format!("Sort key: {} ({})", sort.name, sort.kind), "sort"))
+                        (field(&format!("Sort key: {} ({})", sort.name, sort.kind), "sort")
+                            .value(visit.query.text("sort")))
                     }
                 },
                 Some([]) => p.absent { "There is no item with this key." @if may_write { " Saving creates it." } },
@@ -100,15 +134,18 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
                     "The draft has the attributes of all siblings. Where they differ, it has the latest value."
                 },
             }
-            (editor(table, &draft, Dialect::Plain, may_write))
+            (editor(table, draft, Dialect::Plain, may_write))
             @if may_write {
                 div.row {
                     (field("Time to live in seconds", "ttl").number().placeholder(kept))
                     button.primary { "Save" }
-                    @if versions.is_some_and(|versions| !versions.is_empty()) { (opener("Delete", "delete", "")) }
+                    @if let Some(stored) = stored.filter(|stored| !stored.siblings.is_empty()) {
+                        a.button href={ (item_address("item", table, &stored.key)) "&duplicate=1" } { "Duplicate" }
+                        (opener("Delete", "delete", ""))
+                    }
                 }
                 div.check { @if let Some(stored) = stored {
-                    (verdict(table, &stored.key, &draft, &[("--context", &stored.context_option())]))
+                    (verdict(table, &stored.key, draft, &[("--context", &stored.context_option())]))
                 } }
             }
             div.result role="alert" {}
@@ -117,9 +154,10 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>) -> Mark
 }
 
 fn delete_dialog(table: &TableSchema, stored: &Stored<'_>) -> Markup {
+    let [delete, list] = ["delete", "items"].map(|page| address(page, &[("table", table.name.as_str())]));
     html! {
-        dialog #delete-dialog aria-label="Delete this item" {
-            form action=(address("delete", &[("table", table.name.as_str())])) method="post" {
+        dialog.own #delete-dialog aria-label="Delete this item" {
+            form action=(delete) method="post" "data-then"=(list) {
                 h2 { "Delete this item" }
                 p { "This cannot be undone." }
                 (identity(table, Some(stored)))

@@ -5,7 +5,9 @@ use maud::{Markup, html};
 use super::moves;
 use crate::admin::answer::View as _;
 use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
+use crate::admin::view::units::shortened;
 use crate::config::Role;
+use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::button;
 use crate::console::html::layout::Page;
@@ -16,6 +18,8 @@ use crate::messages::load::DescribeLoad;
 
 /// As many as `top` lists.
 const LISTED: u32 = 10;
+
+const KEY_CHARS_MAX: usize = 40;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();
@@ -29,10 +33,36 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         (Panel::of("Load by node", "top nodes")
             .tools(visit.is(Role::Admin), button("Balance", "cluster rebalance", &[])).around(&by_node))
         (moves)
-        (Panel::of("Hot keys", "top keys").around(&blocks(&keys.blocks(), Rows::default())))
+        (Panel::of("Hot keys", "top keys").around(&hot_keys(&keys)))
         (Panel::of("Hot partitions", "top partitions").around(&blocks(&partitions.blocks(), Rows::default())))
     };
     Ok(Page::live("Load", content))
+}
+
+fn hot_keys(keys: &TopKeysView) -> Markup {
+    if keys.keys.is_empty() {
+        return blocks(&keys.blocks(), Rows::default());
+    }
+    html! {
+        div.scroll tabindex="0" { table {
+            thead { tr {
+                th { "TABLE" } th { "KEY" }
+                @for label in ["PARTITION", "REQUESTS/S", "AT MOST", "SHARE"] { th.number { (label) } }
+            } }
+            tbody { @for hot in &keys.keys { tr {
+                @let sort = hot.sort.as_deref().unwrap_or_default();
+                td { (hot.table) }
+                td { a href=(address("item", &[("table", &hot.table), ("key", &hot.key), ("sort", sort)])) {
+                    bdi { (shortened(&hot.key, KEY_CHARS_MAX)) }
+                    @if hot.sort.is_some() { " / " bdi { (shortened(sort, KEY_CHARS_MAX)) } }
+                } }
+                td.number { (hot.partition) }
+                @for rate in [hot.requests_per_s, hot.at_most_per_s] { td.number { (format!("{rate:.1}")) } }
+                td.number { (format!("{:.1} %", hot.share_percent)) }
+            } } }
+        } }
+        p.note { "No other key gets more than " (keys.others_at_most_per_s) " requests per second." }
+    }
 }
 
 /// Draws each node's load as a percentage of the mean, over the band that counts as balanced.

@@ -1,28 +1,100 @@
 //! The stream of a table: its state on the table's page, and a live view of its newest records.
 
 use maud::{Markup, html};
+use serde_json::Value;
 
 use crate::admin::commands::streams;
+use crate::admin::view::stream::RecordView;
+use crate::admin::view::units::shortened;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
+use crate::console::html::changes::changes;
 use crate::console::html::forms::{Dialog, field, opener, select, subject};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
-use crate::console::html::parts::sentence;
+use crate::console::html::parts::{error, sentence};
+use crate::console::items::dialect::indented;
 use crate::console::visit::{Problem, Visit};
+use crate::http::relay::Reply;
 use crate::item::{Mode, TableSchema};
 
+/// As many as `stream` prints.
+const RECORDS: u32 = 20;
+
+/// How many changes a record shows while it is closed, and when it is open.
+const CHANGES_IN_SUMMARY: usize = 4;
+const CHANGES_MAX: usize = 200;
+
+const KEY_CHARS_MAX: usize = 50;
+
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
-    let name = visit.table();
+    let (name, session) = (visit.table(), visit.session());
+    let table = session.table(name).await?;
     let (streams, records) = tokio::join!(
         Panel::of("Streams", CommandLine::new("streams", &[name], &[])).run(visit),
-        Panel::of("Newest records", CommandLine::new("stream", &[name], &[])).run(visit),
+        streams::last_records(&session, &table, RECORDS),
     );
+    let records = match records {
+        Ok(records) if records.is_empty() => html! { p { "There are no records yet." } },
+        Ok(records) => html! {
+            p.note { "Click a record to see all of it. The list stands still while a record is open." }
+            div #records { @for record in records.into_iter().rev() { (row(&table, record)) } }
+        },
+        Err(failure) => error(&failure),
+    };
     let content = html! {
         p.back { a href=(address("table", &[("table", name)])) { "← Table " (name) } }
-        (streams) (records)
+        (streams)
+        (Panel::of("Newest records", CommandLine::new("stream", &[name], &[])).around(&records))
     };
     Ok(Page::live("Tables", content).titled(format!("Stream of {name}")))
+}
+
+fn row(table: &TableSchema, mut record: RecordView) -> Markup {
+    let (shard, number) = (record.shard.to_string(), record.number.to_string());
+    let whole = address("record", &[("table", table.name.as_str()), ("shard", &shard), ("number", &number)]);
+    let mut key = Vec::new();
+    for attribute in std::iter::once(&table.partition_key).chain(&table.sort_key) {
+        let value = &record.key[&attribute.name];
+        key.push(shortened(&value.as_str().map_or_else(|| value.to_string(), str::to_owned), KEY_CHARS_MAX));
+        for image in record.old.iter_mut().chain(&mut record.new).filter_map(Value::as_object_mut) {
+            image.remove(&attribute.name);
+        }
+    }
+    let has_one_image = record.old.is_some() != record.new.is_some();
+    html! {
+        details.record id={ "record-" (shard) "-" (number) } {
+            summary {
+                time { (record.time) }
+                span.badge { (record.event()) }
+                bdi.record-key { (key.join(" / ")) }
+                @if record.event() == "MODIFY" && has_one_image {
+                    span.changes.note { "This stream keeps only one image, so it cannot show what has changed." }
+                } @else {
+                    (changes(record.old.as_ref(), record.new.as_ref(), CHANGES_IN_SUMMARY))
+                }
+            }
+            div.own.stack "data-load"=(whole) {}
+        }
+    }
+}
+
+pub(crate) async fn show_record(visit: &Visit) -> Result<Reply, Problem> {
+    let session = visit.session();
+    let table = session.table(visit.table()).await?;
+    let record = match (visit.query.text("shard").parse(), visit.query.text("number").parse()) {
+        (Ok(shard), Ok(number)) => streams::record(&session, &table, shard, number).await?,
+        _ => None,
+    };
+    let RecordView { key, old, new, .. } =
+        record.ok_or_else(|| Problem::Refused("the stream has no such record".to_owned()))?;
+    let key = (old.is_none() && new.is_none()).then_some(key);
+    Ok(Reply::fragment(&html! {
+        @if old.is_some() && new.is_some() { (changes(old.as_ref(), new.as_ref(), CHANGES_MAX)) }
+        div.siblings { @for (label, json) in [("Key", key), ("Old image", old), ("New image", new)] {
+            @if let Some(json) = json { div.sibling { h3 { (label) } pre tabindex="0" { (indented(&json)) } } }
+        } }
+    }))
 }
 
 /// Returns the panel for the table's own page, with its dialogs.

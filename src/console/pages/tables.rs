@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::stream;
+use super::{sizes, stream};
 use crate::admin::blocks::Cell;
 use crate::config::Role;
 use crate::console::command_line::CommandLine;
@@ -18,7 +18,10 @@ use crate::item::{Mode, TableSchema};
 pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
     let is_admin = visit.is_on(Role::Admin, &[]);
     let link = |table: &str| address("table", &[("table", table)]);
-    let actions = |table: &str, _: &[Cell]| html! { a.button href=(address("items", &[("table", table)])) { "Items" } };
+    let actions = |table: &str, _: &[Cell]| {
+        let items = address("items", &[("table", table)]);
+        html! { (sizes::placeholder(table)) a.button href=(items) { "Items" } }
+    };
     let create = html! { button.primary type="button" "data-opens"="create" { "Create a table" } };
     let (tables, indexes) = tokio::join!(
         Panel::of("All tables", "tables")
@@ -59,7 +62,9 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let table = visit.session().table(visit.table()).await?;
     let (name, is_admin) = (visit.table(), visit.is_on(Role::Admin, &[visit.table()]));
     let tools = html! {
+        (sizes::placeholder(name))
         a.button href=(address("items", &[("table", name)])) { "Items" }
+        @if visit.is(Role::Read) { a.button href=(address("history", &[("table", name)])) { "History" } }
         @if is_admin {
             (opener("Change replication", "alter", name))
             @if table.mode() == Mode::Lww { (opener("Convert to leader", "convert", name)) }

@@ -4,11 +4,16 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::worker::Report;
 use crate::chart::{Line, Panel};
 use crate::console::fields::Fields;
+use crate::sim::experiment::tables::{LATENCY, Table};
 
 /// More lines could not be told apart, so the earliest runs give way.
 const CURVES_MAX: usize = 16;
+
+/// The columns of the latency table that are kept for earlier runs.
+const FIGURES: [&str; 5] = ["request", "mean ms", "sd", "p99.9", "failed"];
 
 /// The plots of one run.
 #[derive(Clone, Serialize, Deserialize)]
@@ -18,17 +23,38 @@ pub(super) struct Curve {
     number: u32,
     name: String,
     panels: Vec<Panel>,
+    /// The cells of [`FIGURES`], for gets and for puts.
+    #[serde(default)]
+    figures: Vec<Vec<String>>,
 }
 
 /// Returns the curves of the form, unless they are cleared, and then that of the new run.
-pub(super) fn with_run(form: &Fields, name: String, panels: &[Panel]) -> Vec<Curve> {
+pub(super) fn with_run(form: &Fields, name: String, report: &Report) -> Vec<Curve> {
+    let panels = &report.panels;
     let mut curves = if form.get("clear").is_some() { Vec::new() } else { of_form(form) };
     let id = xxh3_64(&serde_json::to_vec(&(&name, panels)).unwrap_or_default());
     if curves.iter().all(|curve| curve.id != id) {
         let number = curves.last().map_or(1, |last| last.number.saturating_add(1));
-        curves.push(Curve { id, number, name, panels: panels.to_vec() });
+        curves.push(Curve { id, number, name, panels: panels.clone(), figures: figures_of(report) });
     }
     curves.split_off(curves.len().saturating_sub(CURVES_MAX))
+}
+
+fn figures_of(report: &Report) -> Vec<Vec<String>> {
+    let Some(table) = report.tables.iter().find(|table| table.title == LATENCY) else { return Vec::new() };
+    let columns = FIGURES.map(|name| table.header.iter().position(|label| label == name));
+    let cells = |row: &Vec<String>| columns.iter().flatten().map(|column| row[*column].clone()).collect();
+    table.rows.iter().map(cells).collect()
+}
+
+/// Returns the figures of all runs, the latest first.
+pub(super) fn comparison(curves: &[Curve]) -> Table {
+    let header = ["run"].into_iter().chain(FIGURES).map(str::to_owned).collect();
+    let mut rows = Vec::new();
+    for curve in curves.iter().rev() {
+        rows.extend(curve.figures.iter().map(|cells| [vec![curve.number.to_string()], cells.clone()].concat()));
+    }
+    Table { title: String::new(), header, texts: 2, rows }
 }
 
 pub(super) fn of_form(form: &Fields) -> Vec<Curve> {

@@ -125,9 +125,11 @@ pub(super) const CLIENT: &[Group] = &[
         settings: &[
             setting("workload.clients", "Clients", "1", Kind::Whole(1, 100)),
             setting("workload.pause_ms", "Pause (ms)", "20", Kind::Whole(0, 1_000)),
+            setting("workload.attempts", "Attempts", "3", Kind::Whole(1, 10)),
             setting("observe.timeline_from_ms", "Timeline from (ms)", "0", Kind::Whole(0, 3_600_000)),
         ],
-        hint: "Each client pauses between its requests, and sends each to a random node.",
+        hint: "Each client pauses between its requests, and sends each to a random node. After a failure it tries \
+               another one.",
     },
 ];
 

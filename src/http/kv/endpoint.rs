@@ -13,7 +13,7 @@
 //! its origin matters only to the browser.
 
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use actix_web::dev::Payload;
 use actix_web::http::{Method, StatusCode, header};
@@ -31,7 +31,7 @@ use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Body, Unread};
 use crate::http::dynamodb::Api as _;
 use crate::http::dynamodb::signature::AccessKey;
-use crate::http::entrance::Entrance;
+use crate::http::entrance::{Answered, Entrance};
 use crate::http::origins::{Origins, grant_preflight};
 use crate::http::pages::Pages;
 use crate::http::surface::{self, Surface};
@@ -217,6 +217,7 @@ impl KvEndpoint {
 
 impl Surface for KvEndpoint {
     async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
+        let arrived = Instant::now();
         let trace = self.door.store().map(|store| store.traces.next());
         let table = address::table_in(request.uri().path()).unwrap_or_default();
         let (outcome, unread) = match body::read(request, &mut payload, self.body_deadline, &self.entrance).await {
@@ -226,6 +227,9 @@ impl Surface for KvEndpoint {
             Ok(body) => (self.run(request, body, &table, trace.unwrap_or_default()).await, None),
             Err(error) => (Err(error.into()), Some(payload)),
         };
+        // An absent item is an answer like any other.
+        let error =
+            outcome.as_ref().err().filter(|error| !matches!(error, KvError::NoSuchItem { .. })).map(KvError::code);
         let answer = HttpReply::of(outcome, is_write(request.method()));
         if answer.status >= 500 {
             let trace = trace.unwrap_or_default();
@@ -236,8 +240,17 @@ impl Surface for KvEndpoint {
             );
         }
         self.waiters.metrics.answered(label(request.method()), answer.status);
-        let exists = |table: &str| self.door.has_table(table);
-        self.entrance.count(&table, label(request.method()), answer.status, answer.status == 429, exists);
+        let is_long_poll = request.query_string().contains("wait_ms=");
+        let answered = Answered {
+            table: &table,
+            operation: label(request.method()),
+            is_read: !is_write(request.method()),
+            status: answer.status,
+            error,
+            is_throttled: answer.status == 429,
+            took: (!is_long_poll).then(|| arrived.elapsed()),
+        };
+        self.entrance.count(answered, |table| self.door.has_table(table));
         self.respond(request, answer, trace, unread)
     }
 }

@@ -162,6 +162,7 @@ fn view() -> Arc<View> {
         members: Arc::new(vec![MemberAddress { member: member.clone(), address: "a".to_owned() }]),
         quorum: Quorum::new(3, 2, 2).unwrap(),
         sloppy: true,
+        feature_level: Default::default(),
         reachable: BTreeSet::from([member.id]),
         tables: Arc::new(vec![blobs, TableSchema::kv(), orders]),
     })

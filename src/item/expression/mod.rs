@@ -74,6 +74,7 @@ pub use placeholders::{
     MAX_PLACEHOLDER_BYTES, MAX_PLACEHOLDER_MAP_BYTES, MAX_SUBSTITUTED_BYTES, Parameters, Placeholders,
 };
 pub use plain_text::PlainTextError;
+pub(crate) use plain_text::{typed_name, typed_value};
 pub use print::Printed;
 pub use projection::Projection;
 pub use query_plan::{Access, Considered, QueryPlan};

@@ -3,18 +3,26 @@
 //! ```text
 //!   city = "Oslo" and age > 30      ──▶  #n0 = :v0 and #n1 > :v1      ──▶  Condition
 //!   `first name` != 'x'                  names with special characters go in backquotes
+//!   hash = b64"AP8="                     binary values are written in base64
 //! ```
 
 use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
 use super::ast::Condition;
 use super::error::{ExpressionError, ExpressionKind, Problem};
 use super::placeholders::Placeholders;
 use crate::item::json::value_from_json;
+use crate::item::key::{KeyKind, KeyValue};
 use crate::item::value::AttributeValue;
 
 /// Words of the language itself.
 const KEYWORDS: [&str; 5] = ["and", "or", "not", "in", "between"];
+
+/// How a binary value begins.
+const BINARY: &str = "b64\"";
 
 /// An error keeps at most this many bytes of its message, because it may quote the condition.
 const MESSAGE_MAX_BYTES: usize = 1024;
@@ -107,6 +115,7 @@ impl Condition {
                 '"' | '\'' | '`' => quoted(rest, first, &mut replaced)?,
                 '[' => index(rest, &mut replaced),
                 '0'..='9' | '-' | '+' => number(rest, &mut replaced)?,
+                'b' if rest.starts_with(BINARY) => binary(rest, &mut replaced)?,
                 first if first.is_alphabetic() || first == '_' => word(rest, &mut replaced),
                 '!' if rest.starts_with("!=") => symbol(rest, 2, "<>", &mut replaced),
                 '=' if rest.starts_with("==") => symbol(rest, 2, "=", &mut replaced),
@@ -138,11 +147,36 @@ fn quoted<'a>(rest: &'a str, quote: char, replaced: &mut Replaced) -> Result<&'a
     let end = end.ok_or(PlainTextError::OpenQuote { quote })? + 1;
     let (inner, typed) = (&rest[1..end], &rest[..=end]);
     if quote == '`' {
-        replaced.name(inner);
+        replaced.name(&inner.replace("\\`", "`"));
     } else {
         replaced.value(AttributeValue::S(unescaped(inner)), typed);
     }
     Ok(&rest[end + 1..])
+}
+
+fn binary<'a>(rest: &'a str, replaced: &mut Replaced) -> Result<&'a str, PlainTextError> {
+    let (encoded, behind) = rest[BINARY.len()..].split_once('"').ok_or(PlainTextError::OpenQuote { quote: '"' })?;
+    let typed = &rest[..rest.len() - behind.len()];
+    let invalid = |_| PlainTextError::Expression(shortened(format!("{typed} is not valid base64")));
+    replaced.value(AttributeValue::B(STANDARD.decode(encoded).map_err(invalid)?.into()), typed);
+    Ok(behind)
+}
+
+/// Writes the name of an attribute as a condition takes it.
+pub(crate) fn typed_name(name: &str) -> String {
+    let is_word = name.starts_with(char::is_alphabetic) && name.chars().all(|it| it.is_alphanumeric() || it == '_');
+    let is_reserved = KEYWORDS.contains(&name.to_lowercase().as_str()) || ["true", "false", "null"].contains(&name);
+    if is_word && !is_reserved { name.to_owned() } else { format!("`{}`", name.replace('`', "\\`")) }
+}
+
+/// Writes the value of a key as a condition takes it.
+pub(crate) fn typed_value(value: &KeyValue) -> String {
+    let text = value.to_text();
+    match value.kind() {
+        KeyKind::S => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")),
+        KeyKind::N => text,
+        KeyKind::B => format!("{BINARY}{text}\""),
+    }
 }
 
 /// Resolves backslash escapes. `\n` and `\t` are a newline and a tab, and any other escaped

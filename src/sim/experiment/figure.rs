@@ -127,6 +127,7 @@ fn of_quantity(quantity: Quantity, x_label: &str, trials: &[Trial]) -> Panel {
         Quantity::PutRate => ("puts", "per second"),
         Quantity::Busiest => ("busiest node", "of the mean"),
         Quantity::Failed => ("failed requests", "%"),
+        Quantity::Stale => ("stale gets", "%"),
     };
     let points = trials.iter().map(|trial| (trial.case.series.clone(), (trial.case.x, trial.quantity(quantity))));
     panel(title, [x_label, y_label], SeriesLabelPosition::UpperLeft, lines(points))

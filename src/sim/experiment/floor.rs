@@ -8,8 +8,9 @@
 //!
 //! The model assumes only the following. The client talks to one node, which sends to all N
 //! replicas at the same instant. A read needs the first R replies, and a write the first W synced
-//! copies. No processor has a queue. If link or disk latencies vary, the mean is taken over many
-//! samples. Otherwise it is exact.
+//! copies. Only a replica can give a write its version, so a coordinator without a copy first asks
+//! one, and sends the others the result. No processor has a queue. If link or disk latencies vary,
+//! the mean is taken over many samples. Otherwise it is exact.
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -33,7 +34,10 @@ pub fn floor_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut
 
 fn one_way_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut StdRng) -> f64 {
     let message_ms = setup.cpu.per_message_us / 1_000.0;
-    let held_here = usize::from(is_replica);
+    // The replica processes one message (the request), and so does the coordinator (the reply).
+    let call_ms = |rng: &mut StdRng| there_and_back_ms(setup.link, rng) + 2.0 * message_ms;
+    let first_ms = if is_replica { 0.0 } else { call_ms(rng) };
+    let version_ms = if operation == Operation::Put { first_ms } else { 0.0 };
     let shape = setup.cluster;
     let mut copies_ms: Vec<f64> = (0..usize::from(shape.n))
         .map(|at| {
@@ -41,9 +45,7 @@ fn one_way_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut S
                 Operation::Get => 0,
                 Operation::Put => rng.random_range(setup.disk.sync_least_ms..=setup.disk.sync_most_ms),
             };
-            // The replica processes one message (the request), and so does the coordinator (the
-            // reply).
-            let way_ms = if at < held_here { 0.0 } else { there_and_back_ms(setup.link, rng) + 2.0 * message_ms };
+            let way_ms = if at == 0 { first_ms } else { version_ms + call_ms(rng) };
             way_ms + sync_ms as f64
         })
         .collect();
@@ -57,7 +59,9 @@ fn one_way_ms(setup: &Setup, operation: Operation, is_replica: bool, rng: &mut S
 }
 
 fn there_and_back_ms(link: LinkTime, rng: &mut StdRng) -> f64 {
-    (delay_ms(link, rng.random_range(0.0..1.0)) + delay_ms(link, rng.random_range(0.0..1.0))) as f64
+    let there_ms = delay_ms(link, rng.random_range(0.0..1.0));
+    let back_ms = if link.requests_only { 0 } else { delay_ms(link, rng.random_range(0.0..1.0)) };
+    (there_ms + back_ms) as f64
 }
 
 #[cfg(test)]
@@ -89,7 +93,7 @@ mod tests {
             ((3, 1, true), (40.0, 23.0)),
             ((2, 2, true), (40.0, 43.0)),
             ((1, 1, false), (40.0, 43.0)),
-            ((3, 3, false), (40.0, 43.0)),
+            ((3, 3, false), (40.0, 63.0)),
         ];
         for ((r, w, is_replica), (get_ms, put_ms)) in table {
             let setup = ten_ms_links(r, w);

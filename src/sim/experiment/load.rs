@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
@@ -29,6 +29,9 @@ use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::network::Network;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How many keys are preloaded at a time.
+const PRELOAD_BATCH: usize = 16;
 
 /// The measurements of all requests of one kind.
 #[derive(Clone, Debug, Default)]
@@ -197,6 +200,17 @@ impl LoadClient {
         Some(client)
     }
 
+    /// Writes every key once, without measuring it.
+    pub(super) async fn preload(&self) -> Result<(), Failure> {
+        let keys = Vec::from_iter(0..self.load.keys.len());
+        let text = &self.load.setup.workload.value;
+        let put = |key: &usize| self.attempt((Operation::Put, *key), self.coordinator(*key, None), 0, text);
+        for batch in keys.chunks(PRELOAD_BATCH) {
+            try_join_all(batch.iter().map(put)).await?;
+        }
+        Ok(())
+    }
+
     /// Sends this client's part of the script, and batches until no requests remain.
     pub(super) async fn work(self: Rc<Self>) {
         let script = self.load.setup.requests.iter().filter(|request| request.client == self.number);
@@ -215,8 +229,19 @@ impl LoadClient {
         sleep(Duration::from_millis(request.at_ms)).await;
         self.tell(StepKind::Note, &request.note);
         let sent = Instant::now();
-        let outcome = self.attempt((request.kind, 0), request.node, self.number, &request.value).await;
-        self.load.note(request.kind, 0, outcome.map(|()| (sent.elapsed(), request.node)));
+        let send = |node| self.attempt((request.kind, 0), node, self.number, &request.value);
+        let mut node = request.node;
+        let mut outcome = send(node).await;
+        for _ in 1..self.load.setup.workload.attempts {
+            // A node's own refusal is what a script wants to show.
+            if !matches!(outcome, Err(Failure { is_answer: false, .. })) {
+                break;
+            }
+            node = (node + 1) % self.load.addresses.len();
+            self.tell(StepKind::Fault, &format!("{} tries n{node} instead.", self.name));
+            outcome = send(node).await;
+        }
+        self.load.note(request.kind, 0, outcome.map(|()| (sent.elapsed(), node)));
     }
 
     async fn request_or_pair(&self, operation: Operation, key: usize) {
@@ -230,8 +255,10 @@ impl LoadClient {
     async fn request(&self, operation: Operation, key: usize) -> bool {
         let (sent, workload) = (Instant::now(), &self.load.setup.workload);
         let mut attempts = 0;
+        let mut tried = None;
         let outcome = loop {
-            let node = self.coordinator(key);
+            let node = self.coordinator(key, tried);
+            tried = Some(node);
             let outcome = self.attempt((operation, key), node, 0, &workload.value).await;
             attempts += 1;
             if outcome.is_ok() || attempts >= workload.attempts {
@@ -272,7 +299,7 @@ impl LoadClient {
         }
     }
 
-    fn coordinator(&self, key: usize) -> usize {
+    fn coordinator(&self, key: usize, failed: Option<usize>) -> usize {
         let (load, rng) = (&self.load, &mut *self.rng.borrow_mut());
         let may_coordinate = |node: &usize| match load.setup.workload.coordinator {
             Coordinator::Any => true,
@@ -282,7 +309,8 @@ impl LoadClient {
             Coordinator::Healthy => !load.faulty.borrow().contains(node),
         };
         let nodes = 0..load.addresses.len();
-        nodes.clone().filter(may_coordinate).choose(rng).unwrap_or_else(|| rng.random_range(nodes))
+        let untried = nodes.clone().filter(|node| Some(*node) != failed);
+        untried.filter(may_coordinate).choose(rng).unwrap_or_else(|| rng.random_range(nodes))
     }
 }
 

@@ -49,9 +49,12 @@ impl Machines {
 }
 
 impl CostModel for Machines {
-    fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str) -> Duration {
+    fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str, is_reply: bool) -> Duration {
         let between_nodes = self.busy_until.contains_key(from) && self.busy_until.contains_key(to);
         let link = if between_nodes { self.link } else { self.client_link };
+        if is_reply && link.requests_only {
+            return Duration::ZERO;
+        }
         let times = if between_nodes && (self.is_slow(from) || self.is_slow(to)) { self.slow.link_times } else { 1.0 };
         Duration::from_millis((delay_ms(link, rng.random_range(0.0..1.0)) as f64 * times).round() as u64)
     }
@@ -110,7 +113,7 @@ mod tests {
         #[test]
         fn a_delay_is_never_less_than_the_least_and_has_the_stated_mean(least_ms in 0_u64..50, spread_ms in 0.0_f64..40.0, exponential: bool) {
             let shape = if exponential { Spread::Exponential } else { Spread::Uniform };
-            let link = LinkTime { least_ms, shape, spread_ms, mean_ms: 0.0 };
+            let link = LinkTime { least_ms, shape, spread_ms, ..LinkTime::default() };
             let points = 20_000;
             let delays = (0..points).map(|point| delay_ms(link, (f64::from(point) + 0.5) / f64::from(points)));
             let (mut total_ms, mut shortest_ms) = (0, u64::MAX);
@@ -128,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_normal_delay_has_the_known_quantiles_above_its_minimum() {
-        let link = LinkTime { least_ms: 5, shape: Spread::Normal, spread_ms: 50.0, mean_ms: 60.0 };
+        let link =
+            LinkTime { least_ms: 5, shape: Spread::Normal, spread_ms: 50.0, mean_ms: 60.0, requests_only: false };
         assert_eq!([0.0, 0.1587, 0.5, 0.8413, 0.9772].map(|point| delay_ms(link, point)), [5, 10, 60, 110, 160]);
     }
 
@@ -165,7 +169,7 @@ mod tests {
         for (from, to, took_ms) in
             [("n0", "n2", 2), ("n0", "n1", 10), ("n1", "n0", 10), ("c0", "n1", 2), ("n1", "c0", 2)]
         {
-            assert_eq!(machines.delay(rng, from, to), Duration::from_millis(took_ms), "{from} to {to}");
+            assert_eq!(machines.delay(rng, from, to, false), Duration::from_millis(took_ms), "{from} to {to}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::item::Item;
 use crate::messages::client::{Get, Put};
 use crate::messages::leaders::{LogReply, LogStep, StepPartitionLog};
 use crate::messages::modify::SequenceModify;
-use crate::messages::replica::{CompareReplica, CoordinateWrite, ReadReplica, Slot, WriteReplica};
+use crate::messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, Slot, WriteReplica};
 use crate::sim::world::wiretap::Heard;
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -36,15 +36,15 @@ impl Narrator {
         Self { name, key, asked: BTreeMap::new(), traces: BTreeMap::new() }
     }
 
-    /// Returns `None` if the frame does not concern the key.
-    pub(super) fn sentence(&mut self, heard: &Heard<'_>) -> Option<String> {
+    /// Returns a label and a sentence, or `None` if the frame does not concern the key.
+    pub(super) fn describe(&mut self, heard: &Heard<'_>) -> Option<(&'static str, String)> {
         let (id, frame, names) = ((heard.connection, heard.frame.id), heard.frame, [heard.from, heard.to].map(name_of));
         match frame.kind {
             FrameKind::Request => {
                 let operation = Operation::from_number(frame.operation)?;
                 let sentence = self.request(operation, frame, names)?;
                 self.asked.insert(id, operation);
-                Some(sentence)
+                Some((arrow_labels(operation).0, sentence))
             }
             FrameKind::Reply => reply(self.asked.remove(&id)?, frame, names),
             FrameKind::Ping | FrameKind::Pong => None,
@@ -69,6 +69,10 @@ impl Narrator {
             Operation::CoordinateWrite => {
                 frame.decode::<CoordinateWrite>().ok().filter(|write| write.key == self.key)?;
                 format!("{from} asks {to} to give the write a version.")
+            }
+            Operation::ConfirmWrite => {
+                frame.decode::<ConfirmWrite>().ok().filter(|write| write.key == self.key)?;
+                format!("{from} asks {to} to report when the write is on its disk.")
             }
             Operation::WriteReplica => {
                 let write = frame.decode::<WriteReplica>().ok().filter(|write| write.key == self.key)?;
@@ -140,12 +144,26 @@ fn copy(slot: &Slot) -> String {
     }
 }
 
-fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<String> {
+/// Returns the labels of a request and of its successful reply.
+fn arrow_labels(operation: Operation) -> (&'static str, &'static str) {
+    match operation {
+        Operation::Put | Operation::SequenceModify => ("put", "ok"),
+        Operation::Get => ("get", "value"),
+        Operation::CoordinateWrite => ("version?", "version"),
+        Operation::ConfirmWrite => ("stored?", "stored"),
+        Operation::WriteReplica => ("store", "stored"),
+        Operation::StepPartitionLog => ("log", "ok"),
+        _ => ("read", "copy"),
+    }
+}
+
+fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<(&'static str, String)> {
     let said = match operation {
         Operation::Put => said::<Put>(frame, |_| "the put is acknowledged".to_owned()),
         Operation::Get => said::<Get>(frame, |got| format!("the get has found {}", labels(&got.versions))),
         Operation::CoordinateWrite => said::<CoordinateWrite>(frame, |_| "the write has a version".to_owned()),
         Operation::WriteReplica => said::<WriteReplica>(frame, |()| "the write is on its disk".to_owned()),
+        Operation::ConfirmWrite => said::<ConfirmWrite>(frame, |_| "its copy is on its disk".to_owned()),
         Operation::ReadReplica => said::<ReadReplica>(frame, |copy| format!("it holds {}", labels(copy.versions()))),
         Operation::CompareReplica => said::<CompareReplica>(frame, |copy| {
             format!("it holds {}", copy.map_or_else(|| format!("the same as {to}"), |copy| labels(copy.versions())))
@@ -161,8 +179,8 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<S
         _ => None,
     };
     Some(match said? {
-        Ok(clause) => format!("{from} tells {to} that {clause}."),
-        Err(error) => format!("{from} answers {to} with an error: {error}."),
+        Ok(clause) => (arrow_labels(operation).1, format!("{from} tells {to} that {clause}.")),
+        Err(error) => ("error", format!("{from} answers {to} with an error: {error}.")),
     })
 }
 

@@ -127,6 +127,7 @@ impl Trial {
             Panel::GetRate => self.get.per_second,
             Panel::PutRate => self.put.per_second,
             Panel::Busiest => self.busiest(),
+            Panel::Stale => self.stale_gets as f64 * 100.0 / self.get.sample.sorted().len().max(1) as f64,
             Panel::Failed => {
                 let failed = self.get.failed + self.put.failed;
                 let all = failed + self.get.sample.sorted().len() + self.put.sample.sorted().len();

@@ -12,6 +12,8 @@ pub struct Experiment {
     pub title: String,
     /// What the experiment shows, in a sentence or two. It may be empty.
     pub summary: String,
+    /// The publication whose setup the experiment repeats. It may be empty.
+    pub source: String,
     pub subject: Subject,
 }
 
@@ -90,6 +92,8 @@ pub enum Panel {
     Busiest,
     /// The share of the requests that failed.
     Failed,
+    /// The share of the answered gets that missed an acknowledged put.
+    Stale,
 }
 
 /// A cluster and its workload.
@@ -247,6 +251,8 @@ pub struct LinkTime {
     pub spread_ms: f64,
     /// The mean of a normal latency.
     pub mean_ms: f64,
+    /// Whether replies arrive at once, so that a call is delayed once instead of twice.
+    pub requests_only: bool,
 }
 
 /// How long a disk takes to write and sync a group of writes, uniform between the bounds.
@@ -325,6 +331,8 @@ pub struct Workload {
     pub attempts: usize,
     /// With [`Order::Pairs`], the times between a put's answer and its get, which are used in turn.
     pub get_after_ms: Vec<u64>,
+    /// Whether every key is written once before the measurement and its faults begin.
+    pub preload: bool,
 }
 
 impl Default for Workload {
@@ -344,6 +352,7 @@ impl Default for Workload {
             value: String::new(),
             attempts: 1,
             get_after_ms: vec![0],
+            preload: false,
         }
     }
 }

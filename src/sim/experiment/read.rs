@@ -26,6 +26,7 @@ const PANELS: &[(&str, Panel)] = &[
     ("puts_per_second", Panel::PutRate),
     ("busiest_node", Panel::Busiest),
     ("failed_percent", Panel::Failed),
+    ("stale_percent", Panel::Stale),
 ];
 
 #[derive(Clone, Copy)]
@@ -58,6 +59,7 @@ impl Experiment {
         let about = file.part("experiment");
         let title = about.text("title", "an experiment");
         let summary = about.text("summary", "");
+        let source = about.text("source", "");
         let kinds = [
             ("cluster", Kind::Cluster),
             ("balance", Kind::Balance),
@@ -76,7 +78,7 @@ impl Experiment {
         };
         file.finish();
         reading.finish()?;
-        Ok(Self { title, summary, subject })
+        Ok(Self { title, summary, source, subject })
     }
 }
 

@@ -196,6 +196,7 @@ fn link(part: &Part<'_>, base: LinkTime) -> LinkTime {
         shape: part.choice("shape", &shapes, base.shape),
         spread_ms: part.number("spread_ms", 0.0..=WAIT_MAX_MS as f64, base.spread_ms),
         mean_ms: part.number("mean_ms", 0.0..=WAIT_MAX_MS as f64, base.mean_ms),
+        requests_only: part.flag("requests_only", base.requests_only),
     };
     part.finish();
     link
@@ -267,6 +268,7 @@ fn workload(part: &Part<'_>, base: &Workload) -> Workload {
         value: part.text("value", &base.value),
         attempts: count("attempts", 100, base.attempts),
         get_after_ms: part.wholes("get_after_ms", 0..=60_000, &base.get_after_ms),
+        preload: part.flag("preload", base.preload),
     };
     part.finish();
     workload

@@ -138,7 +138,14 @@ fn first_step(key: &KnownKey, nodes: usize, at_ms: u64) -> Step {
         [(Aspect::Role, role), (Aspect::State, UP), (Aspect::Holds, "nothing")]
             .map(|(aspect, text)| (node, aspect, text.to_owned()))
     };
-    Step { at_ms, lane: 0, kind: StepKind::Note, text, changes: (0..nodes).flat_map(known).collect() }
+    Step {
+        at_ms,
+        lane: 0,
+        kind: StepKind::Note,
+        text,
+        label: String::new(),
+        changes: (0..nodes).flat_map(known).collect(),
+    }
 }
 
 impl Recording {
@@ -167,7 +174,7 @@ impl Recording {
         }
         *is_truncated = steps.len() >= STEPS_MAX;
         (!*is_truncated).then(|| {
-            steps.push(Step { at_ms, lane, kind, text, changes });
+            steps.push(Step { at_ms, lane, kind, text, label: String::new(), changes });
             steps.len() - 1
         })
     }
@@ -224,14 +231,16 @@ impl Recording {
 
 impl Listener for Recording {
     fn sent(&mut self, heard: &Heard<'_>) -> Option<usize> {
-        let text = (!self.timeline.is_truncated).then(|| self.narrator.sentence(heard))??;
+        let (label, text) = (!self.timeline.is_truncated).then(|| self.narrator.describe(heard))??;
         let (from, to) = (self.lane_of(heard.from), self.lane_of(heard.to));
         // A change of the sender's disk comes before the message that reports it.
         if let Some(node) = from.checked_sub(self.timeline.clients.len()) {
             self.look_at_disk(node);
         }
         let kind = StepKind::Message { to, arrives_ms: None, is_reply: heard.frame.kind == FrameKind::Reply };
-        self.add(from, kind, text, Vec::new())
+        let step = self.add(from, kind, text, Vec::new())?;
+        self.timeline.steps[step].label = label.to_owned();
+        Some(step)
     }
 
     fn arrived(&mut self, step: usize) {

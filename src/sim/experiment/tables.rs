@@ -19,6 +19,10 @@ use super::timeline::Timeline;
 /// The title of the table with the answers, the stale reads and the lost writes.
 pub(crate) const CONSISTENCY: &str = "Consistency";
 
+pub(crate) const LATENCY: &str = "Latency";
+
+pub(crate) const PUBLISHED: &str = "Beside the published means";
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub(crate) title: String,
@@ -51,7 +55,9 @@ impl Outcome {
 
     pub(crate) fn tables(&self) -> Vec<Table> {
         let tables = match &self.findings {
-            Findings::Trials(trials) => vec![latencies(trials), consistency(trials), errors(trials), freshness(trials)],
+            Findings::Trials(trials) => {
+                vec![latencies(trials), consistency(trials), errors(trials), freshness(trials), published(trials)]
+            }
             Findings::Balance { efficiencies, imbalances } => vec![efficiency(efficiencies), imbalance(imbalances)],
             Findings::Movement(moved) => vec![movement(moved)],
             Findings::Availability(tolerances) => vec![availability(tolerances)],
@@ -197,7 +203,21 @@ fn latencies(trials: &[Trial]) -> Table {
         let asked = both.into_iter().filter(|(_, figures, _)| figures.sample.summary().count + figures.failed > 0);
         asked.map(|(name, figures, published)| row(trial, name, figures, published)).collect::<Vec<_>>()
     });
-    table("Latency", &header, 2, rows)
+    table(LATENCY, &header, 2, rows)
+}
+
+fn published(trials: &[Trial]) -> Table {
+    let mut rows = Vec::new();
+    for Trial { case, get, put, .. } in trials {
+        for (request, figures, published) in
+            [("get", get, case.published.get_mean_ms), ("put", put, case.published.put_mean_ms)]
+        {
+            let Some(published) = published else { continue };
+            let means = [figures.sample.mean(), figures.floor_ms, published].map(|ms| format!("{ms:.2}"));
+            rows.push([case.name.clone(), request.to_owned()].into_iter().chain(means).collect());
+        }
+    }
+    table(PUBLISHED, &["case", "request", "simulated ms", "floor ms", "published ms"], 2, rows.into_iter())
 }
 
 fn efficiency(efficiencies: &[Efficiency]) -> Table {

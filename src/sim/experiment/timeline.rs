@@ -24,6 +24,9 @@ pub struct Step {
     pub kind: StepKind,
     /// A sentence.
     pub text: String,
+    /// A word for the arrow of a message.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub label: String,
     /// The node, the aspect and the new text of everything that the step changes.
     pub changes: Vec<(usize, Aspect, String)>,
 }

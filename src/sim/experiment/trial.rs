@@ -45,6 +45,12 @@ async fn measure(seed: u64, case: &Case, progress: &Arc<Progress>) -> Result<Tri
     let keys = keys.collect::<Result<_, _>>()?;
     let load = Rc::new(Load::new(setup, keys, (&network, cluster.addresses()), progress, &mut fork_rng(&mut rng)));
     let clients = load.clients(&mut rng).await;
+    if setup.workload.preload {
+        clients[0]
+            .preload()
+            .await
+            .map_err(|failure| SimError::Plan(format!("preloading failed: {}", failure.cause)))?;
+    }
     sleep(SETTLING).await;
 
     network.lose(setup.network.loss_percent);

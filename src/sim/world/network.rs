@@ -42,8 +42,8 @@ const PIECES_ONE_IN: u32 = 8;
 
 /// A cost model of links and machines, which replaces the random [`Delay`].
 pub(crate) trait CostModel: Send {
-    /// How long bytes take from one address to another.
-    fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str) -> Duration;
+    /// How long bytes take from one address to another. A reply goes to the side that connected.
+    fn delay(&mut self, rng: &mut StdRng, from: &str, to: &str, is_reply: bool) -> Duration;
 
     /// Returns when the machine at `at` finishes processing bytes that arrived at `arrived`.
     fn done(&mut self, at: &str, arrived: Instant, bytes: &[u8]) -> Instant;
@@ -177,7 +177,7 @@ impl Network {
     pub async fn connect(&self, from: &str, to: &str) -> io::Result<VirtualStream> {
         let round_trip = {
             let mut state = self.lock();
-            state.delay(from, to) + state.delay(to, from)
+            state.delay(from, to, false) + state.delay(to, from, true)
         };
         sleep(round_trip).await;
         if self.lock().link(from, to).refused {
@@ -378,11 +378,11 @@ impl State {
         self.links.entry((from.to_owned(), to.to_owned())).or_default()
     }
 
-    fn delay(&mut self, from: &str, to: &str) -> Duration {
+    fn delay(&mut self, from: &str, to: &str, is_reply: bool) -> Duration {
         let slowness = if self.link(from, to).slow { SLOWNESS } else { 1 };
         let lost = self.retransmissions();
         if let Some(physics) = &mut self.physics {
-            return physics.delay(&mut self.rng, from, to) * slowness + lost;
+            return physics.delay(&mut self.rng, from, to, is_reply) * slowness + lost;
         }
         Duration::from_millis(self.spread.draw(self.delay, &mut self.rng) * u64::from(slowness)) + lost
     }
@@ -426,7 +426,7 @@ impl State {
     /// Returns when the next bytes of this pipe are due, which is never before earlier bytes.
     fn due(&mut self, id: u64, side: usize) -> Option<Instant> {
         let [from, to] = self.connections.get(&id)?.direction(side);
-        let due = Instant::now() + self.delay(&from, &to);
+        let due = Instant::now() + self.delay(&from, &to, side == 1);
         let pipe = &mut self.connections.get_mut(&id)?.pipes[side];
         let due = pipe.last_due.map_or(due, |last| last.max(due));
         pipe.last_due = Some(due);

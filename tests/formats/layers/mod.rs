@@ -170,6 +170,27 @@ fn the_architecture_is_as_documented() {
     assert!(complaints.is_empty(), "{} complaint(s):\n\n  {}\n", complaints.len(), complaints.join("\n\n  "));
 }
 
+/// The rule `NoCircles` finds only pairs of files.
+#[test]
+fn the_modules_of_the_console_form_no_circle() {
+    let mut imports: Vec<(String, String)> = Vec::new();
+    for source in read_all(Path::new(env!("CARGO_MANIFEST_DIR")), "src/console") {
+        let path = source.module_path();
+        let Some(module) = path.get(1) else { continue };
+        let mut used = source.names_after("crate::console::");
+        if path.len() == 2 {
+            used.extend(source.names_after("super::"));
+        }
+        imports.extend(used.into_iter().filter(|(_, name)| name != module).map(|(_, name)| (module.to_string(), name)));
+    }
+    assert!(imports.contains(&("state".to_owned(), "simulator".to_owned())));
+    // An import of a module that imports nothing is in no circle.
+    while let Some(at) = imports.iter().position(|(_, used)| imports.iter().all(|(user, _)| user != used)) {
+        imports.swap_remove(at);
+    }
+    assert_eq!(imports, []);
+}
+
 /// The code map that a reader sees is the one that is checked.
 #[test]
 fn the_code_map_has_every_module_in_its_layer() {

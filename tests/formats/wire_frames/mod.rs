@@ -6,6 +6,7 @@
 //! no record yet; `SLIPRING_BLESS=overwrite` replaces records.
 
 mod backups;
+mod console;
 mod health;
 mod indexes;
 mod leaders;
@@ -112,6 +113,9 @@ const NUMBERS: &[(&str, u16)] = &[
     ("DescribeStreams", 123),
     ("RunStatement", 130),
     ("DescribeHealth", 140),
+    ("ConfirmWrite", 141),
+    ("ReadHistory", 142),
+    ("ReadJob", 143),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -269,6 +273,7 @@ fn record_operations() -> Records {
     leaders::metadata_changes(&mut records);
     statements::operations(&mut records);
     health::operations(&mut records);
+    console::operations(&mut records);
     streams::feeds(&mut records);
     streams::reads(&mut records);
     streams::metadata_changes(&mut records);

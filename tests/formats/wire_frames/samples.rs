@@ -51,8 +51,8 @@ use slipring::messages::repair::{
     ReadRoot, RepairAction, RepairError, RepairRun, RepairStatus, RootState,
 };
 use slipring::messages::replica::{
-    CompareReplica, CoordinateWrite, CoordinateWriteError, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice, Slot,
-    StaleEpoch, StorageRefusal, WriteReplica, WriteReplicaError,
+    CompareReplica, ConfirmWrite, CoordinateWrite, CoordinateWriteError, ReadReplica, ReadReplicaError, ScanReplica,
+    ScanSlice, Slot, StaleEpoch, StorageRefusal, WriteReplica, WriteReplicaError,
 };
 use slipring::messages::ring::{
     ChangeRing, CommitPlan, DescribePlan, DescribeTasks, MoveTended, PlanDescription, PlannedNode, StageError,
@@ -276,6 +276,7 @@ pub fn replica_operations(records: &mut Records) {
         CoordinateWriteError::Stale(stale),
     ];
     records.operation(&mint, &siblings(), &refused);
+    records.operation(&ConfirmWrite::of(&mint), &siblings().fingerprint(), &[stale.into()]);
     let (trace, key) = (TRACE, record_key());
     let (slot, conflict) = (Slot::Own, Conflict::Siblings);
     let write = WriteReplica {

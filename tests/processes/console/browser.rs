@@ -32,14 +32,18 @@ mod needs_chromium {
         assert!(output.status.success(), "{printed}\n{errors}");
     }
 
-    /// The playground has three nodes, and ports for two more.
     fn in_a_playground(file: &str) {
+        in_a_playground_with(file, &[]);
+    }
+
+    /// The playground has three nodes, and ports for two more.
+    fn in_a_playground_with(file: &str, environment: &[(&str, &str)]) {
         let (_share, folder, nodes) = (machine::share(), tempfile::tempdir().expect("a folder"), Nodes::new(5));
         let playground = nodes.start_with(folder.path(), &[]);
         playground.wait_until_it_says("Ctrl-C");
         let urls: Vec<String> = (0..5).map(|at| format!("http://{}", nodes.http(at))).collect();
         assert!(playground.said().starts_with(&format!("open the console:  {}/console\n", urls[0])));
-        passes(&mut node(file, &nodes.bridge(0), &urls));
+        passes(node(file, &nodes.bridge(0), &urls).envs(environment.iter().copied()));
     }
 
     #[test]
@@ -83,5 +87,45 @@ mod needs_chromium {
         let first = &cluster.nodes[0];
         let mut node = node("access.test.js", &first.bridge, &[format!("https://{}", first.http)]);
         passes(node.env("SLIPRING_ADMIN_CA_FILE", authority.path("ca.pem")).env("SLIPRING_KEY_SECRET", SECRET));
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    fn the_example_shop() {
+        in_a_playground("shop.test.js");
+    }
+
+    mod needs_python {
+        use crate::python::Environment;
+
+        #[test]
+        #[ignore = "needs Chromium, Node.js 20, Python, and packages from npm and PyPI"]
+        fn generated_code() {
+            let python = Environment::with_requirements().python();
+            let programs = python.parent().expect("a folder").display();
+            let path = format!("{programs}:{}", std::env::var("PATH").expect("a PATH"));
+            super::in_a_playground_with("code.test.js", &[("PATH", &path), ("AWS_EC2_METADATA_DISABLED", "true")]);
+        }
+    }
+
+    mod needs_haproxy {
+        use super::{node, passes};
+        use crate::cluster::Cluster;
+        use crate::haproxy::Proxy;
+
+        #[test]
+        #[ignore = "needs Chromium, HAProxy, Node.js 20 and packages from npm"]
+        fn behind_the_load_balancer() {
+            let backups = tempfile::tempdir().expect("a folder");
+            let backups = format!("{:?}", backups.path());
+            let settings =
+                [("backup.directory", backups.as_str()), ("node.workers", "1"), ("console.busy_percent", "1")];
+            let mut cluster = Cluster::start_with(3, &settings);
+            // A node that never starts lends its port.
+            let spare = cluster.add_node();
+            let _proxy = Proxy::start(&cluster, &cluster.nodes[spare].http);
+            let urls: Vec<String> = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
+            passes(&mut node("proxy.test.js", &cluster.nodes[0].bridge, &urls));
+        }
     }
 }

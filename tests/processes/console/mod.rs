@@ -1,6 +1,7 @@
 //! The console, in a browser and as plain HTTP.
 
 mod browser;
+mod commands;
 mod guards;
 mod roles;
 mod simulator;

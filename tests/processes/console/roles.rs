@@ -56,8 +56,11 @@ fn every_address_needs_its_role_and_its_table() {
             "sign-in" | "sign-out" => continue,
             "tables" | "command" | "pulse" | "job" | "download" | "run" | "preview" => ("read", Reach::NoTable),
             "items" | "item" | "table" | "stream" | "check" | "convert" | "export" => ("read", Reach::OneTable),
-            "save" | "delete" | "import" => ("write", Reach::OneTable),
-            "" | "ring" | "nodes" | "load" | "repair" | "backups" => ("read", Reach::AllTables),
+            "size" | "replicas" | "record" => ("read", Reach::OneTable),
+            "save" | "delete" | "delete-items" | "import" => ("write", Reach::OneTable),
+            "" | "ring" | "nodes" | "load" | "repair" | "backups" | "history" | "restorable" => {
+                ("read", Reach::AllTables)
+            }
             "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
             "playground" => ("admin", Reach::AllTables),
             _ => panic!("/console/{path} has no rule here"),
@@ -88,14 +91,14 @@ fn commands() -> Vec<String> {
 fn arguments(command: &str) -> &'static str {
     match command {
         "describe" | "scan" | "query" | "index list" | "archive on" | "archive off" | "archive verify" => "TABLE",
-        "streams" | "stream" => "TABLE",
+        "streams" | "stream" | "count" => "TABLE",
         "explain" => "TABLE 'id = \"a\"'",
         "sql" => "'SELECT * FROM TABLE'",
         "get" | "where" | "delete" | "index drop" | "index verify" | "index repair" => "TABLE any",
         "put" => "TABLE any {}",
         "create" => "TABLE --key id",
         "alter" => "TABLE --default-r",
-        "drop" => "TABLE --confirm TABLE",
+        "drop" | "truncate" => "TABLE --confirm TABLE",
         "restore" => "TABLE --as TABLE",
         "index create" => "TABLE any --key a",
         "backup create" | "backup restore" => "any --table TABLE",

@@ -2,7 +2,6 @@
 //! file.
 
 mod needs_haproxy {
-    use std::process::{Child, Command, Stdio};
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::sync::{Arc, RwLock};
     use std::time::Duration;
@@ -11,35 +10,16 @@ mod needs_haproxy {
     use serde_json::json;
     use slipring::http::dynamodb::Operation;
 
-    use crate::cluster::{Cluster, Node, http_get, wait_until};
+    use crate::cluster::{Cluster, Node};
+    use crate::haproxy::Proxy;
+    use crate::machine;
     use crate::security::authority::Authority;
     use crate::security::roles::{SECRET, call, parameters, signed};
     use crate::security::write_private;
-    use crate::{machine, pages};
-
-    struct Proxy(Child);
-
-    impl Drop for Proxy {
-        fn drop(&mut self) {
-            let _ = self.0.kill();
-            let _ = self.0.wait();
-        }
-    }
 
     /// Each node has files of its own, so that they change one after the other.
     fn write(node: &Node, name: &str, text: &str) -> String {
         write_private(node.log.parent().expect("a folder"), &format!("{}.{name}", node.name), text)
-    }
-
-    fn start_proxy(cluster: &Cluster, address: &str) -> Proxy {
-        let mut config = pages::read("config/haproxy/slipring.cfg").replace("127.0.0.1:8080", address);
-        for (at, node) in cluster.nodes.iter().enumerate() {
-            config = config.replace(&format!("127.0.0.1:800{at}\n"), &format!("{}\n", node.http));
-        }
-        let file = write(&cluster.nodes[0], "haproxy", &config);
-        let proxy = Proxy(Command::new("haproxy").args(["-f", &file]).stderr(Stdio::null()).spawn().expect("HAProxy"));
-        wait_until("HAProxy serves", || http_get(address, "/health").is_some_and(|(status, _)| status == 200));
-        proxy
     }
 
     struct Clients {
@@ -111,7 +91,7 @@ mod needs_haproxy {
             200
         );
         let address = cluster.lease_addresses(1).remove(0);
-        let _proxy = start_proxy(&cluster, &address);
+        let _proxy = Proxy::start(&cluster, &address);
         let clients = Arc::new(Clients { address, key: RwLock::new("old"), requests: 0.into(), is_over: false.into() });
         let running = [(); 6].map(|()| Arc::clone(&clients)).map(|clients| std::thread::spawn(move || clients.run()));
 

@@ -134,6 +134,7 @@ impl VirtualCluster {
             topology: Arc::new(Topology::settled(ring)),
             quorum: Quorum::new(quorum.0, quorum.1, quorum.2).expect("a quorum"),
             sloppy,
+            feature_level: Default::default(),
             reachable: names.iter().cloned().collect(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };
@@ -772,6 +773,7 @@ macro_rules! carries {
 carries!(
     replica::CoordinateWrite => replica.coordinate,
     replica::WriteReplica => replica.write,
+    replica::ConfirmWrite => replica.confirm,
     replica::ReadReplica => replica.read,
     replica::CompareReplica => replica.compare,
     replica::ScanReplica => replica.scan,

@@ -34,7 +34,7 @@ pub(super) fn setup(link: &Link, values: &Values, problems: &Problems) -> Markup
         } }
     };
     let client = html! { (groups(CLIENT)) (start(link, problems)) };
-    html! { div.halves { (Panel::new("Setup").around(&groups(SETUP))) (Panel::new("Client").around(&client)) } }
+    html! { div.stack { (Panel::new("Setup").around(&groups(SETUP))) (Panel::new("Client").around(&client)) } }
 }
 
 fn input(setting: &Setting, value: &str, problems: &Problems) -> Markup {

@@ -45,7 +45,7 @@ pub(super) fn page(link: &Link, fields: &Fields, shown: &Shown) -> Markup {
     let report = if let Shown::Done(report) = shown { Some(&**report) } else { None };
     let curves = match (&link.source, report) {
         (Source::Own(values), Some(report)) => {
-            curves::with_run(fields, controls::run_name(values, link.faults.len()), &report.panels)
+            curves::with_run(fields, controls::run_name(values, link.faults.len()), report)
         }
         _ => curves::of_form(fields),
     };
@@ -61,7 +61,9 @@ pub(super) fn page(link: &Link, fields: &Fields, shown: &Shown) -> Markup {
             @match &link.source {
                 Source::Lesson(entry) => (introduction("lesson", entry, link, problems)),
                 Source::Preset(entry) => (introduction("preset", entry, link, problems)),
-                Source::Own(values) => (controls::setup(link, values, problems)),
+                Source::Own(values) => div.halves.bench #bench {
+                    (controls::setup(link, values, problems)) (results::of_all_runs(&curves))
+                },
                 Source::Unknown => (hidden("lesson", "unknown")),
             }
             div #failure role="alert" {
@@ -74,7 +76,7 @@ pub(super) fn page(link: &Link, fields: &Fields, shown: &Shown) -> Markup {
             } @else {
                 div #faults hidden { @for fault in &link.faults { (hidden("fault", fault)) } }
             }
-            @if let Some(report) = report { (results::all(link, report, &curves)) }
+            @if let Some(report) = report { (results::all(link, report)) }
             div #curves hidden { @for curve in &curves { (hidden("curve", &curve.to_field())) } }
         }
     }
@@ -113,6 +115,7 @@ fn introduction(field: &str, entry: &Entry, link: &Link, problems: &Problems) ->
             @if let Ok(experiment) = Experiment::from_toml(Path::new(entry.path), entry.text) {
                 h2 { (experiment.title) }
                 p.summary { (phrase(&experiment.summary)) }
+                @if !experiment.source.is_empty() { p.note { "Source: " (phrase(&experiment.source)) } }
             }
             (controls::start(link, problems))
         }

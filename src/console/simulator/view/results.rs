@@ -4,32 +4,43 @@ use maud::{Markup, html};
 
 use super::plot::plot;
 use crate::admin::blocks::{Block, Grid};
+use crate::chart;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::panel::Panel;
-use crate::console::simulator::curves::{Curve, overlay};
+use crate::console::simulator::curves::{Curve, comparison, overlay};
 use crate::console::simulator::link::{Link, Source};
 use crate::console::simulator::worker::Report;
-use crate::sim::experiment::tables::{CONSISTENCY, Table};
+use crate::sim::experiment::tables::{CONSISTENCY, PUBLISHED, Table};
 
-pub(super) fn all(link: &Link, report: &Report, curves: &[Curve]) -> Markup {
+pub(super) fn all(link: &Link, report: &Report) -> Markup {
     // The timeline has the figures of that table beside it.
     let is_shown = |table: &&Table| report.timeline.is_none() || table.title != CONSISTENCY;
-    let plots = |panels: &[_]| html! { div.figures { @for panel in panels { (plot(panel)) } } };
+    let (published, others): (Vec<_>, Vec<_>) =
+        report.tables.iter().filter(is_shown).partition(|table| table.title == PUBLISHED);
+    let panel = |table: &Table| Panel::new(&table.title).around(&html! { div.figures-table { (grid(table)) } });
     html! {
-        @match link.source {
-            Source::Own(_) => {
-                (Panel::new("Latency of all runs")
-                    .tools(curves.len() > 1, html! { button name="clear" value="1" { "Clear earlier runs" } })
-                    .around(&plots(&overlay(curves))))
-            },
-            Source::Preset(_) => (Panel::new("Plots").around(&plots(&report.panels))),
-            Source::Lesson(_) | Source::Unknown => {},
-        }
-        @for table in report.tables.iter().filter(is_shown) {
-            (Panel::new(&table.title).around(&html! { div.figures-table { (grid(table)) } }))
-        }
+        @for table in published { (panel(table)) }
+        @if matches!(link.source, Source::Preset(_)) { (Panel::new("Plots").around(&plots(&report.panels))) }
+        @for table in others { (panel(table)) }
         (files(link, report))
     }
+}
+
+/// The panel beside the form.
+pub(super) fn of_all_runs(curves: &[Curve]) -> Markup {
+    let clear = html! { button name="clear" value="1" { "Clear earlier runs" } };
+    Panel::new("Latency of all runs").tools(curves.len() > 1, clear).around(&html! {
+        @if curves.is_empty() {
+            p.note { "Each run adds its curves here." }
+        } @else {
+            (plots(&overlay(curves)))
+            div.comparison { (grid(&comparison(curves))) }
+        }
+    })
+}
+
+fn plots(panels: &[chart::Panel]) -> Markup {
+    html! { div.figures { @for panel in panels { (plot(panel)) } } }
 }
 
 fn grid(table: &Table) -> Markup {

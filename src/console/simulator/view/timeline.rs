@@ -20,6 +20,9 @@ const SCALE: usize = 24;
 /// The distance between steps of the same millisecond.
 const STEP: usize = 12;
 
+/// The width of a letter in an arrow's label.
+const LETTER: usize = 6;
+
 /// The least distance between two labels of the time.
 const LABEL: usize = 70;
 
@@ -45,20 +48,23 @@ struct Layout {
 
 impl Layout {
     fn of(steps: &[&Step]) -> Self {
-        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut by_time: BTreeMap<u64, Vec<&Step>> = BTreeMap::new();
         for step in steps {
-            *counts.entry(step.at_ms).or_default() += 1;
+            by_time.entry(step.at_ms).or_default().push(step);
             if let StepKind::Message { arrives_ms: Some(at_ms), .. } = step.kind {
-                counts.entry(at_ms).or_default();
+                by_time.entry(at_ms).or_default();
             }
         }
         let (mut layout, mut last_ms) = (Self { steps: Vec::new(), times: BTreeMap::new(), width: 0 }, None);
-        for (at_ms, count) in counts {
+        for (at_ms, steps) in by_time {
             let pause_ms = at_ms - last_ms.replace(at_ms).unwrap_or(at_ms);
             let x = layout.width + STEP + 8 * (pause_ms + 1).ilog2() as usize;
             layout.times.insert(at_ms, x);
-            layout.steps.extend((1..=count).map(|at| x + at * STEP));
-            layout.width = x + count * STEP;
+            layout.width = x;
+            for step in steps {
+                layout.steps.push(layout.width + STEP);
+                layout.width += STEP + step.label.len().saturating_sub(1) * LETTER;
+            }
         }
         Self { width: layout.width + LABEL, ..layout }
     }
@@ -93,6 +99,7 @@ pub(super) fn panel(link: &Link, fields: &Fields, report: &Report) -> Markup {
         }
         ul.key { @for (class, sign, meaning) in KEY { li.(class) { span aria-hidden="true" { (sign) } (meaning) } } }
         div.scrubber {
+            button.primary #play type="button" { "Play" }
             button #back type="button" { "Back" }
             button #forward type="button" { "Next" }
             input #cursor type="range" max=(steps.len().saturating_sub(1)) value=(cursor) aria-label="Step";
@@ -170,10 +177,13 @@ fn mark(step: &Step, x: usize, layout: &Layout) -> Markup {
             } else {
                 "request"
             };
-            (
-                class,
-                html! { path d={ "M" (x) " " (y) "L" (end_x) " " (end_y) } marker-end=[end.map(|_| "url(#arrow)")] {} },
-            )
+            // The label stands at the sender, on the side of the lane that the arrow leaves free.
+            let label_y = if end_y > y { y - 4 } else { y + 12 };
+            let arrow = html! {
+                path d={ "M" (x) " " (y) "L" (end_x) " " (end_y) } marker-end=[end.map(|_| "url(#arrow)")] {}
+                text x=(x - 2) y=(label_y) { (step.label) }
+            };
+            (class, arrow)
         }
         StepKind::Store => ("store", html! { circle cx=(x) cy=(y) r="5" {} }),
         StepKind::Fault => ("fault", html! { path d={ "M" (x - 5) " " (y - 5) "l10 10m0 -10l-10 10" } {} }),

@@ -1,5 +1,7 @@
 //! Takes an authenticated request from its body to its reply, within the node's memory.
 
+use std::time::Instant;
+
 use actix_web::HttpRequest;
 use tracing::info;
 
@@ -11,7 +13,7 @@ use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::requests::parsed;
 use crate::http::dynamodb::signature::AccessKey;
 use crate::http::dynamodb::{ApiError, Operation, Request};
-use crate::http::entrance::{Entrance, client_address};
+use crate::http::entrance::{Answered, Entrance, client_address};
 use crate::http::held_reply;
 use crate::item::footprint::{Footprint, SLOT_BYTES};
 use crate::memory::{Grant, Memory, Shortage, Tenant};
@@ -32,6 +34,7 @@ pub(super) struct Call<'a> {
     new_table: Option<String>,
     /// Whether the request can be refused even after it has run.
     is_read: bool,
+    began: Instant,
 }
 
 impl<'a> Call<'a> {
@@ -55,6 +58,7 @@ impl<'a> Call<'a> {
             backup: None,
             new_table: None,
             is_read: false,
+            began: Instant::now(),
         })
     }
 
@@ -111,9 +115,10 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn report(&self, api: &impl Api, error: Option<&ApiError>) {
-        let status = error.map_or(200, ApiError::status);
-        let is_throttled = matches!(error, Some(ApiError::Throttling { .. }));
-        self.entrance.count(&self.table, self.operation.name(), status, is_throttled, |table| api.has_table(table));
+        let took = Some(self.began.elapsed());
+        let counted =
+            Answered { table: &self.table, is_read: self.is_read, took, ..answered(Some(self.operation), error) };
+        self.entrance.count(counted, |table| api.has_table(table));
         if self.key.is_some() && matches!(error, Some(ApiError::AccessDenied { .. })) {
             self.entrance.security.denied_requests.inc();
         }
@@ -134,6 +139,19 @@ impl<'a> Call<'a> {
             error = error.map(ApiError::name),
             "{message}"
         );
+    }
+}
+
+/// Returns what is known of a request without its body.
+pub(super) fn answered(operation: Option<Operation>, error: Option<&ApiError>) -> Answered<'static> {
+    Answered {
+        table: "",
+        operation: operation.map_or("(unknown)", Operation::name),
+        is_read: operation.is_none_or(|operation| operation.role() == Role::Read),
+        status: error.map_or(200, ApiError::status),
+        error: error.map(ApiError::name),
+        is_throttled: matches!(error, Some(ApiError::Throttling { .. })),
+        took: None,
     }
 }
 

@@ -29,7 +29,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use self::call::Call;
+use self::call::{Call, answered};
 use super::error::ApiError;
 use super::json_out::JsonWriter;
 use super::operation::Operation;
@@ -237,12 +237,31 @@ impl<A: Api + 'static> Endpoint<A> {
     }
 
     async fn run(&self, request: &HttpRequest, body: Body) -> Result<Reply, ApiError> {
-        let operation = Operation::from_target(value(request, &TARGET));
-        if let Some(limit) = body.throttled {
-            self.entrance.count("", operation?.name(), 400, true, |_| false);
-            return Err(Shortage::Busy(limit).into());
-        }
         let keys = self.entrance.keys();
+        let (mut call, caller) =
+            self.accept(request, &body, &keys).inspect_err(|error| self.count_refusal(request, error))?;
+        let reply = call.run(&self.api, body, &caller).await;
+        call.report(&self.api, reply.as_ref().err());
+        reply
+    }
+
+    /// Counts a request that is refused before its body is parsed.
+    fn count_refusal(&self, request: &HttpRequest, error: &ApiError) {
+        let operation = Operation::from_target(value(request, &TARGET)).ok();
+        self.entrance.count(answered(operation, Some(error)), |_| false);
+    }
+
+    fn accept<'a>(
+        &'a self,
+        request: &'a HttpRequest,
+        body: &Body,
+        keys: &'a [AccessKey],
+    ) -> Result<(Call<'a>, Caller<'a>), ApiError> {
+        let operation = Operation::from_target(value(request, &TARGET));
+        if let Some(limit) = &body.throttled {
+            operation?;
+            return Err(Shortage::Busy(limit.clone()).into());
+        }
         let authorization = value(request, &header::AUTHORIZATION);
         let (key, region) = if keys.is_empty() {
             self.pages.check(request)?;
@@ -250,13 +269,11 @@ impl<A: Api + 'static> Endpoint<A> {
         } else {
             operation.clone()?;
             let now = self.clock.map_or_else(|| self.api.time(), |clock| clock());
-            let (key, region) = self.entrance.identify(request, &body.bytes, &keys, now)?;
+            let (key, region) = self.entrance.identify(request, &body.bytes, keys, now)?;
             (Some(key), Some(Cow::Owned(region)))
         };
-        let mut call = Call::new(request, &self.entrance, key, operation, &body)?;
-        let reply = call.run(&self.api, body, &Caller { host: host(request), region, key, authorization }).await;
-        call.report(&self.api, reply.as_ref().err());
-        reply
+        let call = Call::new(request, &self.entrance, key, operation, body)?;
+        Ok((call, Caller { host: host(request), region, key, authorization }))
     }
 }
 
@@ -264,7 +281,11 @@ impl<A: Api + 'static> Surface for Endpoint<A> {
     async fn serve(&self, request: &HttpRequest, mut payload: Payload) -> HttpResponse {
         let (answer, unread) = match body::read(request, &mut payload, self.body_deadline, &self.entrance).await {
             Ok(body) => (self.answer(request, body).await, None),
-            Err(error) => (HttpReply::error(&error.into()), Some(payload)),
+            Err(error) => {
+                let error = error.into();
+                self.count_refusal(request, &error);
+                (HttpReply::error(&error), Some(payload))
+            }
         };
         answer.into_response(request, unread, &self.pages.origins, &mut self.request_ids.borrow_mut())
     }

@@ -2,15 +2,28 @@
 //!
 //! The node's standard input is one end of a socket pair, so no other process can give orders. Each
 //! order and each reply is a line of JSON.
+//!
+//! The example shop runs in the playground's process, so that it outlives any node. `shop` has its
+//! tables and requests, which `api` sends. `traffic` runs its customers, and `ledger` accounts for
+//! their writes.
+
+mod api;
+mod ledger;
+pub(super) mod shop;
+mod traffic;
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
+
+pub use self::traffic::ExampleShop;
+pub(super) use self::traffic::{ShopOrder, TrafficReport};
 
 /// What the playground is to do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,6 +33,13 @@ pub enum Order {
     Add,
     Kill(String),
     Start(String),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum AnyOrder {
+    Nodes(Order),
+    Shop(ShopOrder),
 }
 
 /// The nodes after the order, or why it was not carried out.
@@ -43,10 +63,18 @@ impl Playground {
         Ok(Self(Arc::new(Mutex::new(BufReader::new(socket)))))
     }
 
-    /// The exchange has its own thread, so that a cancelled request leaves no reply unread.
     pub(super) async fn ask(&self, order: Order) -> OrderReply {
+        self.exchange(AnyOrder::Nodes(order)).await
+    }
+
+    pub(super) async fn ask_shop(&self, order: ShopOrder) -> Result<Option<TrafficReport>, String> {
+        self.exchange(AnyOrder::Shop(order)).await
+    }
+
+    /// The exchange has its own thread, so that a cancelled request leaves no reply unread.
+    async fn exchange<T: DeserializeOwned + Send + 'static>(&self, order: AnyOrder) -> Result<T, String> {
         let socket = Arc::clone(&self.0);
-        let exchange = move || -> io::Result<OrderReply> {
+        let exchange = move || -> io::Result<Result<T, String>> {
             let (mut socket, mut line) = (socket.lock().unwrap_or_else(PoisonError::into_inner), String::new());
             socket.get_mut().write_all(&line_of(&order)?)?;
             socket.read_line(&mut line)?;
@@ -62,13 +90,28 @@ pub async fn take_orders(
     socket: UnixStream,
     orders: mpsc::UnboundedSender<(Order, oneshot::Sender<OrderReply>)>,
 ) -> io::Result<()> {
+    take_orders_with_shop(socket, orders, ExampleShop::new()?).await
+}
+
+/// Like [`take_orders`], with the shop that all nodes of the playground share.
+pub async fn take_orders_with_shop(
+    socket: UnixStream,
+    orders: mpsc::UnboundedSender<(Order, oneshot::Sender<OrderReply>)>,
+    shop: ExampleShop,
+) -> io::Result<()> {
     socket.set_nonblocking(true)?;
     let (reader, mut writer) = tokio::net::UnixStream::from_std(socket)?.into_split();
     let mut lines = tokio::io::BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        let (reply, replied) = oneshot::channel();
-        orders.send((serde_json::from_str(&line)?, reply)).map_err(io::Error::other)?;
-        writer.write_all(&line_of(&replied.await.map_err(io::Error::other)?)?).await?;
+        let reply = match serde_json::from_str(&line)? {
+            AnyOrder::Shop(order) => line_of(&shop.obey(order).await)?,
+            AnyOrder::Nodes(order) => {
+                let (reply, replied) = oneshot::channel();
+                orders.send((order, reply)).map_err(io::Error::other)?;
+                line_of(&replied.await.map_err(io::Error::other)?)?
+            }
+        };
+        writer.write_all(&reply).await?;
     }
     Ok(())
 }

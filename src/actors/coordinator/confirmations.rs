@@ -1,0 +1,39 @@
+//! Spares a write with W = 1 a round trip when another node mints it.
+//!
+//! A `ConfirmWrite` travels right behind the request to mint, and is answered once the minting
+//! replica's copy is durable. If that copy is the minted one, the reply proves what the replica's
+//! acknowledgement will say a round trip later. Any other reply is ignored, and the write is
+//! replicated as usual in both cases.
+
+use tokio::sync::oneshot;
+
+use super::coordination::Coordination;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::versions::siblings::Fingerprint;
+use crate::messages::replica::{ConfirmWrite, WriteReplicaError};
+use crate::messages::together::Together;
+
+/// The outstanding reply to a `ConfirmWrite`.
+pub(super) struct Confirmation(oneshot::Receiver<Result<Fingerprint, WriteReplicaError>>);
+
+impl Confirmation {
+    pub(super) fn saves_time(cx: &Coordination, minter: &NodeId, quorum: Quorum) -> bool {
+        quorum.w() == 1 && *minter != cx.view.local && cx.view.feature_level >= FeatureLevel::FAILURE_RECOVERY
+    }
+
+    pub(super) fn ask(cx: &Coordination, minter: &NodeId, request: ConfirmWrite) -> Self {
+        let recipients = cx.replicas.of(minter, request.key.partition());
+        let (request, reply) = Together::alone(request);
+        if let Some(recipients) = recipients {
+            recipients.confirm.do_send(request);
+        }
+        Self(reply)
+    }
+
+    /// Whether the copy with this fingerprint is on the replica's disk.
+    pub(super) async fn proves(self, minted: Fingerprint) -> bool {
+        self.0.await == Ok(Ok(minted))
+    }
+}

@@ -1,0 +1,113 @@
+//! Records the node's requests and the cluster's events, and reports them to operators.
+//!
+//! It reads the meters of both HTTP APIs and of the bridge, and compares each view with the one
+//! before. The history is in memory, so it begins with the process. No request depends on it.
+
+mod changes;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, AsyncContext as _, Context, Handler};
+use tokio::time::Instant;
+
+use self::changes::Changes;
+use super::blueprint::Blueprint;
+use super::load::load_monitor::CpuClock;
+use crate::calendar::millis;
+use crate::dynamo::history::events::{Event, EventKind};
+use crate::dynamo::history::intervals::{Intervals, Period};
+use crate::messages::admin::AdminError;
+use crate::messages::cluster::{View, ViewChanged, WallClock};
+use crate::messages::history::{NodeHistory, ReadHistory};
+use crate::metrics::Metrics;
+
+const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();
+
+pub(crate) struct HistoryRecorder {
+    intervals: Intervals,
+    changes: Changes,
+    started: Instant,
+    /// The time of the previous reading, and the processor time until then.
+    previous: (Instant, Duration),
+    wall: WallClock,
+    cpu: CpuClock,
+    workers: usize,
+    metrics: Metrics,
+}
+
+impl HistoryRecorder {
+    pub(crate) fn new(blueprint: &Blueprint, view: &Arc<View>) -> Self {
+        let recorder = Self {
+            intervals: Intervals::default(),
+            changes: Changes::since(Arc::clone(view)),
+            started: Instant::now(),
+            previous: (Instant::now(), (blueprint.cpu)().unwrap_or_default()),
+            wall: Arc::clone(&blueprint.wall),
+            cpu: Arc::clone(&blueprint.cpu),
+            workers: blueprint.workers,
+            metrics: blueprint.metrics.clone(),
+        };
+        recorder.record(EventKind::Node, format!("node `{}` started", view.local));
+        recorder
+    }
+
+    fn record(&self, kind: EventKind, text: String) {
+        self.metrics.history.record(Event { at_ms: (self.wall)(), kind, text });
+    }
+
+    /// Takes a reading at the end of each interval of the wall clock, as all other nodes do.
+    fn read_later(&self, ctx: &mut Context<Self>) {
+        let now_ms = (self.wall)();
+        let due_ms = (now_ms + READING_INTERVAL_MS / 2).next_multiple_of(READING_INTERVAL_MS);
+        ctx.run_later(Duration::from_millis(due_ms - now_ms), move |recorder, ctx| {
+            recorder.take_reading(due_ms - 1);
+            recorder.read_later(ctx);
+        });
+    }
+
+    fn take_reading(&mut self, at_ms: u64) {
+        let spent = (self.cpu)().unwrap_or_default();
+        let (since, spent_before) = std::mem::replace(&mut self.previous, (Instant::now(), spent));
+        let mut reading = self.metrics.history.take_reading();
+        reading.at_ms = at_ms;
+        reading.measured_ms = millis(since.elapsed());
+        reading.busy_ms = millis(spent.saturating_sub(spent_before)) / self.workers as u64;
+        self.intervals.record(reading);
+    }
+}
+
+impl Actor for HistoryRecorder {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        self.read_later(ctx);
+    }
+}
+
+impl Handler<ViewChanged> for HistoryRecorder {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        for (kind, text) in self.changes.up_to(view) {
+            self.record(kind, text);
+        }
+    }
+}
+
+impl Handler<ReadHistory> for HistoryRecorder {
+    type Result = Result<NodeHistory, AdminError>;
+
+    fn handle(&mut self, ReadHistory { period, table }: ReadHistory, _: &mut Self::Context) -> Self::Result {
+        let now_ms = (self.wall)();
+        Ok(NodeHistory {
+            uptime_ms: millis(self.started.elapsed()),
+            points: self.intervals.points(period, table.as_deref(), now_ms),
+            totals: self.intervals.totals(period, table.as_deref(), now_ms),
+            events: self.metrics.history.events_since(now_ms.saturating_sub(period.length_ms())),
+            busy_percent: self.intervals.busy_percent(now_ms),
+            disk_growth_per_hour: self.intervals.disk_growth_per_hour(now_ms),
+        })
+    }
+}

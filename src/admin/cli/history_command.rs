@@ -1,0 +1,30 @@
+//! The arguments of `history` and `events`.
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use crate::dynamo::history::intervals::Period;
+
+/// The arguments of `history`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct HistoryArguments {
+    /// Only the requests to this table
+    pub(crate) table: Option<String>,
+    /// How far to look back
+    #[arg(long, value_name = "PERIOD", default_value = "1h", value_parser = periods())]
+    pub(crate) last: Period,
+}
+
+/// The arguments of `events`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct EventsArguments {
+    /// How far to look back
+    #[arg(long, value_name = "PERIOD", default_value = "24h", value_parser = periods())]
+    pub(crate) last: Period,
+}
+
+fn periods() -> impl TypedValueParser<Value = Period> {
+    PossibleValuesParser::new(Period::ALL.map(Period::name)).map(|name| Period::named(&name).unwrap_or_default())
+}

@@ -1,0 +1,106 @@
+//! Walks through all items that match a condition, for commands that may run for a long time.
+
+use std::time::Duration;
+
+use super::query::plan;
+use crate::admin::cli::command::QueryArguments;
+use crate::admin::connection::retry::{persist, send};
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::client::CallError;
+use crate::dynamo::versions::siblings::Version;
+use crate::item::TableSchema;
+use crate::messages::index::QueryIndexError;
+use crate::messages::search::{Found, Search, SearchPlace, Slice};
+
+/// How many items one request asks for.
+const SLICE_ITEMS: u32 = 500;
+
+/// How long a request is repeated while nodes are down or busy, unless the user says otherwise.
+pub(super) const RETRY_FOR: Duration = Duration::from_secs(60);
+
+/// A clone continues from the same place.
+#[derive(Clone)]
+pub(super) struct Matches<'a> {
+    session: &'a Session,
+    search: Search,
+    /// Without a condition and an index, no item has to be decoded.
+    takes_all: bool,
+    /// Whether a scan may take the place of an index that is still being built.
+    may_scan: bool,
+    is_over: bool,
+    pub(super) retry_for: Duration,
+    /// How many partitions a scan has finished.
+    pub(super) scanned_partitions: Option<u32>,
+}
+
+impl<'a> Matches<'a> {
+    pub(super) async fn of(
+        session: &'a Session,
+        table: &TableSchema,
+        condition: Option<String>,
+        index: Option<String>,
+    ) -> Result<Self, Failure> {
+        let query =
+            QueryArguments { table: table.name.to_string(), condition, index, descending: false, limit: SLICE_ITEMS };
+        let (search, _) = plan(table, &query)?;
+        Ok(Self {
+            session,
+            search: search.bound_to(session.bind(table).await?),
+            takes_all: query.condition.is_none() && query.index.is_none(),
+            may_scan: query.index.is_none(),
+            is_over: false,
+            retry_for: RETRY_FOR,
+            scanned_partitions: None,
+        })
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    /// Returns the matching siblings of some more keys, or `None` after the last ones.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Vec<Version>>>, Failure> {
+        if self.is_over {
+            return Ok(None);
+        }
+        let Some(Found { items, next }) = persist(self.retry_for, || self.read()).await? else {
+            self.search.read_all();
+            return Ok(Some(Vec::new()));
+        };
+        self.may_scan = false;
+        if let Some(SearchPlace::Scanned(cursor)) = &next {
+            self.scanned_partitions = Some(cursor.partition.0);
+        }
+        match next {
+            Some(place) => self.search.go_on(place),
+            None => self.is_over = true,
+        }
+        let mut matches = Vec::new();
+        for (place, mut versions) in items {
+            if !self.takes_all {
+                versions =
+                    self.search.matches(place.as_ref(), versions)?.into_iter().map(|(version, _)| version).collect();
+            }
+            if !versions.is_empty() {
+                matches.push(versions);
+            }
+        }
+        Ok(Some(matches))
+    }
+
+    /// Returns `None` if the search has to start again as a scan.
+    async fn read(&self) -> Result<Option<Found>, Failure> {
+        let link = &self.session.link;
+        Ok(Some(match self.search.slice(self.session.trace(), SLICE_ITEMS, self.session.timeout_ms) {
+            Slice::Key(query) => send(link, &query).await?.into(),
+            Slice::Scan(scan) => send(link, &scan).await?.into(),
+            Slice::Index(query) => match send(link, &query).await {
+                Err(Failure::Index(CallError::Refused(QueryIndexError::Building { .. }))) if self.may_scan => {
+                    return Ok(None);
+                }
+                reply => reply?.into(),
+            },
+        }))
+    }
+}

@@ -1,0 +1,91 @@
+//! The header, the navigation and the notices around each page of a node.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+
+use crate::config::Role;
+use crate::console::html::layout::{Page, document, logo};
+use crate::console::html::parts::error;
+use crate::console::visit::{Problem, Visit};
+
+/// The links to other members may be this old.
+const PEERS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The label and the address of each section, and whether it shows the whole cluster.
+const SECTIONS: [(&str, &str, bool); 11] = [
+    ("Overview", "./", true),
+    ("History", "history", true),
+    ("Items", "items", false),
+    ("Tables", "tables", false),
+    ("Ring", "ring", true),
+    ("Nodes", "nodes", true),
+    ("Load", "load", true),
+    ("Repair", "repair", true),
+    ("Backups", "backups", true),
+    ("Command", "command", false),
+    ("Simulator", "simulator", true),
+];
+
+/// The page comes back by itself if the problem passes.
+pub(crate) fn of_problem(problem: &Problem) -> Page {
+    let is_transient = matches!(problem, Problem::Command(failure) if failure.is_transient());
+    let page = Page::still("", html! { section.panel { (error(problem)) } }).titled("This page cannot be shown");
+    if is_transient { page.every(2) } else { page }
+}
+
+pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
+    let config = &visit.state.parts.config;
+    let body = html! {
+        a.skip href="#page" { "Skip to the content" }
+        header.top {
+            a.brand href="./" { (logo()) "Slipring" }
+            p.place { strong { (config.cluster.name) } " through " strong { (config.node.name) } }
+            div.tools {
+                @if page.refresh_s.is_some() {
+                    span #age { "live" }
+                    button #pause type="button" { "Pause" }
+                }
+                @if let Some(key) = &visit.key {
+                    span.visitor { bdi { (key.id) } " (" (key.rights.role()) ")" }
+                    form action="sign-out" method="post" { button { "Sign out" } }
+                }
+            }
+        }
+        nav aria-label="Sections" {
+            @for (label, address, _) in SECTIONS.iter().filter(|(.., needs_all)| !needs_all || visit.is(Role::Read)) {
+                a href=(address) aria-current=[(*label == page.section).then_some("page")] { (label) }
+            }
+        }
+        main.live #page tabindex="-1" "data-refresh"=[page.refresh_s] "data-source"=[&page.source] {
+            h1 { bdi { (page.title) } }
+            (page.content)
+        }
+        aside.notices aria-label="Notices" {
+            div #toasts role="status" {}
+            div #offline role="alert" hidden {
+                p { strong { "Node " (config.node.name) " does not answer." } " This page is " span #stale {} " old." }
+                (peers)
+            }
+            div #signed-out role="alert" hidden {
+                p {
+                    strong { "You are signed out." }
+                    " " a href="./" target="_blank" { "Sign in again" }
+                    " in a new tab."
+                }
+            }
+        }
+    };
+    document(&format!("{} · {}", page.title, config.cluster.name), "console", &body)
+}
+
+/// The other members' consoles, which a page offers when its own node has died.
+pub(crate) async fn peers(visit: &Visit) -> Markup {
+    let survey = visit.survey(PEERS_AGE_MAX).await;
+    let consoles = survey.iter().flat_map(|survey| &survey.consoles);
+    html! {
+        div.live.tools #peers {
+            @for (node, url) in consoles.take(6) { a.button href={ (url) "/console/" } { "Open it on " (node) } }
+        }
+    }
+}

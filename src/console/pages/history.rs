@@ -1,0 +1,87 @@
+//! The requests, errors and events of up to a day. The overview shows a part of this.
+
+use maud::{Markup, html};
+
+use crate::admin::blocks::Block;
+use crate::admin::commands::history::collect;
+use crate::admin::view::history::{ClusterHistory, EventRow, RequestsView};
+use crate::admin::view::units::duration;
+use crate::console::command_line::CommandLine;
+use crate::console::fields::address;
+use crate::console::html::blocks::{Rows, blocks};
+use crate::console::html::chart::{Charts, Series};
+use crate::console::html::layout::Page;
+use crate::console::html::panel::Panel;
+use crate::console::html::parts::{sentence, time_of_day};
+use crate::console::visit::{Problem, Visit};
+use crate::dynamo::history::intervals::Period;
+
+pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
+    let period = Period::named(visit.query.text("last")).unwrap_or(Period::Hour);
+    let table = visit.query.get("table");
+    let history = collect(&visit.session(), period, table).await?;
+    let (requests, all_events) = (history.requests(), history.events().0);
+    let last = [("--last", period.name())];
+    let line = CommandLine::new("history", table.as_slice(), &last);
+    let content = html! {
+        @if table.is_some() { p.back { a href=(address_of(period, "")) { "← All tables" } } }
+        div.tabs { @for other in Period::ALL {
+            a href=(address_of(other, visit.table())) aria-current=[(other == period).then_some("true")] {
+                "Last " (other.in_words())
+            }
+        } }
+        (charts(visit, &history, &requests, &all_events))
+        (Panel::of("Events", CommandLine::new("events", &[], &last)).around(&events(visit, &all_events)))
+        (Panel::of("Errors", line.clone()).around(&by_table(requests.by_error(usize::MAX), period)))
+        (Panel::of("By table and operation", line.clone()).around(&by_table(requests.by_operation(), period)))
+        (Panel::of("By node", line).around(&blocks(&[requests.by_node()], Rows::default())))
+    };
+    let page = Page::live("History", content).every(if period == Period::FiveMinutes { 2 } else { 10 });
+    Ok(match table {
+        Some(table) => page.titled(format!("History of {table}")),
+        None => page,
+    })
+}
+
+fn address_of(period: Period, table: &str) -> String {
+    address("history", &[("table", table), ("last", period.name())])
+}
+
+/// Shows a grid whose rows link to the history of their table.
+pub(super) fn by_table(grid: Block, period: Period) -> Markup {
+    blocks(&[grid], Rows { link: Some(&|table| address_of(period, table)), actions: None })
+}
+
+pub(super) fn charts(visit: &Visit, history: &ClusterHistory, requests: &RequestsView, events: &[EventRow]) -> Markup {
+    let rates: [Series; 2] = [("reads", |it| Some(it.reads_per_s)), ("writes", |it| Some(it.writes_per_s))];
+    let errors: [Series; 2] = [("rejected", |it| Some(it.rejected_per_s)), ("failed", |it| Some(it.failed_per_s))];
+    let latency: [Series; 2] = match visit.query.get("table") {
+        None => [("p50", |it| it.p50_ms), ("p99", |it| it.p99_ms)],
+        Some(_) => [("mean", |it| it.mean_ms), ("slowest", |it| it.slowest_ms)],
+    };
+    let charts = Charts { points: &requests.points, events, period: history.period, now_ms: visit.state.now_ms() };
+    html! {
+        div.charts #charts {
+            (charts.chart("Requests per second", rates))
+            (charts.chart("Latency in ms", latency))
+            (charts.chart("Errors per second", errors))
+            @for gap in history.gaps() { p.note { (sentence(&gap)) "." } }
+        }
+    }
+}
+
+/// Lists events, the latest first.
+pub(super) fn events(visit: &Visit, events: &[EventRow]) -> Markup {
+    if events.is_empty() {
+        return html! { p { "Nothing has happened in this time." } };
+    }
+    let age = |event: &EventRow| duration(visit.state.now_ms().saturating_sub(event.at_ms) / 1000);
+    html! {
+        ul.events tabindex="0" { @for event in events.iter().rev() { li {
+            time datetime=(event.time) title=(event.time) { (time_of_day(event.at_ms)) " UTC" }
+            span.badge { (event.kind) }
+            p title={ "Reported by " (event.reported_by.join(", ")) } { (sentence(&event.event)) }
+            span.note { (age(event)) " ago" }
+        } } }
+    }
+}

@@ -1,0 +1,105 @@
+//! The dialogs that import, export and delete many items.
+
+use maud::{Markup, html};
+
+use crate::admin::command::QueryArguments;
+use crate::config::Role;
+use crate::console::command_line::CommandLine;
+use crate::console::fields::address;
+use crate::console::html::forms::{Dialog, field, hidden, select, subject};
+use crate::console::items::stored::bound;
+use crate::console::transfers::UPLOAD_BYTES_MAX;
+use crate::console::visit::Visit;
+use crate::item::TableSchema;
+
+pub(super) fn all(visit: &Visit, table: &TableSchema) -> Markup {
+    let has_role = |role| visit.is_on(role, &[table.name.as_str()]);
+    html! {
+        (export(table, Dialog::new("export", "Export the whole table", "export"), &[]))
+        @if has_role(Role::Write) { (import(table)) (delete_selected(table)) }
+        @if has_role(Role::Admin) { (truncate(table)) }
+    }
+}
+
+pub(super) fn export_result(table: &TableSchema, query: &QueryArguments) -> Markup {
+    let [condition, index] = [&query.condition, &query.index].map(|text| text.as_deref().unwrap_or_default());
+    let dialog = Dialog::new("export-result", "Export the items of all pages", "export");
+    export(table, dialog, &[("--where", condition), ("--index", index)])
+}
+
+fn delete_selected(table: &TableSchema) -> Markup {
+    html! {
+        dialog #delete-items-dialog aria-label="Delete the selected items" {
+            form action=(address("delete-items", &[("table", table.name.as_str())])) method="post" {
+                h2 { "Delete " span #selected-count {} " of " (table.name) }
+                p { "This cannot be undone. An item that another client has changed since it was listed stays." }
+                (hidden("binding", &bound(table)))
+                input.subject type="hidden" name="selected";
+                div.result role="alert" {}
+                div.tools { button.primary.danger { "Delete" } button.cancel type="button" { "Cancel" } }
+            }
+        }
+    }
+}
+
+fn truncate(table: &TableSchema) -> Markup {
+    Dialog::new("empty", "Empty the table", "truncate").on(table).dangerous().around(
+        "Delete all items",
+        &html! {
+            (subject("Table"))
+            p { "This deletes all of its items, whatever the query is, and cannot be undone. Its definition stays." }
+            (field("Type its name to confirm", "--confirm").required())
+        },
+    )
+}
+
+fn import(table: &TableSchema) -> Markup {
+    let action = address("import", &[("table", table.name.as_str())]);
+    let marks = [("", "Automatic"), (".", "Point: 1,234.5"), (",", "Comma: 1.234,5")];
+    let fields = html! {
+        (hidden("argument", table.name.as_str()))
+        label {
+            span { "File" }
+            input type="file" name="argument" required "data-bytes-max"=(UPLOAD_BYTES_MAX);
+            small { "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip." }
+        }
+        p {
+            "Items with the same keys are replaced, and lose their time to live. "
+            strong { "Every cell of a CSV file becomes a string" }
+            ", unless it is a key or you give its column a type below."
+        }
+        (field("Attribute that becomes the partition key", "--key").placeholder(&table.partition_key.name))
+        details {
+            summary { "Encoding and CSV" }
+            (field("Encoding", "--encoding").placeholder("UTF-8").hint("For example `windows-1252`."))
+            (field("Types of the columns", "--type...").placeholder("price:N address:JSON")
+                .hint("The types are N, S, B, BOOL and JSON. You can paste what an export to CSV has printed."))
+            (select("Decimal mark", "--decimal-mark", &marks, ""))
+        }
+    };
+    let title = format!("Import a file into {}", table.name);
+    Dialog::new("import", &title, "import").on(table).posting_to(&action).around("Import", &fields)
+}
+
+fn export(table: &TableSchema, dialog: Dialog<'_>, options: &[(&str, &str)]) -> Markup {
+    let (name, action) = (table.name.as_str(), address("export", &[("table", table.name.as_str())]));
+    let formats = [
+        ("JSON Lines", "jsonl", ""),
+        ("JSON Lines with gzip", "jsonl.gz", ""),
+        ("Lines of DynamoDB JSON", "jsonl", "dynamodb"),
+        ("CSV", "csv", ""),
+        ("TSV", "tsv", ""),
+    ];
+    let fields = html! {
+        fieldset {
+            legend { "Format" }
+            @for (at, (label, ending, form)) in formats.iter().enumerate() {
+                @let options = [options, &[("--form", form)]].concat();
+                @let line = CommandLine::new("export", &[name, &format!("{name}.{ending}")], &options);
+                label.flag { input type="radio" name="line" value=(line) checked[at == 0]; span { (label) } }
+            }
+        }
+        p.note { "CSV and TSV do not keep the types of values. Choose JSON for a file that you will import again." }
+    };
+    dialog.posting_to(&action).around("Download", &fields)
+}

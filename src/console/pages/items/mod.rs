@@ -1,0 +1,167 @@
+//! Browses and queries the items of a table.
+
+mod dialogs;
+mod form;
+mod grid;
+mod paging;
+mod statement;
+
+use maud::{Markup, html};
+
+use self::grid::Columns;
+use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
+use crate::admin::command::QueryArguments;
+use crate::admin::statement_text::StatementText;
+use crate::config::Role;
+use crate::console::code::ApiRequest;
+use crate::console::command_line::CommandLine;
+use crate::console::fields::address;
+use crate::console::html::code::programs;
+use crate::console::html::forms::{hidden, opener};
+use crate::console::html::layout::Page;
+use crate::console::html::panel::Panel;
+use crate::console::html::parts::{empty, error};
+use crate::console::items::api_request::{is_served, of_query};
+use crate::console::items::browsing::{ItemPage, browse, selected};
+use crate::console::items::query::ItemQuery;
+use crate::console::visit::{Problem, Visit};
+use crate::item::expression::Access;
+use crate::item::{Projected, TableSchema};
+
+/// What stands under the query.
+enum Shown {
+    Matches(ItemPage, QueryArguments),
+    Selected(ItemPage, StatementText),
+    /// A statement that waits for a click.
+    Write(StatementText),
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
+    let session = visit.session();
+    let tables = session.tables().await?;
+    let typed = visit.query.get("where").filter(|text| is_statement(text));
+    let statement = typed.map(|text| allowed_statement(visit, text)).transpose()?;
+    let exists = |name: &&str| tables.iter().any(|table| table.name.as_str() == *name);
+    let named = statement.iter().flatten().map(|statement| statement.parsed.table.as_str()).find(exists);
+    // The built-in table is the least interesting one.
+    let first = tables.iter().map(|table| table.name.as_str()).min_by_key(|name| *name == "kv");
+    let recent = visit.query.get("recent").filter(exists);
+    let Some(name) = named.or(visit.query.get("table")).or(recent).or(first) else {
+        return Ok(Page::still("Items", empty("this key has no table yet", &html! {})));
+    };
+    let table = session.table(name).await?;
+    let query = ItemQuery { table: &table, fields: &visit.query };
+    let shown = match statement.transpose() {
+        Ok(statement) => find(visit, &query, statement).await,
+        Err(mistake) => Err(Problem::Refused(mistake.to_string())),
+    };
+    let columns = match &shown {
+        Ok(Shown::Matches(page, _) | Shown::Selected(page, _)) => Columns::of(&query, page),
+        _ => Columns::default(),
+    };
+    let content = html! {
+        section.panel.own #find {
+            (form::choosers(&tables, &query, &table_tools(visit, &table)))
+            (form::query(&query, &columns))
+        }
+        (results(visit, &query, &columns, &shown))
+        (dialogs::all(visit, &table))
+    };
+    Ok(Page::still("Items", content).titled(format!("Items of {}", table.name)))
+}
+
+async fn find(visit: &Visit, query: &ItemQuery<'_>, statement: Option<StatementText>) -> Result<Shown, Problem> {
+    let (session, after) = (visit.session(), visit.query.get("after"));
+    Ok(match statement {
+        Some(read) if read.parsed.is_read() => {
+            Shown::Selected(selected(&session, &read, query.limit(), after).await?, read)
+        }
+        Some(write) => Shown::Write(write),
+        None => {
+            let arguments = query.arguments()?;
+            Shown::Matches(browse(&session, query.table, &arguments, after).await?, arguments)
+        }
+    })
+}
+
+fn table_tools(visit: &Visit, table: &TableSchema) -> Markup {
+    let name = table.name.as_str();
+    html! {
+        (super::sizes::placeholder(name))
+        @if visit.is_on(Role::Write, &[name]) {
+            a.button href=(address("item", &[("table", name)])) { "New item" }
+            (opener("Import", "import", ""))
+        }
+        (opener("Export", "export", ""))
+        @if visit.is_on(Role::Admin, &[name]) { (opener("Empty", "empty", name)) }
+    }
+}
+
+fn results(visit: &Visit, query: &ItemQuery<'_>, columns: &Columns, shown: &Result<Shown, Problem>) -> Markup {
+    match shown {
+        Err(problem) => Panel::new("Results").around(&error(problem)),
+        Ok(Shown::Write(statement)) => {
+            Panel::of("Results", sql_line(&statement.text)).around(&confirmation(query.table, statement))
+        }
+        Ok(Shown::Selected(page, statement)) => Panel::of("Results", sql_line(&statement.text)).around(&html! {
+            (listing(query, columns, page, false))
+            (code(visit, &ApiRequest::select(&statement.text), false))
+        }),
+        Ok(Shown::Matches(page, arguments)) => matches(visit, query, columns, page, arguments),
+    }
+}
+
+fn matches(
+    visit: &Visit,
+    query: &ItemQuery<'_>,
+    columns: &Columns,
+    page: &ItemPage,
+    arguments: &QueryArguments,
+) -> Markup {
+    let may_write = visit.is_on(Role::Write, &[&arguments.table]);
+    let positional: Vec<&str> = [arguments.table.as_str()].into_iter().chain(arguments.condition.as_deref()).collect();
+    let index = ("--index", arguments.index.as_deref().unwrap_or_default());
+    let verb = if arguments.descending { "query --descending" } else { "query" };
+    let line = CommandLine::new(verb, &positional, &[index, ("--limit", &arguments.limit.to_string())]);
+    let is_narrowed = arguments.condition.is_some() || arguments.index.is_some();
+    let tools = html! {
+        @if may_write {
+            button.danger #delete-selected type="button" "data-opens"="delete-items" disabled { "Delete selected" }
+        }
+        form action="run" method="post" {
+            (hidden("line", &CommandLine::new("count", &positional, &[index]).to_string()))
+            button { "Count all" }
+        }
+        @if is_narrowed { (opener("Export the result", "export-result", "")) }
+    };
+    let access = page.access.as_ref().unwrap_or(&Access::Scan);
+    let read_index = if let Access::Index(name, _) = access { query.table.settings.index(name) } else { None };
+    let is_projected = read_index.is_some_and(|index| index.projection != Projected::All);
+    Panel::of("Results", line).tools(true, tools).around(&html! {
+        (paging::index_offers(query, page, arguments))
+        (listing(query, columns, page, may_write))
+        @if is_served(query.table) { (code(visit, &of_query(query.table, arguments, access), is_projected)) }
+        @if is_narrowed { (dialogs::export_result(query.table, arguments)) }
+    })
+}
+
+fn listing(query: &ItemQuery<'_>, columns: &Columns, page: &ItemPage, is_selectable: bool) -> Markup {
+    html! {
+        @if page.items.is_empty() { (paging::without_items(query, page)) }
+        @else { (grid::grid(query, columns, page, is_selectable)) }
+        (paging::pager(query, page))
+        @if !page.items.is_empty() { (grid::picker(query, columns)) }
+    }
+}
+
+fn code(visit: &Visit, request: &ApiRequest, is_projected: bool) -> Markup {
+    html! {
+        details #code {
+            summary { "This request as code" }
+            (programs(request, &visit.endpoint()))
+            @if is_projected {
+                p.note { "Unlike the console, the DynamoDB API sees only the attributes that this index projects." }
+            }
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! The number of items in a table, and their size. A page never waits for them.
+
+use maud::{Markup, html};
+
+use crate::admin::commands::count::estimate;
+use crate::console::fields::address;
+use crate::console::visit::{Problem, Visit};
+use crate::http::relay::Reply;
+
+pub(super) fn placeholder(table: &str) -> Markup {
+    html! { span.own.note.size id={ "size-" (table) } "data-load"=(address("size", &[("table", table)])) { "counting…" } }
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Reply, Problem> {
+    let session = visit.session();
+    let size = async { estimate(&session, &session.served_table(visit.table()).await?).await };
+    Ok(Reply::fragment(&match size.await {
+        Ok(size) => html! { (size) },
+        Err(failure) => html! { span title=(failure) { "size unknown" } },
+    }))
+}

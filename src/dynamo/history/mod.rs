@@ -1,0 +1,11 @@
+//! What a node remembers of its last day, in bounded memory.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `counts` | requests by table, operation and error, and their latencies |
+//! | `intervals` | those counts over time, in three resolutions |
+//! | `events` | what has happened to nodes, leaders, tables and backups |
+
+pub(crate) mod counts;
+pub(crate) mod events;
+pub(crate) mod intervals;
