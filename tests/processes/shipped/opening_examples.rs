@@ -20,10 +20,11 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
 ];
 
 /// The sections that open with an example of their own, by page and heading.
-const SECTIONS_WITH_EXAMPLE: [(&str, &str); 7] = [
+const SECTIONS_WITH_EXAMPLE: [(&str, &str); 8] = [
     ("internals/simulator.md", "Experiments"),
     ("operate/failures.md", "Failure detection and replica repair"),
     ("operate/members.md", "Load and hot spots"),
+    ("operate/monitoring.md", "History and events"),
     ("use/consistency.md", "Leader tables"),
     ("use/consistency.md", "Leaderless tables"),
     ("use/tables.md", "Choosing a table mode"),
