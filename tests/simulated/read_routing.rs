@@ -138,9 +138,10 @@ async fn a_read_sees_what_was_written_whomever_it_asks() {
     .await;
 }
 
-fn measure(cases: &[&str], seed: u64) -> Vec<Trial> {
+fn measure(cases: &[&str], requests_max: usize, seed: u64) -> Vec<Trial> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/experiments/routing.toml");
-    let mut experiment = Experiment::load(&path).unwrap_or_else(|problems| panic!("{problems}")).shortened(4_000);
+    let mut experiment =
+        Experiment::load(&path).unwrap_or_else(|problems| panic!("{problems}")).shortened(requests_max);
     let Subject::Cluster { cases: all, .. } = &mut experiment.subject else { panic!("clusters") };
     all.retain(|case| cases.contains(&case.name.as_str()));
     assert_eq!(all.len(), cases.len());
@@ -161,12 +162,13 @@ fn one_slow_node_of_five_does_not_double_the_99th_percentile_of_gets() {
             "slow links, fastest",
             "slow links, random",
         ],
+        10_000,
         1,
     );
     let p99s: Vec<f64> = trials.iter().map(|trial| trial.quantity(Panel::GetP99)).collect();
     let [healthy, fastest, random, far_fastest, far_random] = p99s[..] else { panic!("five cases") };
     assert!(fastest <= 2.0 * healthy && far_fastest <= 2.0 * healthy, "{p99s:?} ms");
-    assert!(random > 2.0 * healthy && far_random >= 2.0 * healthy, "routing off shows nothing: {p99s:?} ms");
+    assert!(random > 2.0 * healthy && far_random > 2.0 * healthy, "routing off shows nothing: {p99s:?} ms");
 }
 
 /// Over so many seeds.
@@ -179,7 +181,7 @@ fn equal_nodes_answer_no_fewer_reads_than_at_random() {
     let cases =
         ["all alike, fastest", "all alike, random", "all alike and busy, fastest", "all alike and busy, random"];
     // How uneven one run is, is mostly chance: about 0.02 from seed to seed.
-    let runs: Vec<Vec<Trial>> = (1..=EVEN_RUNS).map(|seed| measure(&cases, seed)).collect();
+    let runs: Vec<Vec<Trial>> = (1..=EVEN_RUNS).map(|seed| measure(&cases, 4_000, seed)).collect();
     let mean = |case: usize, of: &dyn Fn(&Trial) -> f64| {
         runs.iter().map(|run| of(&run[case])).sum::<f64>() / runs.len() as f64
     };
