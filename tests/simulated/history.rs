@@ -1,4 +1,4 @@
-//! A node records its requests and the cluster's events while nobody asks for them.
+//! A node records its requests and the cluster's events before an operator asks for them.
 
 use std::time::Duration;
 
